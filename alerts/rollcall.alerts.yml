@@ -177,11 +177,38 @@ groups:
   #
   # The annotations `cause`, `since` and `link` come from the service's incident, and are empty for
   # a daemon that exports none.
+  #
+  # The recording rules are in this group, so that they are never an evaluation behind the alerts.
   - name: rollcall-checks.alerts
     rules:
+      # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
+      # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
+      #
+      # Absent while a daemon that checks the service exports no counts: it is older, or lacks etcd.
+      # The rules then judge each check by the majority of its own targets.
+      #
+      # A daemon's instances fail with a check of its node, without a critical target of their own. The
+      # service _node pages for them, however many other nodes pass.
+      - record: service:rollcall_paging:bool
+        expr: |
+          sum by (job, service_name) (
+            rollcall_service_instances{service_name!="rollcall-peers", state="critical"}
+            or
+            -rollcall_service_instances{service_name!="rollcall-peers", state=~"passing|warning|pending|stale"}
+            or
+            0 * rollcall_service_instances{service_name!="rollcall-peers"}
+          ) > bool 0
+          unless on (job, service_name)
+          (rollcall_targets > 0 unless on (job, instance, service_name) rollcall_service_instances)
+          or
+          group by (job, service_name) (
+            rollcall_target_healthy{service_name="_node", target="_node"} == 0
+            and on (job, instance) rollcall_service_instances{state="critical"}
+          )
+
       # The services about which no outage alert begins: a window mutes them, or they fail with a
       # declared dependency. That must not be one that only warns, as it is to an agent that sees one
-      # pod of many. It is recorded here, so that it is never an evaluation behind the alerts.
+      # pod of many.
       - record: service:rollcall_withheld:group
         expr: |
           group by (job, instance, service_name) (
@@ -192,24 +219,106 @@ groups:
             label_replace(
               sum by (job, service_name) (rollcall_targets{state="critical"} > 0)
               unless on (job, service_name)
-              sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"} > 0)
-                >
-              sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"}),
+              (
+                service:rollcall_paging:bool == 1
+                or
+                sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"} > 0)
+                  >
+                sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
+                unless on (job, service_name) service:rollcall_paging:bool
+              ),
             "dependency", "$1", "service_name", "(.+)")
           )
 
+      # The critical targets about which their daemon is believed. An agent that reaches none of
+      # several peers is cut off. It is believed about the pods of its node (series with a
+      # `target_node`), but not about other targets.
+      - record: instance_check:rollcall_targets_believed_critical:sum
+        expr: |
+          sum by (job, instance, target_namespace, check, service_name, protocol) (
+            rollcall_targets{service_name!="rollcall-peers", state="critical"} > 0
+            unless on (job, instance, target_node)
+            (
+              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance)
+              rollcall_target_healthy{service_name="rollcall-peers"} == 1
+            )
+          )
+
+      # The verdict without the failures that are withheld or not believed: whether a page may begin.
+      # A daemon of a cluster that withholds is left out on both sides, for the others count the same
+      # instances.
+      - record: service:rollcall_page_due:bool
+        expr: |
+          (sum by (job, service_name) (
+            rollcall_service_instances{state="critical"}
+            unless on (job, instance, service_name) service:rollcall_withheld:group
+            unless on (job, instance, service_name)
+            (
+              rollcall_targets{state="critical"} > 0
+              unless on (job, instance, service_name) instance_check:rollcall_targets_believed_critical:sum
+            )
+            or
+            -rollcall_service_instances{state=~"passing|warning|pending|stale"}
+            unless on (job, instance, service_name)
+            (service:rollcall_withheld:group and on (job, instance) rollcall_cluster_joined)
+            or
+            0 * rollcall_service_instances
+          ) > bool 0)
+          * on (job, service_name) service:rollcall_paging:bool
+          or
+          1 * service:rollcall_paging:bool{service_name="_node"}
+          unless on (job, service_name) service:rollcall_withheld:group
+
+      # The check under which a service pages if none is critical at most of its targets: the one
+      # with the most critical targets. A pending alert keeps its place, because topk breaks ties
+      # anew each time, and each change would start `for` again. None is chosen once the service
+      # has a page, from the rule or from a daemon, which may have chosen another check.
+      - record: check:rollcall_chosen_to_page:group
+        expr: |
+          group by (job, target_namespace, check, service_name, protocol) (
+            topk by (job, service_name) (1,
+              Inf * group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", alertstate="pending"}
+              )
+              or
+              sum by (job, target_namespace, check, service_name, protocol) (
+                instance_check:rollcall_targets_believed_critical:sum
+                unless on (job, instance, service_name) service:rollcall_withheld:group
+              )
+            )
+            and on (job, service_name) service:rollcall_page_due:bool == 1
+            unless on (job, service_name)
+            (
+              sum by (job, target_namespace, check, service_name, protocol) (
+                instance_check:rollcall_targets_believed_critical:sum
+              )
+                >
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
+              )
+              or
+              ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              or
+              rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+            )
+          )
+
+      # It begins while a page is due for the service: for each check that is critical at most of
+      # its targets, or else for the chosen one.
+      #
       # Targets without a verdict or with a stale one are not known to be down. So the critical
       # ones must outnumber those that were healthy when last probed. The recorded ratio may be an
       # evaluation behind, which would let the tickets go first, so it decides nothing.
       #
-      # An agent that reaches none of several peers is cut off. It is believed about the pods of
-      # its node (series with a `target_node`), but not about other targets.
-      #
       # The alert of a daemon in a cluster counts the targets of all daemons.
       #
-      # It ends when no target is critical, or 90 s after the majority is back: targets are seen to
-      # recover one by one, and the last would get a ticket. It also outlasts 150 s in which the
-      # failing targets have no verdict, as when they move to another agent. (keep_firing_for
+      # A recorded series can outlive its cause by five minutes when Prometheus restarts. So those
+      # above that are absent instead of 0 do not begin a page by themselves.
+      #
+      # It ends when no target is critical, or 90 s after the service has stopped paging: targets are
+      # seen to recover one by one, and the last would get a ticket. It also outlasts 150 s in which
+      # the failing targets have no verdict, as when they move to another agent. (keep_firing_for
       # would do that after a recovery and in maintenance too.)
       #
       # It ends one evaluation after the tickets that it mutes. Were they to end together,
@@ -222,30 +331,37 @@ groups:
             )
               /
             sum by (job, target_namespace, check, service_name, protocol) (
-              rollcall_targets{state!~"maintenance|stale"}
+              rollcall_targets{state!~"maintenance|stale"} > 0
             )
             and
-            sum by (job, target_namespace, check, service_name, protocol) (
-              rollcall_targets{state="critical"}
-              unless on (job, instance, service_name) service:rollcall_withheld:group
-              unless on (job, instance, check, service_name, protocol)
-              rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
-              unless on (job, check, service_name, protocol)
-              (
+            (
+              # It begins for a check that is critical at most of its targets,
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+                unless on (job, instance, service_name) service:rollcall_withheld:group
+                unless on (job, instance, check, service_name, protocol)
                 rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
-                and on (job, instance) rollcall_cluster_joined
+                unless on (job, check, service_name, protocol)
+                (
+                  rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+                  and on (job, instance) rollcall_cluster_joined
+                )
+                unless on (job, instance, target_node)
+                (
+                  count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                  unless on (job, instance)
+                  rollcall_target_healthy{service_name="rollcall-peers"} == 1
+                )
               )
-              unless on (job, instance, target_node)
-              (
-                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                unless on (job, instance)
-                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+                >
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
               )
+              # or for the chosen one.
+              or
+              check:rollcall_chosen_to_page:group
             )
-              >
-            sum by (job, target_namespace, check, service_name, protocol) (
-              rollcall_targets{state=~"passing|warning|stale"}
-            )
+            unless on (job, service_name) service:rollcall_page_due:bool == 0
             or
             (
               check:rollcall_targets_healthy:ratio
@@ -258,6 +374,14 @@ groups:
             ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
             and
             (
+              # It goes on while the check has critical targets and the service has paged within 90 s,
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
+              and on (job, service_name)
+              (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[90s:15s]) == 1)
+              # or, for a service without a verdict, most of them were critical within 90 s;
+              or
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state="critical"}
               ) > 0
@@ -270,7 +394,35 @@ groups:
                 sum by (job, target_namespace, check, service_name, protocol) (
                   rollcall_targets{state=~"passing|warning|stale"}
                 )
+                unless on (job, service_name) service:rollcall_paging:bool
               )[90s:15s]) > 0
+              # while the service pages, and only checks without a page of their own are critical;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              )
+              and on (job, service_name) service:rollcall_paging:bool == 1
+              and on (job, service_name) rollcall_targets{state="critical"} > 0
+              unless on (job, service_name)
+              (
+                rollcall_targets{state="critical"} > 0
+                and on (job, check, service_name, protocol)
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              )
+              # for 150 s while the failing instances have no verdict,
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              )
+              and on (job, service_name)
+              (
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                unless
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                  <=
+                sum by (job, service_name) (rollcall_service_instances{state!~"pending|starting|inconclusive"})
+              )
+              # or the failing targets have none;
               or
               max_over_time(
                 sum by (job, target_namespace, check, service_name, protocol) (
@@ -287,6 +439,7 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state!="unknown"}
               )
+              # and until the tickets of targets that have recovered have ended.
               or
               group by (job, target_namespace, check, service_name, protocol) (
                 ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
@@ -301,7 +454,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Fewer than half of the targets of a check are healthy.
+          summary: Most instances of a service are failing.
           description: >-
             {{ if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
             {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.

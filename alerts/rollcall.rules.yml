@@ -277,6 +277,10 @@ groups:
       # and after its `for` if the rule does. ALERTS alone could come an evaluation after a burn alert.
       # Outages that are too short for the rule are left to the burn alerts. Also 1 while a window
       # or a dependency keeps the page from beginning.
+      #
+      # The last two terms keep the burn alerts to the verdict of the service, which
+      # rollcall.alerts.yml records. Its page stands for all its failing checks. And a check that is
+      # critical at most of its targets does not page through them for a service that does not.
       - record: check:rollcall_down:group
         expr: |
           group by (job, check, service_name) (
@@ -307,6 +311,28 @@ groups:
               rollcall_targets{state=~"passing|warning|stale"}
             )
             and on (job, instance) rollcall_alerts_direct{alert="RollcallCheckDown"} == 1
+            or
+            check:rollcall_failing:group
+            and on (job, service_name) service:rollcall_paging:bool
+            and on (job, service_name)
+            (
+              ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              or
+              rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+              or
+              min_over_time(service:rollcall_paging:bool[2m30s:15s]) == 1
+            )
+            or
+            min_over_time((
+              sum by (job, check, service_name, protocol) (
+                rollcall_targets{state="critical"} or 0 * rollcall_targets{state="passing"}
+              )
+                > bool
+              sum by (job, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
+              )
+            )[1m:15s]) == 1
+            and on (job, service_name) service:rollcall_paging:bool == 0
           )
 
   # For the error-budget panels only. Reading 30 days is dear and the answer moves

@@ -23,7 +23,7 @@ pub(crate) mod jobs;
 mod local;
 pub mod maintain;
 mod notes;
-mod output;
+pub(crate) mod output;
 pub mod passive;
 pub mod publish;
 mod reconcile;

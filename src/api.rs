@@ -36,12 +36,12 @@ mod places;
 mod reflection;
 mod reload;
 mod request;
+mod revisions;
 mod route;
-mod router;
+pub(crate) mod router;
 pub mod serve;
 mod socket;
 mod state;
-pub(crate) mod status_page;
 #[cfg(test)]
 mod tests;
 pub mod tls;
@@ -57,11 +57,11 @@ pub(crate) use listen::Listeners;
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
 pub use reload::{ReloadHandle, ReloadReport, ReloadRequest, ReloadRequests, reload_channel};
-pub use status_page::StatusPage;
 pub(crate) use view::DaemonView;
 pub use view::Readiness;
 
 pub use crate::compat::view::View;
+pub use crate::monitor::status_page::StatusPage;
 
 #[doc(hidden)]
 pub use self::{OnDemand as Asking, PendingProbe as Asked};

@@ -26,7 +26,6 @@ pub mod config;
 mod core;
 mod dns;
 mod filters;
-mod incidents;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod listeners;
@@ -34,6 +33,7 @@ pub(crate) mod receivers;
 mod reload;
 mod remote;
 pub(crate) mod restore;
+mod services;
 mod signal;
 mod sinks;
 mod sources;
@@ -43,10 +43,9 @@ mod systemd;
 
 use self::core::{Core, Receivers};
 use crate::{
-    api::{self, Binding, Readiness, tls::Port},
+    api::{self, Binding, Readiness, router, tls::Port},
     daemon::config::Settings,
     monitor::{
-        availability::sampler,
         checks::checkpoint::{self, Checkpoint, Saver},
         latency,
     },
@@ -216,7 +215,7 @@ impl Daemon {
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
-        incidents::start(&core, &config.data_dir, &stops.listening, &mut tasks).await;
+        services::start(&core, &config.data_dir, &stops.listening, &mut tasks).await;
         sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
 
         let listeners = bound.ok().map(|bound| listeners::described(&config, bound));
@@ -228,21 +227,19 @@ impl Daemon {
         let address = http.local_addr().unwrap_or(config.listen.http);
         cluster::start(&mut core, address, &config.data_dir, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
-        reloader.supply_status_page(&reload, &config);
+        reloader.supply(&reload, &core.services, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();
-        let board = api::status_page::board::open(view.clone(), config.data_dir.clone(), end());
-        tasks.spawn("status page", Box::pin(board).await);
         let tls = listeners::Tls::start(&config, &core.metrics, &end(), &mut tasks)?;
         let (http, grpc) = (tls.on(Port::Http, http), tls.on(Port::Grpc, grpc));
-        tasks.spawn("http", api::serve::http_on(http, view.clone(), limits.clone(), end()));
+        let serve =
+            |on, router| api::serve::http_on(on, router, view.clone(), limits.clone(), end());
+        tasks.spawn("http", serve(http, router::router));
         let open = metrics.map(|socket| tls.on(Port::Metrics, socket));
-        let serving = open.map(|it| api::serve::metrics(it, view.clone(), limits.clone(), end()));
-        tasks.spawn_some("metrics", serving);
+        tasks.spawn_some("metrics", open.map(|it| serve(it, router::monitoring_router)));
         let open = for_jobs.map(|socket| tls.on(Port::Http, socket));
-        let serve = |it| api::serve::heartbeats(it, view.clone(), limits.clone(), end());
-        tasks.spawn_some("reports", open.map(serve));
+        tasks.spawn_some("reports", open.map(|it| serve(it, router::heartbeat_router)));
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
         let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);
@@ -256,12 +253,10 @@ impl Daemon {
         let mut sources = Sources::start(&core, &config, metrics_port, end(), &mut tasks).await?;
         reloader.control(core.access.clone());
         reloader.share_by(sources.sharding.take(), core.leave.clone());
-        let sampling = sampler::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
-        tasks.spawn("availability", sampling);
         tasks.spawn_until(&end(), "reloader", reloader.run(core.reloaded(), requests, hang_up));
         cluster::introduce(&core).await;
         sources.await_lists(&mut tasks);

@@ -25,7 +25,7 @@
 //! [`policy`] decides which statuses are published, and [`self_health`] how far the daemon trusts its
 //! own observations.
 
-use std::{fmt, num::NonZeroU32};
+use std::num::NonZeroU32;
 
 use crate::model::{Outcome, Status, closed_set};
 
@@ -35,6 +35,7 @@ pub(crate) mod incident;
 pub mod policy;
 pub(crate) mod quorum;
 pub mod self_health;
+pub(crate) mod service;
 #[cfg(test)]
 mod tests;
 

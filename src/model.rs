@@ -152,6 +152,7 @@ macro_rules! closed_set {
             $($(#[$vdoc])* $variant,)+
         }
 
+        #[allow(dead_code, reason = "not every set is listed, or stored by index")]
         impl $name {
             /// All variants in declaration order; `ALL[x.index()] == x`.
             $vis const ALL: &[Self] = &[$(Self::$variant),+];
@@ -166,20 +167,24 @@ macro_rules! closed_set {
                 }
             }
 
+            /// The variant with this name.
+            $vis fn named(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|it| it.as_str() == name)
+            }
+
             /// The position in [`Self::ALL`].
             $vis const fn index(self) -> usize {
                 self as usize
             }
 
             /// The variant at a position in [`Self::ALL`], if it exists.
-            #[allow(dead_code, reason = "not every set is stored by index")]
             $vis fn from_index(index: usize) -> Option<Self> {
                 Self::ALL.get(index).copied()
             }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl ::core::fmt::Display for $name {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
                 f.write_str(self.as_str())
             }
         }

@@ -40,7 +40,9 @@ pub(crate) mod latency;
 pub(crate) mod mutes;
 pub(crate) mod posts;
 pub mod recording;
+pub(crate) mod services;
 pub mod state;
+pub(crate) mod status_page;
 
 /// Processes observations and maintenance, and reports changes of status.
 #[derive(Debug, Clone)]

@@ -14,7 +14,6 @@ pub(crate) mod observed;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
 mod stall;
-pub(crate) mod standings;
 #[cfg(test)]
 mod testing;
 pub(crate) mod webhook;

@@ -20,6 +20,18 @@ packages_of_missing() {
     done
 }
 
+# On a machine that has just booted, another program often holds apt's locks. `apt-get install` can
+# wait for that of dpkg, but nothing waits for those of the lists and of the downloads.
+apt_get() {
+    local said deadline=$((SECONDS + 600))
+    until said=$(as_root env LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=600 "$@" 2>&1); do
+        echo "$said" >&2
+        [[ $said == *'Could not get lock'* ]] && ((SECONDS < deadline)) || return 1
+        sleep 5
+    done
+    echo "$said"
+}
+
 # Installs packages without starting their services, now or at the next boot: the tests start the
 # programs themselves, on ports that are free, and a service would hold the usual ones. The body is
 # a subshell, so that its trap takes the ban on starting back whatever happens.
@@ -30,8 +42,8 @@ install_packages() (
         printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
         as_root chmod 755 "$policy"
     fi
-    as_root apt-get update -q
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "$@"
+    apt_get update
+    apt_get install -y --no-install-recommends "$@"
     if [[ -d /run/systemd/system ]]; then
         for package in "$@"; do
             # The units that differ in name from their package.

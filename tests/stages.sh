@@ -32,6 +32,7 @@ unit        quick    110   unit tests
 integration quick    90    the real binary
 kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
 drill       default  80    the notifications that each kind of outage gives
+verdicts    default  100   one table of outages: pages, incidents, chats, pagers, alerts and rules agree
 cluster     default  130   three etcd members and five daemons under faults
 etcd        default  70    etcd as a target, a source and a store; members; shared checks
 consul      default  60    Consul's clients, and a real Consul
@@ -142,6 +143,8 @@ stage_drill() {
     tests/drill/run.sh target/debug/rollcall
 }
 
+stage_verdicts() { tests/verdicts/run.sh "$binary"; }
+
 stage_messages() {
     needs_namespace
     step tests/netns.sh --strict tests/messages.py
@@ -213,6 +216,7 @@ stage_compat() {
     export ROLLCALL_BIN=$binary
     step isolated tests/compat/check-fixture.py
     step isolated tests/compat/check-later-fixture.py
+    step isolated tests/compat/check-0.2-fixture.py
     step isolated tests/compat/surface.py --check
     step tests/compat/rust-shapes.py --check
 }

@@ -56,7 +56,7 @@ tests:
               protocol: http
               severity: critical
             exp_annotations:
-              summary: Fewer than half of the targets of a check are healthy.
+              summary: Most instances of a service are failing.
               description: "Only 40% of the targets of http check http of service web are healthy."
               cause: ""
               since: ""

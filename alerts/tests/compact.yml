@@ -97,3 +97,28 @@ tests:
         eval_time: 13m
         exp_samples:
           - { labels: "{}", value: 2 }
+
+  - name: the passing targets of an agent without counts weigh as its instances would
+    interval: 1m
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="most", protocol="http", state="critical"}
+        values: 2x5
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="most", protocol="http", state="passing"}
+        values: 0x5
+      - series: rollcall_service_instances{job="rollcall", instance="a:8500", service_name="most", state="critical"}
+        values: 2x5
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="http", service_name="most", protocol="http", state="passing"}
+        values: 1x5
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="few", protocol="http", state="critical"}
+        values: 1x5
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="few", protocol="http", state="passing"}
+        values: 0x5
+      - series: rollcall_service_instances{job="rollcall", instance="a:8500", service_name="few", state="critical"}
+        values: 1x5
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="http", service_name="few", protocol="http", state="passing"}
+        values: 2x5
+    promql_expr_test:
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{service_name="most"}', value: 1 }

@@ -54,7 +54,7 @@ tests:
               service_name: redis
               protocol: http
             exp_annotations:
-              summary: Fewer than half of the targets of a check are healthy.
+              summary: Most instances of a service are failing.
               description: Only 0% of the targets of http check http of service redis are healthy.
               cause: redis went down; web depends on it
               since: "2026-11-20T14:00:03Z"
@@ -134,7 +134,7 @@ tests:
               service_name: redis
               protocol: http
             exp_annotations:
-              summary: Fewer than half of the targets of a check are healthy.
+              summary: Most instances of a service are failing.
               description: 100% of the targets of http check http of service redis are healthy.
               cause: redis went down
               since: "2026-11-20T14:00:03Z"

@@ -55,6 +55,15 @@ pub(super) fn worded(text: &str, stats: &Stats, held_by: Option<HeldBy>) -> (Arc
     ([text, &age.unwrap_or_default(), &reason.unwrap_or_default()].concat().into(), remarks)
 }
 
+/// A row that says whether its check has long been without a result, if it does not yet. Other daemons
+/// judge the service by that. One that is held back, or has a client's own status, stays as it is.
+pub(crate) fn with_silence(row: &Check, stats: &Stats, stale: bool) -> Option<Check> {
+    let before = Some(row.remarks())
+        .filter(|it| it.stale != stale && !it.held && row.own_word().is_empty())?;
+    let (output, _) = worded(row.text(), &Stats { stale, ..stats.clone() }, None);
+    Some(row.clone().with_output(output, Remarks { stale, ..before }))
+}
+
 /// The output of a row with another text before the same remarks.
 pub(super) fn with_text(row: &Check, text: &str) -> String {
     format!("{text}{}", &row.output[row.text().len()..])

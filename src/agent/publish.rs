@@ -258,6 +258,10 @@ impl Publisher {
             let machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
             if machine.awaits_results() && existing.judged && existing.status == Health::Critical {
                 tx.put(Check { judged: false, ..existing });
+            } else if self.local.check_table.graces().is_inconclusive(check)
+                && let Some(row) = output::with_silence(&existing, &stats, true)
+            {
+                tx.put(row);
             }
             return None;
         }
@@ -295,7 +299,8 @@ pub(crate) fn decided(
 ) -> Option<Check> {
     let status = rows::health(decision.status)?;
     let (output, remarks) = output::worded(text, stats, decision.held);
-    let forecast = !remarks.held && forecast::is_withheld(check, stats, row.status);
+    let is_shown = status != Health::Passing && check.slot.is_forecast();
+    let forecast = !remarks.held && (is_shown || forecast::is_withheld(check, stats, row.status));
     // A check that has never been judged remains so while its status is held back.
     let judged = row.judged || decision.held.is_none();
     let since = if status == row.status { row.since } else { changed.millis() };

@@ -3,7 +3,7 @@
 use std::{
     cell::LazyCell,
     collections::{HashMap, HashSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use arcstr::ArcStr;
@@ -106,27 +106,23 @@ impl Reconciler {
     /// the same again meanwhile.
     pub(super) fn drops(&self, tx: &Tx<'_>, id: &str) {
         let first = Dropped { index: tx.next_index(), checks: None };
-        self.dropped().entry(id.into()).or_insert(first).checks = None;
+        self.dropped.lock().entry(id.into()).or_insert(first).checks = None;
     }
 
     /// Like [`Self::drops`], for a single check.
     pub(super) fn drops_check(&self, tx: &Tx<'_>, row: &Check) {
         let first = Dropped { index: tx.next_index(), checks: Some(Vec::new()) };
-        let mut dropped = self.dropped();
+        let mut dropped = self.dropped.lock();
         if let Some(checks) = &mut dropped.entry(row.service.clone()).or_insert(first).checks {
             checks.push(row.id.clone());
         }
-    }
-
-    fn dropped(&self) -> MutexGuard<'_, HashMap<ArcStr, Dropped>> {
-        self.dropped.lock()
     }
 
     /// Removes from the check table what has been deregistered and registered again since it was last
     /// updated, so that it does not continue what clients have reported of the former: the status of a TTL
     /// check, and maintenance. Checks that are probed go on, since they know their target.
     fn forget_dropped(&self, tables: &Tables, service: &str, id: &InstanceId) {
-        let Some(dropped) = self.dropped().remove(service) else { return };
+        let Some(dropped) = self.dropped.lock().remove(service) else { return };
         let Some(existing) = self.local.check_table.instance(id.as_str()) else { return };
         let is_new = |stamp: Stamp| stamp.create >= dropped.index;
         let is_new_instance =
@@ -186,7 +182,7 @@ impl Reconciler {
             let tables = self.local.store.read();
             let row =
                 tables.check_ref(&self.local.node, id).filter(|row| *row.service() == service)?;
-            if self.dropped().contains_key(service) {
+            if self.dropped.lock().contains_key(service) {
                 return None;
             }
             let check_spec = again(row, self.admission.context())?;
@@ -208,7 +204,7 @@ impl Reconciler {
             if tables.check_ref(&self.local.node, &row.id).is_some() {
                 return None;
             }
-            let mut dropped = self.dropped();
+            let mut dropped = self.dropped.lock();
             // Without an entry, the check table has had all rows since.
             let Some(of_instance) = dropped.get_mut(&row.service) else { return Some(()) };
             let checks = of_instance.checks.as_mut()?;
@@ -368,7 +364,8 @@ fn known(tables: &Tables, check: CheckRef<'_>) -> Option<Known> {
     let is_outdated =
         mark.is_some_and(|mark| notes::streak(&mark.text, Verdict::Unknown).is_some());
     let verdict = rows::verdict(check).filter(|_| !is_outdated);
-    let verdict = verdict.map(|it| if check.remarks().forecast { Verdict::Warning } else { it });
+    let is_withheld = |it| it == Verdict::Passing && check.remarks().forecast;
+    let verdict = verdict.map(|it| if is_withheld(it) { Verdict::Warning } else { it });
     let streak = mark.and_then(|mark| notes::streak(&mark.text, verdict.unwrap_or_default()));
     if verdict.is_none() && streak.is_none() {
         return None;

@@ -6,11 +6,7 @@
 //! after a restart, and the others at least as much: a heartbeat may have been lost meanwhile, and no
 //! check may expire because the daemon was restarted.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -72,14 +68,10 @@ impl TtlClock {
         Self { store, state: Mutex::new(State { uptime, since, before: HashMap::new() }) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
     /// How much is left of a check's time to live when it runs for the first time since the daemon
     /// started.
     pub(super) fn left(&self, check: &str, ttl: Duration) -> Duration {
-        let silent = self.state().before.remove(check).unwrap_or_default();
+        let silent = self.state.lock().before.remove(check).unwrap_or_default();
         ttl.saturating_sub(silent).max(ttl.min(SHORT))
     }
 
@@ -92,12 +84,12 @@ impl TtlClock {
             before.insert(check.into(), uptime.saturating_sub(parsed(note)));
         }
         before.retain(|check, _| tx.check_ref(node, check).is_some());
-        *self.state() = State { uptime, since: Instant::now(), before };
+        *self.state.lock() = State { uptime, since: Instant::now(), before };
     }
 
     /// Stores that a check had a heartbeat, or was registered, if its time to live is long.
     pub(super) fn store(&self, tx: &mut Tx<'_>, check: &str, ttl: Duration) {
-        let (name, now) = (format!("{LAST_HEARTBEAT}{check}"), self.state().now());
+        let (name, now) = (format!("{LAST_HEARTBEAT}{check}"), self.state.lock().now());
         if ttl <= SHORT {
             // It may have been longer before.
             tx.delete(Key::Note(name.into()));
@@ -110,7 +102,7 @@ impl TtlClock {
     /// Forgets how long a check has been silent.
     pub(super) fn forget(&self, tx: &mut Tx<'_>, check: &str) {
         tx.delete(Key::Note(format!("{LAST_HEARTBEAT}{check}").into()));
-        self.state().before.remove(check);
+        self.state.lock().before.remove(check);
     }
 
     /// Keeps the clock running until `stop`.
@@ -122,7 +114,7 @@ impl TtlClock {
         while runs {
             runs = stop.run_until_cancelled(ticks.tick()).await.is_some();
             {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 (state.uptime, state.since) = (state.now(), Instant::now());
             }
             let written = self.store.write(|tx| {
@@ -137,7 +129,7 @@ impl TtlClock {
 
     /// Stores the clock's time if any heartbeat is measured by it.
     fn store_uptime(&self, tx: &mut Tx<'_>) {
-        let now = self.state().now();
+        let now = self.state.lock().now();
         let is_old = time(tx, UPTIME).is_none_or(|stored| now.abs_diff(stored) >= PRECISION);
         if is_old && tx.notes(LAST_HEARTBEAT).next().is_some() {
             put(tx, UPTIME.to_owned(), now.as_millis().to_string());

@@ -25,7 +25,7 @@ pub(super) mod browser;
 mod caller;
 mod config;
 mod dns;
-mod gate;
+pub(super) mod gate;
 mod identities;
 mod policy;
 mod role;
@@ -43,11 +43,7 @@ pub use self::{
     token::Digest,
 };
 pub(crate) use self::{caller::Caller, dns::Permitted, policy::validate_name};
-pub(super) use self::{
-    caller::Denied,
-    gate::{Gate, confined},
-    role::Resource,
-};
+pub(super) use self::{caller::Denied, role::Resource};
 
 use self::{audit::Audit, identities::Identities};
 

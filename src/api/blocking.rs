@@ -1,10 +1,6 @@
 //! What blocking queries share: their encoded responses, and the limit on how many wait.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr};
 
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
@@ -17,7 +13,7 @@ use super::{
     limits::Limits,
     places::{Place, Places},
 };
-use crate::{model::limits::Exceeded, runtime::metrics, store::Index};
+use crate::{model::limits::Exceeded, model::sync::Mutex, runtime::metrics, store::Index};
 
 /// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
 /// that is larger is not cached: it would keep its memory from others for as long as nobody asks.
@@ -79,7 +75,7 @@ struct CachedAnswers {
 
 impl ResponseCache {
     pub(super) fn get(&self, key: &str, index: Index) -> Option<Answer> {
-        let entries = self.lock();
+        let entries = self.0.lock();
         let (at, answer) = entries.answers.get(key)?;
         (*at == index).then(|| answer.clone())
     }
@@ -90,7 +86,7 @@ impl ResponseCache {
         if size(answer) > MAX_CACHED_BYTES {
             return;
         }
-        let mut entries = self.lock();
+        let mut entries = self.0.lock();
         entries.bytes += size(answer);
         if entries.bytes > MAX_CACHED_BYTES {
             *entries = CachedAnswers { bytes: size(answer), ..CachedAnswers::default() };
@@ -102,11 +98,7 @@ impl ResponseCache {
     }
 
     pub(super) fn clear(&self) {
-        *self.lock() = CachedAnswers::default();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CachedAnswers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock() = CachedAnswers::default();
     }
 }
 

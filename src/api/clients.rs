@@ -1,11 +1,8 @@
 //! Counts what each client holds, such as connections or blocking queries.
 
-use std::{
-    collections::HashMap,
-    hash::Hash,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, hash::Hash, net::IpAddr, sync::Arc};
+
+use crate::model::sync::Mutex;
 
 /// How many of something each client holds. Clones share the counts.
 #[derive(Debug, Clone)]
@@ -38,7 +35,7 @@ impl<K: Clone + Eq + Hash> Clients<K> {
         client: K,
         validate: impl FnOnce(u32, u32) -> Result<(), E>,
     ) -> Result<Slot<K>, E> {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         validate(counts.all, counts.each.get(&client).copied().unwrap_or_default())?;
         *counts.each.entry(client.clone()).or_default() += 1;
         counts.all += 1;
@@ -46,15 +43,9 @@ impl<K: Clone + Eq + Hash> Clients<K> {
     }
 }
 
-impl<K> Clients<K> {
-    fn lock(&self) -> MutexGuard<'_, Counts<K>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl<K: Eq + Hash> Drop for Slot<K> {
     fn drop(&mut self) {
-        let mut counts = self.clients.lock();
+        let mut counts = self.clients.0.lock();
         counts.all -= 1;
         if let Some(own) = counts.each.get_mut(&self.client) {
             *own -= 1;

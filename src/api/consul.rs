@@ -38,8 +38,6 @@ mod stub;
 mod txn;
 mod wire;
 
-pub(super) use agent::reason as maintenance_reason;
-
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
     Routes::new()

@@ -7,7 +7,7 @@
 use std::{
     io,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -18,6 +18,8 @@ use futures_util::StreamExt as _;
 use http::header;
 use http_body::{Frame, SizeHint};
 use tokio::time::{Sleep, sleep, timeout};
+
+use crate::model::sync::Mutex;
 
 /// Most bytes that are read for nothing, and for how long.
 const MOST: (usize, Duration) = (64 << 20, Duration::from_secs(2));
@@ -75,7 +77,7 @@ impl Rest {
 
     /// Reads what the handler has left, and tells whether the connection can be used again.
     pub(super) async fn read_out(self) -> bool {
-        let left = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let left = self.0.lock().take();
         match left {
             Some((_, Progress::Ended)) => true,
             Some((body, Progress::Coming)) => Box::pin(read_out(body)).await,
@@ -87,7 +89,7 @@ impl Rest {
 impl Drop for Lent {
     fn drop(&mut self) {
         let left = (std::mem::take(&mut self.body), self.progress);
-        *self.left.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(left);
+        *self.left.0.lock() = Some(left);
     }
 }
 

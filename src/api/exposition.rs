@@ -19,11 +19,12 @@ mod registry;
 mod target;
 
 use self::{class::Row, failures::Failures, target::Targets};
+use super::view::DaemonView;
 use crate::{
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
-        incidents::Present,
+        services::Sampled,
         state::{Lifetimes, Sample},
     },
     runtime::metrics::{
@@ -51,6 +52,8 @@ enum Section {
     Info(&'static Family),
     /// The same samples for each class of checks.
     Class(&'static Family, fn(&mut Out, &Row)),
+    /// Samples for each service that has a class.
+    Service(&'static Family),
     /// A limited number of samples about what fails now.
     Failures(&'static Family, fn(&Failures) -> &[failures::Line]),
     /// The number of series written, store metrics, and metrics about the daemon.
@@ -91,6 +94,7 @@ const SECTIONS: &[Section] = &[
     Section::Class(&catalogue::PROBE_HTTP_RESPONSES, class::http_responses),
     Section::Class(&catalogue::PROBE_GRPC_RESPONSES, class::grpc_responses),
     Section::Class(&catalogue::TARGETS, class::targets),
+    Section::Service(&catalogue::SERVICE_INSTANCES),
     Section::Class(&catalogue::CHECK_INTERVAL, class::interval),
     Section::Class(&catalogue::CHECK_TIMEOUT, class::timeout),
     Section::Class(&catalogue::CHECK_SLO, class::slo),
@@ -107,6 +111,7 @@ pub struct Scrape {
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
+    services: Arc<Sampled>,
     info_labels: Vec<(String, String)>,
     per_target: PerTarget,
     store: Arc<Store>,
@@ -159,6 +164,7 @@ impl Scrape {
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             failures: Failures::default(),
+            services: Arc::default(),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
             store,
@@ -169,10 +175,12 @@ impl Scrape {
         }
     }
 
-    /// The same scrape with the open incidents and the failing targets.
-    fn with_failures(self, present: &Present) -> Self {
+    /// The same scrape with the counts of services, the open incidents and the failing targets.
+    fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
-        Self { failures: Failures::new(targets, present), ..self }
+        let failures =
+            Failures::new(targets, &view.incidents.present(), view.reload.links.load_full());
+        Self { failures, services: view.services.sampled(), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -222,7 +230,7 @@ impl Scrape {
                 Section::Target(..) | Section::Lifetime(..) | Section::Info(_),
                 PerTarget::State | PerTarget::Off,
             ) => 0,
-            (Section::Class(..), _) => self.rows.len(),
+            (Section::Class(..) | Section::Service(_), _) => self.rows.len(),
             (Section::Failures(_, lines), _) => lines(&self.failures).len(),
             (Section::Tail, _) => 1,
         }
@@ -240,6 +248,9 @@ impl Scrape {
             }
             Section::Info(_) => self.out.info(self.targets.check(self.item), &self.info_labels),
             Section::Class(_, write) => write(&mut self.out, &self.rows[self.item]),
+            Section::Service(_) => {
+                class::instances(&mut self.out, &self.rows, self.item, &self.services);
+            }
             Section::Failures(_, lines) => {
                 let (labels, since) = &lines(&self.failures)[self.item];
                 self.out.plain(labels, Value::At(*since));
@@ -271,6 +282,7 @@ impl Scrape {
             push_label(&mut target, "target", check.instance.as_str());
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
+        self.failures.write_services(writer);
         writer.family(&catalogue::SERIES);
         for (family, series) in shown {
             let mut label = String::new();
@@ -303,6 +315,7 @@ impl Out {
             | Section::Lifetime(family, _)
             | Section::Info(family)
             | Section::Class(family, _)
+            | Section::Service(family)
             | Section::Failures(family, _) => {
                 self.family = family;
             }
@@ -318,6 +331,7 @@ impl Out {
             | Section::Lifetime(..)
             | Section::Info(_)
             | Section::Class(..)
+            | Section::Service(_)
             | Section::Failures(..) => {
                 self.shown.push((self.family, self.series));
                 let dropped = daemon.series_dropped.with_label_values(&[self.family.name]);

@@ -1,13 +1,12 @@
 //! The latest of Consul's user events, kept in memory.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use serde::{Serialize, Serializer};
 use tokio::sync::watch;
 use uuid::Uuid;
+
+use crate::model::sync::Mutex;
 
 /// Number of events kept, as in Consul.
 const KEPT: usize = 256;
@@ -55,7 +54,7 @@ struct Ring {
 impl Fired {
     pub(super) fn push(&self, event: Event) {
         {
-            let mut ring = self.lock();
+            let mut ring = self.ring.lock();
             ring.clock += 1;
             let event = Event { ltime: ring.clock, ..event };
             ring.events.push_back(event.into());
@@ -68,12 +67,8 @@ impl Fired {
 
     /// The events with this name, or all events, oldest first.
     pub(super) fn list(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        let ring = self.lock();
+        let ring = self.ring.lock();
         let wanted = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
         ring.events.iter().filter(wanted).cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Ring> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,7 +12,7 @@
 use std::{
     collections::{HashMap, VecDeque},
     hash::{BuildHasher as _, RandomState},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -33,13 +33,12 @@ use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
 use super::{
-    auth::{self, Caller, Denied},
+    auth::{self, Caller, Denied, gate::Gate},
     error::{ApiError, ApiResult},
-    native,
     owner::token,
     params::Params,
 };
-use crate::runtime::tasks;
+use crate::{model::sync::Mutex, runtime::tasks};
 
 /// How long a response is remembered.
 const LIFE: Duration = Duration::from_secs(300);
@@ -144,7 +143,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let mut cache = self.answers.lock();
+        let mut cache = self.answers.cache.lock();
         // Another request may have taken over the name.
         if cache.entries.get(&self.name).is_some_and(|entry| entry.request == self.request) {
             match self.answer.take() {
@@ -178,7 +177,7 @@ impl Running {
 
 impl Answers {
     fn begin(self: &Arc<Self>, name: &Name, request: u64) -> Begun {
-        let mut cache = self.lock();
+        let mut cache = self.cache.lock();
         cache.forget_before(Instant::now());
         match cache.entries.get(name) {
             Some(entry) if entry.request != request && name.is_key => return Begun::Taken,
@@ -193,10 +192,6 @@ impl Answers {
         cache.entries.insert(name.clone(), Entry { request, state: Stage::Running(end) });
         let (answers, name) = (Arc::clone(self), name.clone());
         Begun::First(Running { answers, name, request, answer: None, _ended: ended })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ReplayCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -234,12 +229,12 @@ impl ReplayCache {
 /// where it begins: as a part of others it would be copied from one to the next.
 pub(super) fn idempotent<'a>(
     answers: &'a Arc<Answers>,
+    gate: &Gate,
     registrations: &[&str],
     request: Request,
     route: Route,
 ) -> BoxFuture<'a, Response> {
-    let may_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
-    if !may_write || native::changes_nothing(request.uri().path()) {
+    if !gate.may_write(&request) {
         return run(route, request).boxed();
     }
     match name(&request) {
@@ -249,7 +244,7 @@ pub(super) fn idempotent<'a>(
         }
         Ok(Some(name)) => {
             // The id now stands for this write, so the same registration must run again.
-            answers.lock().forget(&name);
+            answers.cache.lock().forget(&name);
             tasks::finish(write(route, request)).boxed()
         }
         Err(api_error) => ready(api_error.into_response()).boxed(),
@@ -262,7 +257,7 @@ fn run(mut route: Route, request: Request) -> impl Future<Output = Response> + S
 
 /// Runs a request that may change something, within the permissions of its caller.
 fn write(route: Route, request: Request) -> impl Future<Output = Response> + Send {
-    auth::confined(Caller::of(request.extensions()), run(route, request))
+    auth::gate::confined(Caller::of(request.extensions()), run(route, request))
 }
 
 fn is_registration(request: &Request, registrations: &[&str]) -> bool {
@@ -338,7 +333,7 @@ mod tests {
         assert!(matches!(answers.begin(&name("1"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("running"), 0), Begun::Wait(_)));
         assert!(matches!(answers.begin(&name("0"), 0), Begun::First(_)));
-        let cache = answers.lock();
+        let cache = answers.cache.lock();
         assert_eq!((cache.order.len(), cache.bytes), (MAX_ANSWERS, MAX_ANSWERS));
     }
 
@@ -350,6 +345,6 @@ mod tests {
         }
         assert!(matches!(answers.begin(&name("b"), 0), Begun::Again(_)));
         assert!(matches!(answers.begin(&name("a"), 0), Begun::First(_)));
-        assert_eq!(answers.lock().bytes, MAX_BYTES);
+        assert_eq!(answers.cache.lock().bytes, MAX_BYTES);
     }
 }

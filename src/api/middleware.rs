@@ -116,8 +116,9 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
             }
             let before = local_index(&app, &handler, request.method());
             let work = app.gate.pass(request, |request| {
-                let answers = &app.answers;
-                let local = move |request| idempotent(answers, &REGISTRATIONS, request, route);
+                let (answers, gate) = (&app.answers, &app.gate);
+                let local =
+                    move |request| idempotent(answers, gate, &REGISTRATIONS, request, route);
                 forward::or_local(&app, &handler, request, local)
             });
             (answer(&handler, in_catalog(&app, before, work)).await, true)

@@ -159,12 +159,6 @@ pub struct Check {
     pub interval_seconds: f64,
 }
 
-/// Whether a path changes nothing, whatever the method. Such a request may wait for long, and ends
-/// with its client or its token, whereas a write is always finished.
-pub(super) fn changes_nothing(path: &str) -> bool {
-    path == gate::PATH || path.starts_with(PROBE)
-}
-
 /// The routes of this API.
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -174,7 +168,7 @@ pub(super) fn routes() -> Routes {
             gate::PATH,
             get(rule::READ_SERVICES, gate::ask).on(
                 http::Method::POST,
-                rule::READ_SERVICES,
+                rule::READ_SERVICES.changing_nothing(),
                 gate::webhook,
             ),
         )
@@ -186,7 +180,7 @@ pub(super) fn routes() -> Routes {
         .route(SNAPSHOT, get(rule::ADMIN, snapshot::save))
         .route(REGISTER, put(rule::WRITE_SERVICES, consul::register::owned))
         .route(&format!("{EXPLAIN}{{*id}}"), get(rule::READ_CHECKS, explain::explain))
-        .route(&format!("{PROBE}{{*id}}"), put_or_post(rule::PROBE, probe::now))
+        .route(&format!("{PROBE}{{*id}}"), put_or_post(rule::PROBE.changing_nothing(), probe::now))
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
         .merge(maintenance::routes())

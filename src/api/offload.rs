@@ -7,7 +7,7 @@
 use std::{
     collections::HashMap,
     net::IpAddr,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -23,9 +23,12 @@ use tokio::{
 };
 
 use super::error::{ApiError, ApiResult};
-use crate::store::{
-    PackedCheck,
-    row::{Coordinate, Map, Node, Pair, Service, Session},
+use crate::{
+    model::sync::Mutex,
+    store::{
+        PackedCheck,
+        row::{Coordinate, Map, Node, Pair, Service, Session},
+    },
 };
 
 /// The size in bytes from which a response is large.
@@ -124,7 +127,7 @@ impl Offload {
     }
 
     fn share(&self, client: IpAddr) -> Arc<Semaphore> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shares = self.shares.lock();
         if let Some(share) = shares.get(&client).and_then(Weak::upgrade) {
             return share;
         }
@@ -297,6 +300,6 @@ mod tests {
         drop(copy);
         assert!(offload.room(idle, LARGE).await.unwrap().is_some());
         assert!(offload.room(busy, ALL).await.unwrap().is_some());
-        assert!(offload.shares.lock().unwrap().len() <= 2);
+        assert!(offload.shares.lock().len() <= 2);
     }
 }

@@ -75,7 +75,7 @@ pub(super) struct Limiter {
 }
 
 /// By [`Kind`].
-type Allowances = [Allowance; Kind::ALL.len()];
+type Allowances = [Allowance; Kind::COUNT];
 
 /// The limits of one kind of request.
 #[derive(Debug)]
@@ -103,7 +103,7 @@ impl Limiter {
     pub(super) fn new(limits: &Limits, metrics: &metrics::Daemon) -> Self {
         let shared = Arc::new(Rate::new(limits.requests_per_second, limits.request_burst));
         let allowances = |own: &Kinds| {
-            Kind::ALL.map(|kind| {
+            std::array::from_fn(|at| Kind::ALL[at]).map(|kind| {
                 let limit = own.of(kind).or(limits.kinds.of(kind));
                 let refused = |by| metrics.requests_refused.with_label_values(&[kind.as_str(), by]);
                 Allowance {

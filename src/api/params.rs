@@ -2,12 +2,16 @@
 
 use std::{convert::Infallible, time::Duration};
 
+use arcstr::ArcStr;
 use axum::extract::FromRequestParts;
 
 use http::request::Parts;
 
 use super::error::{ApiError, ApiResult};
 use crate::model::duration::Period;
+
+/// Most characters of a reason for maintenance. Longer ones are cut, since it appears in every view.
+const MAX_REASON: usize = 512;
 
 /// The decoded query parameters of a request, in order.
 #[derive(Debug, Clone, Default)]
@@ -76,8 +80,15 @@ impl Params {
         }
     }
 
+    /// The reason for maintenance; `None` if maintenance is to end.
+    pub(super) fn maintenance_reason(&self, default: &str) -> ApiResult<Option<ArcStr>> {
+        let given = self.get("reason").unwrap_or_default();
+        let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
+        Ok(self.enable()?.then(|| if given.is_empty() { default.into() } else { given.into() }))
+    }
+
     /// The value of `?enable=`, which is required.
-    pub(super) fn enable(&self) -> ApiResult<bool> {
+    fn enable(&self) -> ApiResult<bool> {
         match self.get("enable") {
             None | Some("") => Err(ApiError::bad("Missing value for enable")),
             Some(text) => truth(text)

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{blackbox::config::Config as Blackbox, status_page::StatusPage};
+use super::blackbox::config::Config as Blackbox;
+use crate::sink::links::Links;
 
 /// The result of a reload, for people: what has changed, or what is wrong.
 pub type ReloadReport = Result<String, String>;
@@ -18,10 +19,9 @@ const RELOAD_DEPTH: usize = 4;
 #[derive(Debug, Clone)]
 pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
-    /// The settings of the status page, as of the last reload.
-    pub(crate) status_page: Arc<ArcSwap<StatusPage>>,
-    /// The settings and modules of `/probe`, likewise.
+    /// The settings and modules of `/probe`, as of the last reload.
     pub(crate) blackbox: Arc<ArcSwap<Blackbox>>,
+    pub(crate) links: Arc<ArcSwap<Links>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -40,7 +40,7 @@ pub struct ReloadRequest {
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
     (
-        ReloadHandle { requests: sender, status_page: Arc::default(), blackbox: Arc::default() },
+        ReloadHandle { requests: sender, blackbox: Arc::default(), links: Arc::default() },
         ReloadRequests { requests: receiver },
     )
 }

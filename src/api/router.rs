@@ -30,7 +30,7 @@ use super::{
 use crate::runtime::build;
 
 /// The whole HTTP API.
-pub(super) fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
+pub(crate) fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let (routes, rules) = routes().into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     middleware::around(routes.fallback(unknown), &app).with_state(app)
@@ -49,7 +49,7 @@ pub(super) fn routes() -> Routes {
 }
 
 /// What `listen.metrics` serves.
-pub(super) fn monitoring_router(
+pub(crate) fn monitoring_router(
     view: DaemonView,
     limits: &Limits,
     stop: CancellationToken,
@@ -63,7 +63,7 @@ pub(super) fn monitoring_router(
 }
 
 /// What `heartbeat_listen` serves.
-pub(super) fn heartbeat_router(
+pub(crate) fn heartbeat_router(
     view: DaemonView,
     limits: &Limits,
     stop: CancellationToken,

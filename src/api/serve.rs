@@ -44,8 +44,7 @@ use super::{
     grpc,
     limits::Limits,
     peer::Peer,
-    router,
-    socket::Socket,
+    socket::{Socket, is_one_clients},
     tls::{Acceptor, ClientNames},
     view::DaemonView,
 };
@@ -87,37 +86,16 @@ pub(crate) struct Listener {
     pub(crate) tls: Option<Acceptor>,
 }
 
-/// Serves the HTTP API and `/metrics` until `stop`, and then until the last request is answered.
+/// Serves a router of [`super::router`] until `stop`, and then until the last request is answered.
 pub(crate) async fn http_on(
     listener: Listener,
+    router: fn(DaemonView, &Limits, CancellationToken) -> Router,
     view: DaemonView,
     limits: Limits,
     stop: CancellationToken,
 ) {
     let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::router(view, &limits, stop.clone()), stop).await;
-}
-
-/// Like [`http_on`], but serves only `/metrics`, `/-/healthy`, `/-/ready` and the status page.
-pub(crate) async fn metrics(
-    listener: Listener,
-    view: DaemonView,
-    limits: Limits,
-    stop: CancellationToken,
-) {
-    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::monitoring_router(view, &limits, stop.clone()), stop).await;
-}
-
-/// Like [`http_on`], but takes only the reports of scheduled jobs.
-pub(crate) async fn heartbeats(
-    listener: Listener,
-    view: DaemonView,
-    limits: Limits,
-    stop: CancellationToken,
-) {
-    let room = ConnectionLimit::new(&limits, &view.metrics, listener.too_many());
-    http1(listener, room, router::heartbeat_router(view, &limits, stop.clone()), stop).await;
+    http1(listener, room, router(view, &limits, stop.clone()), stop).await;
 }
 
 /// Like [`http_on`], for a server that is not the daemon, with the default limits.
@@ -301,24 +279,13 @@ async fn accept(
             }
             Some((stream, Peer(client), (free, slot)))
         }
-        Err(error) if is_one_connections(&error) => None,
+        Err(error) if is_one_clients(&error) => None,
         Err(error) => {
             warn!(%error, "Cannot accept connections");
             sleep(ACCEPT_BACKOFF).await;
             None
         }
     }
-}
-
-/// Whether only the connection being accepted is lost, so that the next accept may well succeed.
-fn is_one_connections(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionRefused
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::Interrupted
-    )
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {

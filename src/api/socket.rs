@@ -11,6 +11,14 @@ use tokio::{
     net::TcpStream,
 };
 
+/// Whether an error of a listener is about one client only, so that the next may well be served.
+pub(super) fn is_one_clients(error: &io::Error) -> bool {
+    use io::ErrorKind as Kind;
+    let kind = error.kind();
+    matches!(kind, Kind::ConnectionAborted | Kind::ConnectionRefused | Kind::ConnectionReset)
+        || matches!(kind, Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::Interrupted)
+}
+
 /// A TCP connection. hyper hands over all it writes as a list of buffers, which for most responses
 /// has a single one. The kernel takes that faster by itself.
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! The state that all handlers share.
 
 use super::{
-    auth::{Gate, rule::Rules},
+    auth::{gate::Gate, rule::Rules},
     blocking::{ResponseCache, Waiters},
     fired::Fired,
     idempotency,
@@ -9,6 +9,7 @@ use super::{
     offload::Offload,
     overload::Limiter,
     places::HttpPlaces,
+    revisions::Revisions,
     view::DaemonView,
 };
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub(super) struct App {
     pub(super) cache: ResponseCache,
     pub(super) offload: Offload,
     pub(super) fired: Fired,
-    pub(super) revisions: Arc<super::native::gate::Revisions>,
+    pub(super) revisions: Arc<Revisions>,
     pub(super) answers: Arc<idempotency::Answers>,
     pub(super) stop: CancellationToken,
 }

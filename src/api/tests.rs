@@ -32,7 +32,8 @@ use crate::{
             Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance,
             Registration, checkpoint::Checkpoint,
         },
-        incidents::Local,
+        incidents::Incidents,
+        services::Local,
     },
     probe::{self, Probe},
     runtime::{log::Streams, tasks::Tasks},
@@ -242,10 +243,19 @@ impl Rig {
         self.settle();
     }
 
-    /// Derives the incidents from the statuses as they are.
-    fn derive_incidents(&self) {
-        let population = Local::new(Arc::clone(&self.view.check_table));
-        self.view.incidents.update(&population, false, &self.view.metrics.incidents);
+    /// Derives the verdicts, the incidents and the status page from the statuses as they are.
+    fn sample(&self) {
+        self.sample_into(&self.view.incidents);
+    }
+
+    fn sample_without_incidents(&self) {
+        self.sample_into(&Incidents::default());
+    }
+
+    fn sample_into(&self, incidents: &Incidents) {
+        let DaemonView { services, check_table, metrics, .. } = &self.view;
+        services.sample(&Local::new(Arc::clone(check_table)), incidents, false, &metrics.incidents);
+        services.record(crate::model::clock::now());
     }
 
     fn pass(&self, instance: &str) {

@@ -6,10 +6,7 @@ use arcstr::ArcStr;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle,
-    status_page::board::Board,
-};
+use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
 use crate::{
     agent::{
         Agent,
@@ -20,7 +17,7 @@ use crate::{
     cluster::{Cluster, shared::SharedChecks},
     judge::self_health::SelfHealth,
     model::clock::Timestamp,
-    monitor::{checks::CheckTable, events, incidents::Incidents},
+    monitor::{checks::CheckTable, events, incidents::Incidents, services::Services},
     outbound::datacenters::Datacenters,
     runtime::{log::Streams, metrics},
     store::{Store, Tables, expiry::Renewer},
@@ -45,7 +42,7 @@ pub(crate) struct DaemonView {
     /// Recent transitions.
     pub(crate) events: events::Log,
     pub(crate) incidents: Incidents,
-    pub(crate) status_board: Arc<Board>,
+    pub(crate) services: Arc<Services>,
     /// Live streams of the daemon's own log.
     pub(crate) log: Streams,
     /// Metrics about the daemon itself.

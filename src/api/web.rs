@@ -1,6 +1,6 @@
 //! The web page: HTML that is rendered here, and that a script keeps up to date by fetching it again.
 //!
-//! Handlers of [`routes`] learn of services and instances only through a [`Directory`], which hides
+//! Handlers of [`routes`] learn of services and instances only through a [`directory::Directory`], which hides
 //! those that the caller may not see. Those of [`public_routes`] show only what the
 //! [`StatusPage`](super::StatusPage) names. All links are relative and names are in the query, so the page works behind
 //! a path prefix and with any name.
@@ -27,7 +27,7 @@ mod asset;
 pub(super) mod badge;
 mod catalog;
 mod chart;
-mod directory;
+pub(super) mod directory;
 mod evidence;
 pub(super) mod filter;
 mod format;
@@ -40,9 +40,8 @@ mod prose;
 mod row;
 pub(super) mod service;
 mod status;
+mod tally;
 mod xml;
-
-pub(super) use directory::Directory;
 
 /// The longest wait for a change. Latencies and ages change without one.
 const REFRESH: Duration = Duration::from_secs(4);

@@ -1,6 +1,6 @@
 //! The released forms of probes and their settings.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use prometheus::IntGauge;
 
@@ -142,11 +142,6 @@ impl Protocol {
 
     fn of(own: ProbeType) -> Self {
         Self::named(own.as_str()).unwrap_or(Self::Tcp)
-    }
-
-    /// The protocol with this name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|protocol| protocol.as_str() == name)
     }
 
     /// The protocols that are probed; for the others, results are pushed.

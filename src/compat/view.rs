@@ -14,6 +14,7 @@ use crate::{
     },
     api::{
         DaemonView, Limits, OnDemand, Readiness, ReloadHandle, auth,
+        router::router,
         serve::{Listener, grpc_on, http_on},
     },
     judge::self_health::SelfHealth,
@@ -90,7 +91,7 @@ impl From<View> for DaemonView {
             tracer: view.tracer,
             started: view.started,
             incidents: Incidents::default(),
-            status_board: Arc::default(),
+            services: Arc::default(),
             listeners: None,
             datacenters: Arc::default(),
             cluster: None,
@@ -105,7 +106,7 @@ pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: Cance
     // The API takes maintenance with a duration, and no daemon is there to end it.
     let ending = Arc::clone(&view.maintenance).run();
     tokio::select! {
-        () = http_on(Listener { socket: listener, tls: None }, view, limits, stop) => {}
+        () = http_on(Listener { socket: listener, tls: None }, router, view, limits, stop) => {}
         () = ending => {}
     }
 }

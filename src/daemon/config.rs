@@ -40,7 +40,7 @@ mod text;
 mod urls;
 mod validate;
 
-use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 #[doc(hidden)]
 pub use self::detection_time as noticed;
@@ -101,20 +101,12 @@ pub(crate) struct Accepted {
 }
 
 /// An invalid configuration.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{problems}")]
 pub struct Rejected {
     /// All problems, including warnings; at least one is an error.
     pub problems: Report,
 }
-
-/// Formats the whole report as plain text.
-impl fmt::Display for Rejected {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.problems.fmt(f)
-    }
-}
-
-impl std::error::Error for Rejected {}
 
 fn assemble(
     source: &Arc<Source>,

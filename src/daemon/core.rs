@@ -23,6 +23,7 @@ use crate::{
         checks::{CheckTable, Command, CommandSenders},
         events,
         incidents::Incidents,
+        services::Services,
     },
     outbound::{Outbound, datacenters::Datacenters},
     probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
@@ -68,6 +69,7 @@ pub(super) struct Core {
     pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
+    pub(super) services: Arc<Services>,
     pub(super) metrics: metrics::Daemon,
     pub(super) outbound: Outbound,
     pub(super) self_health: SelfHealth,
@@ -119,6 +121,7 @@ impl Core {
         let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
         let agent = Arc::new(agent);
         let core = Self {
+            services: Arc::default(),
             incidents: Incidents::new(maintenance.mutes.clone(), has_pods),
             maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
@@ -278,7 +281,7 @@ impl Core {
             check_table: Arc::clone(&self.check_table),
             events: self.events.clone(),
             incidents: self.incidents.clone(),
-            status_board: Arc::default(),
+            services: Arc::clone(&self.services),
             log,
             metrics: self.metrics.clone(),
             self_health: self.self_health.clone(),

@@ -25,14 +25,12 @@ use crate::{
         Outbound,
         http::{Client, Destination},
     },
-    runtime::metrics::incidents::IncidentMetrics,
     sink::{
         AlertingConfig, Hook,
         alertmanager::{Alerter, Place, Rules},
         links::Links,
         messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
-        standings,
         webhook::Poster,
     },
     source::kubernetes,
@@ -46,8 +44,6 @@ pub(super) enum Receiver {
     /// The same, and `alerting.check_down`.
     Messages(Box<Hook>, usize, Format, Links, Option<bool>),
     Alertmanagers(Vec<Destination>, Box<AlertingConfig>),
-    /// Prometheus' rules, by way of metrics.
-    Rules(Links),
     /// Finds the checks without a result, for transitions and Alertmanagers.
     Survey,
 }
@@ -55,7 +51,7 @@ pub(super) enum Receiver {
 /// The receivers of a configuration. Reads their files.
 pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     let (alerting, mut hooks) = (&config.alerting, Vec::<Hook>::new());
-    let mut all = vec![Receiver::Rules(alerting.links())];
+    let mut all = Vec::new();
     for webhook in &config.webhooks {
         let hook = webhook.read()?;
         let nth = hooks.iter().filter(|earlier| earlier.shares_outbox_name(&hook)).count();
@@ -91,7 +87,6 @@ pub(super) struct Receivers {
     /// With the time after which a daemon that has failed leaves them.
     elections: Option<(Arc<dyn Elections>, Duration)>,
     outbound: Outbound,
-    incident_metrics: IncidentMetrics,
     data_dir: PathBuf,
     node_name: String,
     /// Whether the daemon knows of all instances of its services.
@@ -127,7 +122,6 @@ impl Receivers {
                 .zip(config.cluster.as_ref())
                 .map(|(shared, cluster)| (shared as _, cluster.lease.get())),
             outbound: core.outbound.clone(),
-            incident_metrics: core.metrics.incidents.clone(),
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),
             sees_all: !config.kubernetes.enabled,
@@ -138,7 +132,8 @@ impl Receivers {
     /// Applies every new list until the daemon stops, and then waits for all tasks.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<Receiver>>) {
         loop {
-            let ended = select_all(self.running.iter_mut().map(|it| it.task.join_next().boxed()));
+            let ended = self.running.iter_mut().map(|it| it.task.join_next().boxed());
+            let ended = select_all(ended.chain([std::future::pending().boxed()]));
             let ended = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
@@ -217,11 +212,6 @@ impl Receivers {
             Receiver::Alertmanagers(destinations, config) => {
                 let clients = destinations.iter().map(client).collect();
                 Box::pin(self.alerter(&config).run(clients, events(), stop))
-            }
-            Receiver::Rules(links) => {
-                let exporting =
-                    standings::export(self.incidents.clone(), self.incident_metrics.clone(), links);
-                stop.run_until_cancelled_owned(exporting).map(drop).boxed()
             }
             Receiver::Survey => {
                 Box::pin(async move { _ = stop.run_until_cancelled(observed.survey()).await })

@@ -35,11 +35,13 @@ use crate::{
         jobs::Jobs,
         upkeep::{TagExpiry, maintenance::Planner},
     },
-    api::{ReloadHandle, ReloadRequests, StatusPage, auth::Access},
+    api::{ReloadHandle, ReloadRequests, auth::Access},
     daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files},
     model::clock,
     monitor::checks::{Difference, Registration},
+    monitor::services::Services,
     runtime::{log, metrics, tasks::Tasks},
+    sink::links::Links,
     source::sharding::{self, Sharding},
 };
 
@@ -71,7 +73,8 @@ pub struct Reloader {
     access: Access,
     filters: watch::Sender<super::filters::Filters>,
     receivers: watch::Sender<Vec<Receiver>>,
-    status_page: Arc<ArcSwap<StatusPage>>,
+    services: Arc<Services>,
+    links: Arc<ArcSwap<Links>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
@@ -128,7 +131,8 @@ impl Reloader {
             remote: None,
             unread_remote: None,
             sharded: None,
-            status_page: Arc::default(),
+            services: Arc::default(),
+            links: Arc::default(),
             blackbox: Arc::default(),
             access: Access::default(),
             filters: watch::Sender::default(),
@@ -193,12 +197,22 @@ impl Reloader {
         }
     }
 
-    /// Gives the API the settings of the status page and of `/probe`, now and with every reload.
-    pub(super) fn supply_status_page(&mut self, api: &ReloadHandle, config: &Settings) {
-        self.blackbox = Arc::clone(&api.blackbox);
+    /// Passes on the settings of the status page and of `/probe`, now and with every reload.
+    pub(super) fn supply(
+        &mut self,
+        api: &ReloadHandle,
+        services: &Arc<Services>,
+        config: &Settings,
+    ) {
+        (self.blackbox, self.links) = (Arc::clone(&api.blackbox), Arc::clone(&api.links));
+        self.services = Arc::clone(services);
+        self.pass_on(config);
+    }
+
+    fn pass_on(&self, config: &Settings) {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
-        self.status_page = Arc::clone(&api.status_page);
-        self.status_page.store(Arc::new(config.status_page.clone()));
+        self.links.store(Arc::new(config.alerting.links()));
+        self.services.configure(config.status_page.clone());
     }
 
     /// The configuration with the last good copy of the remote one, if there is one.
@@ -385,7 +399,7 @@ impl Reloader {
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));
         parts.agent.admission.allow_programs(config.checks.exec.allows_api());
-        self.blackbox.store(Arc::new(config.blackbox.clone()));
+        self.pass_on(&config);
         parts.agent.publisher.configure_holds(&config.guard, &config.damping);
         parts.agent.local.check_table.record(&config.recording);
         match receivers::of(&config) {
@@ -395,7 +409,6 @@ impl Reloader {
         }
         parts.tag_expiry.configure(config.tag_expiry.clone());
         parts.maintenance.configure(config.maintenance_windows.clone());
-        self.status_page.store(Arc::new(config.status_page.clone()));
         let unread = self.unread_remote.take_if(|_| self.inputs.remote.is_some());
         if unread.is_some() {
             parts.reconciler().spare_none();

@@ -39,9 +39,10 @@ pub(super) async fn start(
         Err(error) => warn!(error, "Nothing is traced: the OTEL_ variables cannot be used"),
     }
     core.check_table.record(&config.recording);
-    recording::file::load(core.check_table.recorder(), &config.data_dir);
-    let (check_table, folder) = (Arc::clone(&core.check_table), config.data_dir.clone());
-    tasks.spawn("recording", recording::file::keep(check_table, folder, stop.clone()));
+    let (check_table, file) =
+        (Arc::clone(&core.check_table), recording::file::at(&config.data_dir));
+    recording::file::load(check_table.recorder(), &file);
+    tasks.spawn("recording", recording::file::keep(check_table, file, stop.clone()));
     let parts = (Arc::clone(&core.catalog), Arc::clone(&core.check_table));
     let watching = filters::watch(reloader.filters(), core.readiness.subscribe(), parts);
     tasks.spawn_until(stop, "filters", watching);

@@ -128,26 +128,21 @@ impl CheckDefinition {
         const NONE: &str = "a check needs one of `http`, `tcp`, `udp`, `grpc`, `args`, `h2ping`, \
                             `ttl`, `alias_service` and `alias_node`";
         let kind = self.kind().ok_or_else(|| Invalid::new("", NONE, "has none of them"))?;
-        match kind {
-            Kind::Script if programs == Programs::Refused => Err(Invalid::new(
+        if kind == Kind::Script && programs == Programs::Refused {
+            return Err(Invalid::new(
                 kind.fields()[0],
                 "checks that run programs are not allowed",
                 "would run with the daemon's privileges",
-            )),
-            Kind::Docker | Kind::OsService => Err(Invalid::new(
+            ));
+        }
+        if matches!(kind, Kind::Docker | Kind::OsService) {
+            return Err(Invalid::new(
                 kind.fields()[0],
                 format!("{} checks are not supported", kind.as_str()),
                 "this check is ignored",
-            )),
-            Kind::Ttl
-            | Kind::Http
-            | Kind::Tcp
-            | Kind::Udp
-            | Kind::Grpc
-            | Kind::Script
-            | Kind::H2ping
-            | Kind::Alias => Ok(kind),
+            ));
         }
+        Ok(kind)
     }
 
     /// The spec of a check whose results are reported instead of probed.
@@ -183,17 +178,10 @@ impl CheckDefinition {
         let none =
             || Invalid::new("interval", "a check needs an `interval` above zero", "has none");
         let interval = set(self.interval).ok_or_else(none)?.max(Self::MIN_INTERVAL);
-        let timeout = set(self.timeout).unwrap_or(match kind {
-            Kind::Script => DEFAULT_TIMEOUT_OF_PROGRAMS,
-            Kind::Ttl
-            | Kind::Http
-            | Kind::Tcp
-            | Kind::Udp
-            | Kind::Grpc
-            | Kind::Docker
-            | Kind::OsService
-            | Kind::H2ping
-            | Kind::Alias => DEFAULT_TIMEOUT,
+        let timeout = set(self.timeout).unwrap_or(if kind == Kind::Script {
+            DEFAULT_TIMEOUT_OF_PROGRAMS
+        } else {
+            DEFAULT_TIMEOUT
         });
         for (field, value) in [("interval", interval), ("timeout", timeout)] {
             Schedule::validate(value).map_err(|rule| Invalid {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::scalar::{Time, parsed, text};
 use crate::{
     judge::Verdict,
-    model::{CheckId, InstanceId},
+    model::{CheckId, InstanceId, closed_set},
     probe::{Dialect, ProbeType},
 };
 
@@ -121,29 +121,30 @@ impl From<Status> for Verdict {
     }
 }
 
-/// How a check gets its results.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
-    /// By reports, which must arrive in time.
-    Ttl,
-    /// By an HTTP request.
-    Http,
-    /// By a TCP connection.
-    Tcp,
-    /// By a UDP datagram.
-    Udp,
-    /// By the gRPC health protocol.
-    Grpc,
-    /// By a command in a container.
-    Docker,
-    /// By the state of an operating system service.
-    OsService,
-    /// By a command that runs with the daemon's privileges.
-    Script,
-    /// By an HTTP/2 ping.
-    H2ping,
-    /// By following other checks.
-    Alias,
+closed_set! {
+    /// How a check gets its results.
+    pub Kind {
+        /// By reports, which must arrive in time.
+        Ttl = "ttl",
+        /// By an HTTP request.
+        Http = "http",
+        /// By a TCP connection.
+        Tcp = "tcp",
+        /// By a UDP datagram.
+        Udp = "udp",
+        /// By the gRPC health protocol.
+        Grpc = "grpc",
+        /// By a command in a container.
+        Docker = "docker",
+        /// By the state of an operating system service.
+        OsService = "os_service",
+        /// By a command that runs with the daemon's privileges.
+        Script = "script",
+        /// By an HTTP/2 ping.
+        H2ping = "h2ping",
+        /// By following other checks.
+        Alias = "alias",
+    }
 }
 
 /// The order in which Consul's agent prefers kinds if a check has several.
@@ -195,22 +196,6 @@ pub enum InvalidCheck {
 }
 
 impl Kind {
-    /// Consul's name for this kind.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Ttl => "ttl",
-            Self::Http => "http",
-            Self::Tcp => "tcp",
-            Self::Udp => "udp",
-            Self::Grpc => "grpc",
-            Self::Docker => "docker",
-            Self::OsService => "os_service",
-            Self::Script => "script",
-            Self::H2ping => "h2ping",
-            Self::Alias => "alias",
-        }
-    }
-
     /// Whether results are reported to us instead of probed.
     pub const fn is_pushed(self) -> bool {
         matches!(self, Self::Ttl | Self::Alias)

@@ -1,7 +1,5 @@
 //! Predicts how many more results of one kind would change a verdict. Pure.
 
-use std::fmt;
-
 use super::{Counting, Machine, Thresholds, Verdict};
 use crate::model::closed_set;
 

@@ -26,8 +26,9 @@ pub(crate) use self::{
     cause::list,
     history::{History, RELAPSE},
     sample::Sample,
-    standing::{Standing, Standings},
+    standing::{FailingService, FailingServices},
 };
+use crate::model::closed_set;
 
 /// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
 pub(crate) type Millis = i64;
@@ -110,25 +111,16 @@ pub(crate) struct Entry {
     pub(crate) step: Step,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Step {
-    Failed,
-    Recovered,
-    /// Nothing fails and nothing passes: its instances are gone or in maintenance.
-    Removed,
-    /// It still fails, in another incident.
-    Moved,
-}
-
-impl Step {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Failed => "failed",
-            Self::Recovered => "recovered",
-            Self::Removed => "removed",
-            Self::Moved => "moved",
-        }
+closed_set! {
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub(crate) Step {
+        Failed = "failed",
+        Recovered = "recovered",
+        /// Nothing fails and nothing passes: its instances are gone or in maintenance.
+        Removed = "removed",
+        /// It still fails, in another incident.
+        Moved = "moved",
     }
 }
 

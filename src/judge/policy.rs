@@ -18,7 +18,7 @@
 //! No I/O, no clock, no log: times are passed in as durations since a fixed start. Asking twice
 //! gives the same answer, so after a failed write the caller can simply ask again.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use crate::{
     judge::{Verdict, self_health::Confidence},

@@ -6,19 +6,22 @@
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
+use crate::model::closed_set;
 
-/// What one daemon says about a check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Vote {
-    Passing,
-    Warning,
-    Critical,
-    /// Its probes say nothing about the target.
-    Abstain,
-    /// It has not voted yet.
-    #[default]
-    Pending,
+closed_set! {
+    /// What one daemon says about a check.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Vote {
+        Passing = "passing",
+        Warning = "warning",
+        Critical = "critical",
+        /// Its probes say nothing about the target.
+        Abstain = "abstain",
+        /// It has not voted yet.
+        #[default]
+        Pending = "pending",
+    }
 }
 
 impl Vote {
@@ -28,16 +31,6 @@ impl Vote {
             Verdict::Passing => Self::Passing,
             Verdict::Warning => Self::Warning,
             Verdict::Critical => Self::Critical,
-        }
-    }
-
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Passing => "passing",
-            Self::Warning => "warning",
-            Self::Critical => "critical",
-            Self::Abstain => "abstain",
-            Self::Pending => "pending",
         }
     }
 

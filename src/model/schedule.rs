@@ -1,6 +1,6 @@
 //! The schedule of a check, and how results affect it.
 
-use std::{fmt, num::NonZeroU32, time::Duration};
+use std::{num::NonZeroU32, time::Duration};
 
 use crate::model::duration::Period;
 

@@ -33,8 +33,7 @@ use crate::{
         sync::{Mutex, RwLock},
     },
     monitor::{
-        availability::Availability, checks::checkpoint::log::Recent, latency::Latencies,
-        recording::Recorder, state::ClassState,
+        checks::checkpoint::log::Recent, latency::Latencies, recording::Recorder, state::ClassState,
     },
     probe::{Endpoint, Probe},
 };
@@ -190,7 +189,6 @@ pub struct CheckTable {
     recent: Recent,
     graces: Graces,
     outbox: Outbox,
-    availability: Availability,
     latencies: Latencies,
     recorder: Recorder,
 }
@@ -208,7 +206,6 @@ impl CheckTable {
             recent: Recent::default(),
             graces: Graces::default(),
             outbox: Outbox::new(commands),
-            availability: Availability::default(),
             latencies: Latencies::default(),
             recorder: Recorder::default(),
         }
@@ -357,11 +354,6 @@ impl CheckTable {
     /// The results that have not been written to the logs yet.
     pub const fn recent(&self) -> &Recent {
         &self.recent
-    }
-
-    /// How long each service has been up and down.
-    pub(crate) const fn availability(&self) -> &Availability {
-        &self.availability
     }
 
     /// How long the probes of each service have taken.

@@ -8,7 +8,6 @@
 
 use std::{
     collections::BTreeMap,
-    panic::resume_unwind,
     path::PathBuf,
     sync::{
         Arc,
@@ -18,20 +17,22 @@ use std::{
 };
 
 use tokio::{
-    task::{spawn_blocking, yield_now},
+    task::yield_now,
     time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
 use super::{
     availability::Window,
     checks::{CheckTable, InstanceRef},
 };
-use crate::model::{
-    ServiceName,
-    clock::{self, Timestamp},
-    sync::Mutex,
+use crate::{
+    model::{
+        ServiceName,
+        clock::{self, Timestamp},
+        sync::Mutex,
+    },
+    runtime::tasks::blocking,
 };
 
 mod file;
@@ -205,8 +206,8 @@ fn begin(buckets: &mut Vec<Bucket>, new: Bucket, window: Window, now: Timestamp)
 
 /// Continues the latencies that are saved in a data directory, until `stop`.
 pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
-    let (latencies, from) = (check_table.latencies(), directory.clone());
-    let saved = blocking(move || file::load(&from)).await;
+    let (latencies, file) = (check_table.latencies(), file::at(&directory));
+    let saved = blocking(move || file::load(&file::at(&directory))).await;
     latencies.0.lock().extend(saved);
     let mut saved_at = Instant::now();
     loop {
@@ -218,17 +219,11 @@ pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: 
         latencies.forget(now);
         if is_last || saved_at.elapsed() >= SAVE_EVERY {
             saved_at = Instant::now();
-            let (table, to) = (Arc::clone(&check_table), directory.clone());
-            if let Err(error) = blocking(move || file::save(table.latencies(), &to)).await {
-                warn!(%error, file = file::NAME, "Cannot save the latency of services");
-            }
+            let table = Arc::clone(&check_table);
+            file.store(move |to| file::save(table.latencies(), to)).await;
         }
         if is_last {
             return;
         }
     }
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn_blocking(work).await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()))
 }

@@ -7,9 +7,10 @@ use arcstr::ArcStr;
 
 use crate::model::pattern;
 
-/// Instances by their service and tags. An empty list stands for any.
+/// The instances of a window, by their service and tags. An empty list stands for any.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Selector {
+    pub(crate) window: String,
     /// Names, and patterns such as `shop-*`.
     pub(crate) services: Vec<String>,
     pub(crate) tags: Vec<String>,
@@ -18,6 +19,14 @@ pub(crate) struct Selector {
 /// A handle to the selectors in force. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Mutes(Arc<ArcSwap<Vec<Selector>>>);
+
+/// The muting windows that are open at one moment.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Windows {
+    pub(crate) all: Arc<Vec<Selector>>,
+    /// Those that the status page names.
+    pub(crate) announced: Vec<Selector>,
+}
 
 impl Mutes {
     pub(crate) fn set(&self, selectors: Vec<Selector>) {
@@ -29,15 +38,20 @@ impl Mutes {
         self.0.load().iter().any(|selector| selector.has_service(service))
     }
 
-    pub(crate) fn cover(&self, service: &str, tags: impl Fn() -> Vec<ArcStr>) -> bool {
-        let is_tagged = |wanted: &[String]| {
-            wanted.is_empty() || tags().iter().any(|tag| wanted.iter().any(|it| it == tag.as_str()))
-        };
-        self.0.load().iter().any(|it| it.has_service(service) && is_tagged(&it.tags))
+    /// `announced` has names and patterns.
+    pub(crate) fn open(&self, announced: &[String]) -> Windows {
+        let all = self.0.load_full();
+        let named = all.iter().filter(|it| pattern::any_matches(announced, &it.window));
+        Windows { announced: named.cloned().collect(), all }
     }
 }
 
 impl Selector {
+    pub(crate) fn covers(&self, service: &str, tags: impl Fn() -> Vec<ArcStr>) -> bool {
+        let is_wanted = |tag: &ArcStr| self.tags.iter().any(|it| it == tag.as_str());
+        self.has_service(service) && (self.tags.is_empty() || tags().iter().any(is_wanted))
+    }
+
     fn has_service(&self, service: &str) -> bool {
         self.services.is_empty() || pattern::any_matches(&self.services, service)
     }

@@ -5,7 +5,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
@@ -216,7 +216,7 @@ impl Recorder {
     /// Takes the entry of a check, if its service is recorded or watched. If not, the class is left with
     /// the extras `otherwise`.
     pub(super) fn add(&self, check: &Check, otherwise: Extras, entry: impl FnOnce() -> Entry) {
-        let taps = &mut *self.taps();
+        let taps = &mut *self.0.lock();
         taps.admit(&check.service);
         let Taps { rings, watches, .. } = taps;
         watches.retain(|(_, watch)| !watch.is_closed());
@@ -238,16 +238,12 @@ impl Recorder {
 
     /// The entries of a service, oldest first; `None` if it is not recorded.
     pub(crate) fn entries(&self, service: &ServiceName) -> Option<Vec<Entry>> {
-        let taps = self.taps();
+        let taps = self.0.lock();
         Some(taps.rings.get(service)?.entries.iter().map(|(entry, _)| entry.clone()).collect())
     }
 
     fn services(&self) -> Vec<ServiceName> {
-        self.taps().rings.keys().cloned().collect()
-    }
-
-    fn taps(&self) -> MutexGuard<'_, Taps> {
-        self.0.lock()
+        self.0.lock().rings.keys().cloned().collect()
     }
 }
 
@@ -256,7 +252,7 @@ impl CheckTable {
     pub(crate) fn record(&self, config: &Config) {
         let present = self.services();
         {
-            let taps = &mut *self.recorder().taps();
+            let taps = &mut *self.recorder().0.lock();
             taps.config = config.clone();
             taps.rings.retain(|name, _| pattern::any_matches(&config.services, name.as_str()));
             let named = config.services.iter().filter(|name| !pattern::has_wildcard(name));
@@ -281,7 +277,7 @@ impl CheckTable {
     pub(crate) fn watch_results(&self, service: &ServiceName) -> Option<mpsc::Receiver<Entry>> {
         let (sender, receiver) = mpsc::channel(WATCH_DEPTH);
         {
-            let watches = &mut self.recorder().taps().watches;
+            let watches = &mut self.recorder().0.lock().watches;
             watches.retain(|(_, watch)| !watch.is_closed());
             if watches.len() >= MOST_WATCHES {
                 return None;

@@ -7,7 +7,7 @@
 //! Unless it overrides that, a type is shown as `host:port` (`words.rs`), and keeps neither a connection
 //! nor a TLS session between probes (`target_cache.rs`).
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use super::{
     Alias, Dialect, Endpoint, Malformed, Network, PrepareError, Probe, Target, blackbox,
@@ -216,10 +216,6 @@ pub(super) fn schemes() -> String {
 }
 
 impl ProbeType {
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|probe_type| probe_type.as_str() == name)
-    }
-
     /// Those that are probed; for the others, results are pushed.
     pub(crate) fn probed() -> impl Iterator<Item = Self> {
         Self::ALL.iter().copied().filter(|probe_type| probe_type.is_probed())

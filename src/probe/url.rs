@@ -9,13 +9,14 @@ use super::{
     endpoint::{Endpoint, Host, HostError},
     http,
 };
-use crate::model::schema::try_from_string;
+use crate::model::{closed_set, schema::try_from_string};
 
-/// Whether HTTP goes over TLS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scheme {
-    Http,
-    Https,
+closed_set! {
+    /// Whether HTTP goes over TLS.
+    pub(super) Scheme {
+        Http = "http",
+        Https = "https",
+    }
 }
 
 /// An `http:` or `https:` URL without user name, password and fragment.
@@ -80,13 +81,6 @@ pub(super) fn parse(text: &str) -> Result<Url, UrlError> {
 }
 
 impl Scheme {
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-        }
-    }
-
     pub(super) fn default_port(self) -> u16 {
         match self {
             Self::Http => 80,

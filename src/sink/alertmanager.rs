@@ -27,6 +27,7 @@ mod doubts;
 mod findings;
 mod incident;
 mod ledger;
+mod page;
 mod peer;
 mod reachability;
 mod receipts;
@@ -49,12 +50,12 @@ use self::{
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
-    judge::incident::Standings,
+    judge::incident::FailingServices,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
         events::{Event, Missed, Subscription},
-        incidents::{Incidents, Present},
+        incidents::{IncidentState, Incidents},
     },
     outbound::http::Client,
     runtime::{
@@ -109,9 +110,9 @@ struct Triggers {
     events: Subscription,
     resend: Interval,
     review: Interval,
-    incidents: watch::Receiver<Arc<Present>>,
+    incidents: watch::Receiver<Arc<IncidentState>>,
     /// As they were at the last change.
-    standings: Arc<Standings>,
+    standings: Arc<FailingServices>,
 }
 
 impl Triggers {
@@ -346,14 +347,17 @@ impl Alerter {
             let instances = self.observed.check_table.service(service.as_str());
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
+            let (paged, graces) =
+                (ledger.paged_checks(&service), self.observed.check_table.graces());
+            let (instances, shared) = (&instances[..], &shared[..]);
             let seen =
-                Service { instances: &instances, shared: &shared, snapshot: &snapshot, doubts };
+                Service { instances, shared, snapshot: &snapshot, doubts, graces, paged: &paged };
             let was_withheld = withheld.remove(&service);
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = self.rules.evaluate(seen, recovered, now);
                 let context = Context {
                     service: &service,
-                    instances: &instances,
+                    instances,
                     incidents: &self.incidents,
                     ledger,
                     pages: self.rules.check_down,

@@ -97,8 +97,8 @@ pub(crate) struct WebhookConfig {
     pub(crate) format: FormatName,
     /// The only services that it is told of, by name or by a pattern such as `shop-*`. Default: all.
     pub(crate) services: Vec<String>,
-    /// With `critical`, it is told only of incidents in which more than half of a service's instances
-    /// fail. Default: `critical` for `pagerduty`, otherwise `warning`.
+    /// With `critical`, it is told only of incidents in which a service
+    /// [pages](concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
     pub(crate) min_severity: Option<Severity>,
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.

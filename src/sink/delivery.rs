@@ -13,7 +13,7 @@ use std::{
     fmt::{Debug, Display},
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Duration,
@@ -36,8 +36,12 @@ mod tests;
 use self::{file::Saved, outbox::Entry};
 pub(super) use self::{file::path, outbox::Outbox};
 use crate::{
+    model::sync::Mutex,
     outbound::http::Error,
-    runtime::metrics::{outbound::Notifications, set_count},
+    runtime::{
+        files::StateFile,
+        metrics::{outbound::Notifications, set_count},
+    },
 };
 
 /// The size of a batch: a quarter of what nginx accepts by default.
@@ -106,7 +110,7 @@ pub(super) struct Delivery<N: Notification> {
     /// The receiver in the log.
     name: String,
     outbox: Mutex<Outbox<N>>,
-    file: PathBuf,
+    file: StateFile,
     /// Wakes the sender, and the saver.
     to_send: Notify,
     to_save: Notify,
@@ -129,7 +133,8 @@ struct Sender {
 impl<N: Notification> Delivery<N> {
     /// Continues with what the file has.
     pub(super) async fn open(name: &str, file: PathBuf, metrics: Notifications) -> Self {
-        let outbox = file::load::<N>(&file).await;
+        let file = StateFile::new(file, file::VERSION);
+        let outbox = file::load::<N>(file.clone()).await;
         set_count(&metrics.queue_capacity, N::CAPACITY);
         set_count(&metrics.queue_length, outbox.len());
         Self {
@@ -178,7 +183,7 @@ impl<N: Notification> Delivery<N> {
     }
 
     pub(super) fn outbox(&self) -> MutexGuard<'_, Outbox<N>> {
-        self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
+        self.outbox.lock()
     }
 
     /// Delivers until `closed`, and a moment longer. What is left then is on disk.
@@ -290,21 +295,15 @@ impl<N: Notification> Delivery<N> {
 
     /// Saves the outbox whenever it has changed, and a last time after `done`.
     async fn save_all(&self, done: &CancellationToken) {
-        let mut is_failing = false;
         loop {
             let is_last = done.is_cancelled();
             let started = Instant::now();
             if self.is_unsaved.swap(false, SeqCst) {
                 let saved = Saved::of(&self.outbox());
                 let serial = saved.serial;
-                let result = saved.write(&self.file).await;
-                if let Err(error) = &result {
+                if !self.file.store(move |file| file.save(saved)).await {
                     self.is_unsaved.store(true, SeqCst);
-                    if !is_failing {
-                        error!(receiver = self.name, %error, "Cannot save the notifications");
-                    }
                 }
-                is_failing = result.is_err();
                 // Also after a failure: waiting would not help.
                 self.saved.send_replace(serial);
             }

@@ -15,7 +15,7 @@ impl Links {
         self.page("").map(String::from)
     }
 
-    pub(super) fn service(&self, name: &str) -> Option<String> {
+    pub(crate) fn service(&self, name: &str) -> Option<String> {
         let mut url = self.page("service")?;
         url.query_pairs_mut().append_pair("name", name);
         Some(url.into())

@@ -28,7 +28,7 @@ use crate::{
 const STARTUP: Duration = Duration::from_secs(60);
 
 /// How long a check may be unknown or stale before that is told.
-const PATIENCE: Duration = Duration::from_secs(60);
+const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// The pause between two surveys.
 const SURVEY_EVERY: Duration = Duration::from_secs(5);
@@ -119,11 +119,11 @@ impl Observed {
                 for check in part {
                     let stats = check.slot.read_numbers();
                     let mut is_overdue = false;
-                    if let Some(patience) = self.patience(&check, &stats) {
+                    if let Some(max_silence) = self.max_silence(&check, &stats) {
                         let key = (check.key(), stats.probes - stats.inconclusive);
                         let since = before.get(&key).copied().unwrap_or(began);
                         without_result.insert(key, since);
-                        is_overdue = since.elapsed() >= patience;
+                        is_overdue = since.elapsed() >= max_silence;
                     }
                     if is_overdue || !matches!(stats.status, Status::Passing | Status::Unknown) {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
@@ -140,7 +140,7 @@ impl Observed {
     }
 
     /// How long a check may go on without a result; `None` if it has one, or none can be expected.
-    fn patience(&self, check: &Check, stats: &Stats) -> Option<Duration> {
+    fn max_silence(&self, check: &Check, stats: &Stats) -> Option<Duration> {
         // The pods with a grace have alerts of their own.
         if !lacks_result(stats) || self.check_table.graces().has(check) {
             return None;
@@ -148,16 +148,18 @@ impl Observed {
         // A first heartbeat has its own deadline. After maintenance that begins anew, which must not
         // hide for long that the last one was missed.
         if check.definition.probe.pushed().is_some() {
-            return (!stats.streak.is_empty()).then_some(PATIENCE);
+            return (!stats.streak.is_empty()).then_some(MAX_SILENCE);
         }
         let schedule = &check.definition.schedule;
         Some(match stats.last_outcome {
-            Some(Outcome::Inconclusive(_)) => PATIENCE,
+            Some(Outcome::Inconclusive(_)) => MAX_SILENCE,
             // Probes that say something are on their way to a verdict.
             Some(_) if stats.status == Status::Unknown => return None,
             // Its first probe may be an interval away, also after a restart.
-            _ if stats.probes == 0 => PATIENCE + schedule.interval + schedule.timeout,
-            Some(_) | None => PATIENCE,
+            _ if stats.probes == 0 => {
+                MAX_SILENCE + schedule.initial_delay + schedule.interval + schedule.timeout
+            }
+            Some(_) | None => MAX_SILENCE,
         })
     }
 }

@@ -209,7 +209,7 @@ impl<P: Pods> ReadinessGate<P> {
         self.pods.set_condition(pod, condition, message, is_transition).await?;
         progress.wrote(condition);
         self.metrics.gate_updates.with_label_values(&["success"]).inc();
-        let (namespace, reason) = (&pod.namespace, condition.reason());
+        let (namespace, reason) = (&pod.namespace, condition.as_str());
         info!(namespace, pod = pod.name, ready = condition.is_true(), reason, "Readiness gate set");
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::{
     model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock},
     monitor::{
         Monitor,
-        checks::{Check, CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
+        checks::{Check, CheckTable, CommandSenders, Registration, Source, checkpoint::Checkpoint},
         cluster::{ClusterChecks, SharedCheck},
         events::Log,
         posts::Posts,
@@ -54,7 +54,17 @@ impl World {
     }
 
     pub(super) fn register(&self, id: &str) {
-        let registration = discovered(SourceId("test"), id, "").registration;
+        self.register_with(id, &["tcp"]);
+    }
+
+    pub(super) fn register_with(&self, id: &str, checks: &[&str]) {
+        let new = || discovered(SourceId("test"), id, "").registration;
+        let named = |name: &&str| {
+            let mut check = new().checks.remove(0);
+            Arc::get_mut(&mut check.definition).unwrap().id = name.parse().unwrap();
+            check
+        };
+        let registration = Registration { checks: checks.iter().map(named).collect(), ..new() };
         self.observed.check_table.put(registration, Source::Config);
         self.observed.check_table.touch();
     }
@@ -64,8 +74,10 @@ impl World {
         self.observed.check_table.touch();
     }
 
+    /// Takes `INSTANCE` or `INSTANCE:CHECK`.
     pub(super) fn check(&self, id: &str) -> Arc<Check> {
-        let key = CheckKey { instance: id.parse().unwrap(), check: "tcp".parse().unwrap() };
+        let (instance, check) = id.split_once(':').unwrap_or((id, "tcp"));
+        let key = CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() };
         self.observed.check_table.check(&key).unwrap()
     }
 
@@ -111,6 +123,8 @@ impl ClusterChecks for Catalog {
             instance: id.parse().unwrap(),
             check: "tcp".parse().ok(),
             status: *status,
+            is_silent: false,
+            is_own: false,
             since: clock::now(),
         };
         self.statuses.lock().unwrap().iter().map(shared).collect()

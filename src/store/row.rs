@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{clock::Timestamp, compact::Pairs, verbatim};
+use crate::model::{clock::Timestamp, closed_set, compact::Pairs, verbatim};
 
 mod form;
 mod kind;
@@ -336,24 +336,16 @@ pub struct Pair {
     pub stamp: Stamp,
 }
 
-/// What happens to a session's locks when it ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Behavior {
-    /// They are released.
-    #[default]
-    Release,
-    /// Their keys are deleted.
-    Delete,
-}
-
-impl Behavior {
-    /// The name in Consul's API.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Release => "release",
-            Self::Delete => "delete",
-        }
+closed_set! {
+    /// What happens to a session's locks when it ends.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub Behavior {
+        /// They are released.
+        #[default]
+        Release = "release",
+        /// Their keys are deleted.
+        Delete = "delete",
     }
 }
 

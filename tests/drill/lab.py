@@ -69,6 +69,9 @@ class Setup:
 
 
 class Lab:
+    # In bytes; so small that a scene can fill it.
+    etcd_quota = 4 << 20
+
     def __init__(self, binary, folder, mode, setup):
         self.binary, self.folder, self.mode, self.setup = binary, folder, mode, setup
         self.has_prometheus = mode != CHAT
@@ -217,7 +220,7 @@ class Lab:
     def start_etcd(self):
         url = f"http://127.0.0.1:{ETCD}"
         flags = ["--listen-client-urls", url, "--advertise-client-urls", url]
-        flags += ["--data-dir=etcd", f"--quota-backend-bytes={4 << 20}"]
+        flags += ["--data-dir=etcd", f"--quota-backend-bytes={self.etcd_quota}"]
         self.launch("etcd", ETCD, "/version", "etcd", *flags)
 
     def start_alertmanager(self):

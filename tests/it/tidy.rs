@@ -9,6 +9,8 @@ use std::{
 use regex::Regex;
 use rollcall::runtime::metrics::catalogue;
 
+mod circles;
+
 /// The layers, lowest first. A module uses only modules of lower layers; those of one layer do
 /// not know each other.
 const LAYERS: &[&[&str]] = &[
@@ -160,6 +162,17 @@ fn the_scan_of_imports_sees_paths_and_groups() {
                 fn f() { crate::model::x() }";
     let used: Vec<_> = used_modules(text).into_iter().collect();
     assert_eq!(used, ["api", "judge", "model", "monitor"]);
+}
+
+/// To understand one file of a circle, a reader has to know them all.
+#[test]
+fn no_circle_of_imports_in_the_api_has_more_than_ten_files() {
+    let read = |path: &PathBuf| {
+        let module = path.strip_prefix(root().join("src")).unwrap().with_extension("");
+        (module, without_tests(&fs::read_to_string(path).unwrap()).to_owned())
+    };
+    let largest = circles::largest(&product_files("src/api").iter().map(read).collect());
+    assert!((2..=10).contains(&largest.len()), "{largest:#?}");
 }
 
 #[test]

@@ -33,10 +33,11 @@ SPARSE = {
     "rollcall_probe_inconclusive_total",
     "rollcall_probes_in_flight",
     "rollcall_series_dropped_total",
+    "rollcall_service_instances",
     "rollcall_target_consecutive_failures",
     "rollcall_targets",
 }
-# The series of one workload by default: this many of these metrics, and one of 18 others.
+# The series of one workload by default: this many of these metrics, and one of 19 others.
 SEVERAL = {
     "rollcall_probe_duration_seconds_bucket": 13,
     "rollcall_probe_failures_by_reason_total": 18,
@@ -247,7 +248,7 @@ def default_is_unchanged(full):
     found = Counter(name for name, labels in full.values if own in labels)
     several = {name: count for name, count in found.items() if count > 1}
     expect("the default series of a workload", several, SEVERAL)
-    expect("its metrics with one series", len(found) - len(several), 18)
+    expect("its metrics with one series", len(found) - len(several), 19)
 
 
 def failure_is_shown(full, compact):

@@ -95,8 +95,9 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         .map(|rule| rule["name"].as_str().unwrap())
         .collect();
     assert!(!recorded.is_empty());
-    // Nothing here is muted or has a dependency; the drill has both.
-    for name in recorded.iter().filter(|name| **name != "service:rollcall_withheld:group") {
+    // Nothing here is muted, has a dependency or fails different checks; the drill and `verdicts` have that.
+    let absent = ["service:rollcall_withheld:group", "check:rollcall_chosen_to_page:group"];
+    for name in recorded.iter().filter(|name| !absent.contains(name)) {
         wait_for(&format!("{name} has data"), SOON, || {
             let series = stage.monitoring.query(name);
             let any = series.iter().any(|one| one.values[0].is_finite());

@@ -22,6 +22,7 @@ MAPPINGS = {
     "scrape_configs": readers.prometheus,
     "scheme": readers.scrape_job,
     "groups": readers.rules,
+    "route": readers.routes,
     "metadata": kubernetes,
     "spec": kubernetes,
 }

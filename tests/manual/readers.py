@@ -112,6 +112,15 @@ def receivers(folder, text):
     run(folder, "amtool", "check-config", "alertmanager.yml")
 
 
+def routes(folder, text):
+    """Before the shipped routes, whose receivers they name."""
+    shipped = yaml.safe_load((ROOT / "alerts/alertmanager.yml").read_text())
+    shipped["route"]["routes"][:0] = yaml.safe_load(text)["route"]["routes"]
+    (folder / "alertmanager.yml").write_text(yaml.safe_dump(shipped))
+    shutil.copy(ROOT / "alerts/alertmanager.tmpl", folder)
+    run(folder, "amtool", "check-config", "alertmanager.yml")
+
+
 def consul_policy(folder, text):
     (folder / "policy.hcl").write_text(text)
     settings = 'disable_update_check = true, acl { enabled = true, tokens { master = "t" } }'

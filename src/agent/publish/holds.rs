@@ -4,7 +4,7 @@ use std::{
     cell::RefCell,
     collections::HashMap,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -131,11 +131,11 @@ impl Holds {
 
     /// Sets the limits of the guard and the damping.
     pub(crate) fn configure(&self, guard: guard::Config, damping: damping::Config) {
-        self.lock().policy.configure(guard, damping);
+        self.state.lock().policy.configure(guard, damping);
     }
 
     pub(crate) fn trust(&self, self_health: SelfHealth) {
-        self.lock().self_health = self_health;
+        self.state.lock().self_health = self_health;
     }
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
@@ -146,7 +146,7 @@ impl Holds {
 
     /// The period within which failures count as simultaneous.
     pub(crate) fn window(&self) -> Duration {
-        self.lock().policy.window()
+        self.state.lock().policy.window()
     }
 
     /// Counts an instance that any daemon has just published as critical by this row, if that rests on
@@ -158,16 +158,12 @@ impl Holds {
         };
         let Ok(service) = instance.name.clone().try_into() else { return };
         let groups = Groups { service: Some(service), zone: zone(&instance.meta).cloned() };
-        self.lock().policy.recall(self.now(), [(id, groups)], false);
+        self.state.lock().policy.recall(self.now(), [(id, groups)], false);
     }
 
     /// Stops counting an instance as published critical.
     pub(crate) fn discount(&self, id: &InstanceId) {
-        self.lock().policy.discount(id);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+        self.state.lock().policy.discount(id);
     }
 
     fn now(&self) -> Duration {
@@ -176,37 +172,37 @@ impl Holds {
 
     /// Starts a round of decisions.
     pub(crate) fn begin(&self) {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         state.policy.begin(self.now(), state.self_health.confidence());
         state.surveyor.get_mut().begin();
     }
 
     /// Held checks to probe now, because only their next result is missing for a decision.
     pub(crate) fn overdue(&self) -> Vec<CheckKey> {
-        self.lock().policy.overdue(self.now(), MAX_OVERDUE)
+        self.state.lock().policy.overdue(self.now(), MAX_OVERDUE)
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
     pub(crate) fn pending(&self) -> Vec<CheckKey> {
-        self.lock().policy.pending()
+        self.state.lock().policy.pending()
     }
 
     /// Whether no decision has to be reviewed.
     pub(super) fn is_idle(&self) -> bool {
-        self.lock().policy.is_idle()
+        self.state.lock().policy.is_idle()
     }
 
     /// Whether nothing should be deregistered for being critical, because observations are
     /// unreliable.
     pub(crate) fn is_unreliable(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.policy.is_guarding() || state.self_health.confidence() == Confidence::Doubtful
     }
 
     /// Restores what was published and held back before a restart. Otherwise a restart would allow
     /// more instances to be taken out.
     pub(crate) fn recall(&self, tables: &Tables, node: &str) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let window = state.policy.window();
         let now = clock::now();
         let is_holding = tables.each_check_on(node).any(rows::is_guarded);
@@ -228,7 +224,7 @@ impl Holds {
     /// restart would end all damping.
     pub(crate) fn relive(&self, events: &[Arc<Event>]) {
         let (now, wall) = (self.now(), clock::now());
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut latest = HashMap::new();
         for Transition { key, from, to, at, cause, .. } in events.iter().map(|e| &e.transition) {
             let Some(then) = now.checked_sub(wall.since(*at)) else { continue };
@@ -251,12 +247,12 @@ impl Holds {
 
     /// Forgets a check that no longer exists.
     pub(crate) fn forget(&self, key: &CheckKey) {
-        self.lock().policy.forget(self.now(), key);
+        self.state.lock().policy.forget(self.now(), key);
     }
 
     /// Forgets instances that no longer exist.
     pub(crate) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
-        self.lock().policy.bury(is_gone);
+        self.state.lock().policy.bury(is_gone);
     }
 
     /// Decides what is published for a check, given its current row.
@@ -281,7 +277,7 @@ impl Holds {
             evidence: evidence(check, stats, self.has_local_clients.load(Relaxed)),
             is_out: is_out(tables, row),
         };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let State { policy, census, surveyor, .. } = &mut *state;
         let crowd = || {
             census.crowd(&groups, tables, (self.scope == Scope::Node).then_some(row.node.as_str()))
@@ -311,7 +307,7 @@ impl Holds {
     /// How consumers see a check whose row shows `published`.
     pub(super) fn standing(&self, of: &CheckKey, published: Verdict) -> Standing {
         let now = self.now();
-        let standing = self.lock().policy.standing(now, of);
+        let standing = self.state.lock().policy.standing(now, of);
         let wall = clock::now().millis();
         let at = |moment: Duration| {
             let ahead = moment.saturating_sub(now).as_millis();
@@ -354,7 +350,7 @@ impl Holds {
             }
             self.local.events.push(transition);
         }
-        let (state, metrics) = (&mut *self.lock(), &self.local.metrics);
+        let (state, metrics) = (&mut *self.state.lock(), &self.local.metrics);
         let held = |by: HeldBy| metrics.published_held.with_label_values(&[by.as_str()]);
         let gauges = [held(HeldBy::Guard), held(HeldBy::Damping), metrics.checks_flapping.clone()];
         let counts = state.policy.counts();

@@ -4,10 +4,7 @@
 //! others have made to them. Checks that others have added to these instances stay. So does an instance
 //! that a client has registered since, when it is no longer configured.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    sync::MutexGuard,
-};
+use std::collections::{BTreeSet, HashSet};
 
 use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
@@ -53,7 +50,7 @@ impl Reconciler {
                 (BTreeSet::new(), Some(registrations.clone()))
             }
         };
-        *self.unwritten() = unwritten;
+        *self.unwritten.lock() = unwritten;
         let difference = if let Some(difference) = begun {
             difference
         } else {
@@ -101,25 +98,21 @@ impl Reconciler {
     /// Whether rows of configured instances are still to be written. Until then consumers do not
     /// see new instances, and still see removed ones.
     pub(crate) fn owes(&self) -> bool {
-        self.unwritten().is_some()
+        self.unwritten.lock().is_some()
     }
 
     /// Writes the rows that could not be written before, if there are any.
     pub(crate) async fn settle(&self) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
-        let Some(unwritten) = self.unwritten().clone() else { return Ok(()) };
+        let Some(unwritten) = self.unwritten.lock().clone() else { return Ok(()) };
         let displaced = self.store_rows(&unwritten).await?;
-        *self.unwritten() = None;
+        *self.unwritten.lock() = None;
         for instance in displaced {
             self.reconcile(&instance);
         }
         self.local.check_table.flush().await;
         self.mark_all_unpublished();
         Ok(())
-    }
-
-    fn unwritten(&self) -> MutexGuard<'_, Option<Vec<Registration>>> {
-        self.unwritten.lock()
     }
 
     /// Starts probing the configured instances before their rows are written, which takes longer

@@ -342,6 +342,21 @@ async fn a_result_that_is_too_old_is_marked_until_there_is_a_new_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_row_says_that_its_probes_have_never_said_anything() {
+    let rig = with_page().await;
+    let is_marked = async |outcomes: &[Outcome]| {
+        rig.observe("web-1", "page", outcomes).await;
+        rig.agent.stale.mark_once(&as_of(clock::now())).await;
+        rig.publish().await;
+        rig.row("service:web-1").remarks().stale
+    };
+    let nothing = Outcome::Inconclusive(Reason::Dns);
+    assert!(!is_marked(&[nothing, nothing]).await);
+    assert!(is_marked(&[nothing]).await && !rig.row("service:web-1").judged);
+    assert!(!is_marked(&[Outcome::Success]).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn how_old_a_result_may_be_can_be_set() {
     let rig = with_page().await;
     rig.observe("web-1", "page", &[Outcome::Success]).await;

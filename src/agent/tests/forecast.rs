@@ -6,13 +6,16 @@ use serde_json::{Value, json};
 
 use super::{FAILED, Rig, configured, observation};
 use crate::{
+    judge::service::Condition,
     judge::{Machine, Maintenance},
     model::{Certificate, CheckKey, Observation, Outcome, Reason, Status, clock},
+    monitor::checks::Check,
     monitor::{
-        availability::{Condition, sampler::sample},
-        checks::Check,
+        incidents::Incidents,
+        services::{Local, Services},
     },
     probe::ProbeSpec,
+    runtime::metrics::Daemon,
 };
 
 const SOON: Outcome = Outcome::Warning(Reason::TlsExpired);
@@ -43,8 +46,11 @@ async fn find(rig: &Rig, check: &Check, outcome: Outcome, days: i64) -> (String,
     let before = check.class.slot.time.read().failing;
     tokio::time::advance(Duration::from_secs(10)).await;
     let failing = check.class.slot.time.read().failing.saturating_sub(before);
-    sample(&rig.check_table).await;
-    let condition = rig.check_table.availability().condition(&check.service).unwrap();
+    let (services, population) = (Services::default(), Local::new(Arc::clone(&rig.check_table)));
+    services.sample(&population, &Incidents::default(), false, &Daemon::new().incidents);
+    let condition = services.public_verdict("site").condition;
+    let is_forecast = outcome != FAILED && outcome.reason() == Some(Reason::TlsExpired) && days > 0;
+    assert_eq!(rig.row("site:tls").remarks().forecast, is_forecast, "other daemons go by the row");
     (rig.row("site:tls").status().to_owned(), condition, failing.as_secs())
 }
 

@@ -102,6 +102,8 @@ impl StaleMarker {
                         check.count_time();
                         self.local.check_table.dirty().output_changed(&check.key());
                     }
+                } else if self.local.check_table.graces().is_inconclusive(&check) {
+                    self.local.check_table.dirty().output_changed(&check.key());
                 }
             }
             sleep(began.elapsed() * SHARE).await;

@@ -2,7 +2,6 @@
 
 use std::{
     convert::Infallible,
-    fmt,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -159,12 +158,12 @@ impl Caller {
         if self.may(level, resource, name) {
             return Ok(());
         }
-        let what = format!("{}: {:?}", resource.key(), cut(name));
+        let what = format!("{}: {:?}", resource.as_str(), cut(name));
         if self.reads(resource, name) {
             return Err(self.lacks(level, &what));
         }
         let message =
-            self.lacks(level, &format!("{} for this request", resource.key())).to_string();
+            self.lacks(level, &format!("{} for this request", resource.as_str())).to_string();
         Err(Denied(Arc::new(Reason { message, logged: self.lacks(level, &what).to_string() })))
     }
 
@@ -178,7 +177,7 @@ impl Caller {
         if self.may_all(level, resource, prefix) {
             return Ok(());
         }
-        Err(self.lacks(level, &format!("all {}: {:?}", resource.key(), cut(prefix) + "*")))
+        Err(self.lacks(level, &format!("all {}: {:?}", resource.as_str(), cut(prefix) + "*")))
     }
 
     /// The refusal for want of a permission.
@@ -208,7 +207,8 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 }
 
 /// Why a request is refused. It is displayed as the client is told.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{}", .0.message)]
 pub(in crate::api) struct Denied(Arc<Reason>);
 
 #[derive(Debug)]
@@ -235,11 +235,3 @@ impl Denied {
         &self.0.logged
     }
 }
-
-impl fmt::Display for Denied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.message)
-    }
-}
-
-impl std::error::Error for Denied {}

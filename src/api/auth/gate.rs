@@ -23,7 +23,7 @@ use super::{
     rule::{PUBLIC, Rule, Rules},
 };
 use crate::{
-    api::{error::ApiError, native, peer::Peer},
+    api::{error::ApiError, peer::Peer},
     store::{WriteError, with_veto},
 };
 
@@ -76,13 +76,22 @@ impl Gate {
             let text = format!("{} {}", asked.method, cut(request.uri().path()));
             audit::operated(&asked.caller, asked.client, &text);
         }
-        self.attend(asked, handle(request)).boxed()
+        self.attend(asked, rule, handle(request)).boxed()
     }
 
     /// Whether a handler takes the request. If none does, it has not been checked.
     pub(in crate::api) fn has_rule(&self, request: &Request) -> bool {
-        let route = request.extensions().get::<MatchedPath>();
-        route.is_some_and(|route| self.rules.of(route.as_str(), request.method()).is_some())
+        self.rule(request).is_some()
+    }
+
+    /// Whether a request may change something.
+    pub(in crate::api) fn may_write(&self, request: &Request) -> bool {
+        [Method::PUT, Method::POST, Method::DELETE].contains(request.method())
+            && !self.rule(request).is_some_and(|rule| rule.changes_nothing)
+    }
+
+    fn rule(&self, request: &Request) -> Option<Rule> {
+        self.rules.of(request.extensions().get::<MatchedPath>()?.as_str(), request.method())
     }
 
     /// The request and its rule, unless there is nothing to check.
@@ -128,8 +137,13 @@ impl Gate {
 
     /// Waits for the handler, until the caller is revoked. A write is not cut off: it fails by itself
     /// if it has not happened by then.
-    async fn attend(&self, asked: RequestSummary, work: BoxFuture<'_, Response>) -> Response {
-        let is_read = asked.method.is_safe() || native::changes_nothing(asked.route.as_str());
+    async fn attend(
+        &self,
+        asked: RequestSummary,
+        rule: Rule,
+        work: BoxFuture<'_, Response>,
+    ) -> Response {
+        let is_read = asked.method.is_safe() || rule.changes_nothing;
         let mut response = tokio::select! {
             biased;
             response = work => response,

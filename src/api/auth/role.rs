@@ -9,6 +9,7 @@ use serde::{
 };
 
 use super::RoleConfig;
+use crate::model::closed_set;
 use crate::store::folded;
 
 /// What may be done with something.
@@ -35,45 +36,21 @@ impl fmt::Display for Level {
     }
 }
 
-/// A kind of thing that a role has permissions on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Resource {
-    Services,
-    Nodes,
-    Keys,
-    Sessions,
-    Events,
-    Probes,
-    Metrics,
-    Operator,
+closed_set! {
+    /// A kind of thing that a role has permissions on.
+    pub(in crate::api) Resource {
+        Services = "services",
+        Nodes = "nodes",
+        Keys = "keys",
+        Sessions = "sessions",
+        Events = "events",
+        Probes = "probes",
+        Metrics = "metrics",
+        Operator = "operator",
+    }
 }
 
 impl Resource {
-    pub(super) const ALL: [Self; 8] = [
-        Self::Services,
-        Self::Nodes,
-        Self::Keys,
-        Self::Sessions,
-        Self::Events,
-        Self::Probes,
-        Self::Metrics,
-        Self::Operator,
-    ];
-
-    /// Its key in a role.
-    pub(super) const fn key(self) -> &'static str {
-        match self {
-            Self::Services => "services",
-            Self::Nodes => "nodes",
-            Self::Keys => "keys",
-            Self::Sessions => "sessions",
-            Self::Events => "events",
-            Self::Probes => "probes",
-            Self::Metrics => "metrics",
-            Self::Operator => "operator",
-        }
-    }
-
     /// A name in the form in which it is compared. The store ignores the case of the names of services
     /// and nodes, so a rule must too.
     fn canonical(self, name: &str) -> Cow<'_, str> {
@@ -210,11 +187,11 @@ impl JsonSchema for Grants {
 
 /// The permissions on every resource.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Role([Grants; Resource::ALL.len()]);
+pub(super) struct Role([Grants; Resource::COUNT]);
 
 impl Role {
     pub(super) fn new(config: &RoleConfig) -> Self {
-        Self(Resource::ALL.map(|resource| match resource {
+        Self(std::array::from_fn(|at| Resource::ALL[at]).map(|resource| match resource {
             Resource::Services => config.services.canonical(resource),
             Resource::Nodes => config.nodes.canonical(resource),
             Resource::Keys => config.keys.canonical(resource),
@@ -228,7 +205,7 @@ impl Role {
 
     /// The role with the same permission on everything.
     pub(super) fn uniform(level: Level) -> Self {
-        Self(Resource::ALL.map(|_| Grants::everything(level)))
+        Self(std::array::from_fn(|_| Grants::everything(level)))
     }
 
     const fn grants(&self, resource: Resource) -> &Grants {

@@ -19,7 +19,7 @@ use super::{
 /// Anybody, from anywhere, whatever token they send.
 pub(in crate::api) const PUBLIC: Rule = Rule::new(Read, Scope::Public, &[]);
 /// Anybody whose role allows anything.
-pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, &Resource::ALL);
+pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, Resource::ALL);
 
 pub(in crate::api) const READ_SERVICES: Rule = Rule::new(Read, Scope::Any, &[Services]);
 pub(in crate::api) const WRITE_SERVICES: Rule = Rule::new(Write, Scope::Any, &[Services]);
@@ -44,7 +44,7 @@ pub(in crate::api) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metr
 pub(in crate::api) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
 pub(in crate::api) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
 /// What bypasses all other rules, such as a backup.
-pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, &Resource::ALL).logged();
+pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, Resource::ALL).logged();
 
 /// What a route requires of its callers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +53,7 @@ pub(in crate::api) struct Rule {
     scope: Scope,
     resources: &'static [Resource],
     pub(super) is_logged: bool,
+    pub(super) changes_nothing: bool,
 }
 
 /// On what the permission is needed.
@@ -72,12 +73,18 @@ enum Scope {
 
 impl Rule {
     const fn new(level: Level, scope: Scope, resources: &'static [Resource]) -> Self {
-        Self { level, scope, resources, is_logged: false }
+        Self { level, scope, resources, is_logged: false, changes_nothing: false }
     }
 
     /// The same rule, with a line in the log for every request that meets it.
     pub(in crate::api) const fn logged(self) -> Self {
         Self { is_logged: true, ..self }
+    }
+
+    /// The same rule for a request that changes nothing, whatever its method. Such a request may wait for
+    /// long, and ends with its client or its token, whereas a write is always finished.
+    pub(in crate::api) const fn changing_nothing(self) -> Self {
+        Self { changes_nothing: true, ..self }
     }
 
     /// Whether a caller meets the rule. `node` is the name of our own node.
@@ -93,7 +100,7 @@ impl Rule {
         if is_met {
             return Ok(());
         }
-        let keys: Vec<_> = self.resources.iter().map(|resource| resource.key()).collect();
+        let keys: Vec<_> = self.resources.iter().map(|resource| resource.as_str()).collect();
         let all = if self.scope == Scope::All { "all " } else { "" };
         Err(caller.lacks(level, &format!("{all}{}", keys.join(joint))))
     }

@@ -35,7 +35,7 @@ fn names() -> Vec<String> {
 fn role(resource: Resource, rules: &Rules) -> Arc<Role> {
     let rules: BTreeMap<_, _> =
         rules.iter().map(|(name, level)| (name, level.to_string())).collect();
-    Arc::new(Role::new(&serde_json::from_value(json!({ resource.key(): rules })).unwrap()))
+    Arc::new(Role::new(&serde_json::from_value(json!({ resource.as_str(): rules })).unwrap()))
 }
 
 fn model(resource: Resource, rules: &Rules, name: &str) -> Level {
@@ -73,7 +73,7 @@ proptest! {
                 let all = below.all(|(has, _)| *has >= level);
                 prop_assert_eq!(caller.may_all(level, resource, prefix), all, "{}", prefix);
             }
-            for other in Resource::ALL.into_iter().filter(|other| *other != resource) {
+            for other in Resource::ALL.iter().copied().filter(|other| *other != resource) {
                 prop_assert!(!caller.may_any(level, other));
             }
         }

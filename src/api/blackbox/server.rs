@@ -3,7 +3,7 @@
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -27,6 +27,7 @@ use crate::{
         params::Params,
     },
     model::clock::{self, Timestamp},
+    model::sync::Mutex,
     net::watched::Watched,
     probe::blackbox::{Modules, Report},
     runtime::{
@@ -181,7 +182,7 @@ impl Server {
             Some("/config") => self.modules.load().shown().into_response(),
             Some("/logs") => self.logs(&params)?.into_response(),
             Some(_) => {
-                let results = self.history().iter().cloned().collect();
+                let results = self.history.lock().iter().cloned().collect();
                 Html(Home { results }.render().map_err(|it| ApiError::failed(&it))?).into_response()
             }
             None if whole == "/" || path == Some("") => {
@@ -200,12 +201,8 @@ impl Server {
         let endpoint = Endpoint { runner: &self.runner, modules: &modules, offset };
         let report = endpoint.probe(params, &head.headers).await?;
         let response = respond(&report, params);
-        self.history().add(report);
+        self.history.lock().add(report);
         Ok(response)
-    }
-
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The debug output of an earlier probe.
@@ -215,7 +212,7 @@ impl Server {
             return Err(ApiError::bad("Specify either id, or target and optionally module\n"));
         }
         let id = id.and_then(|id| id.parse::<u64>().ok());
-        let found = self.history().iter().find_map(|(number, report)| {
+        let found = self.history.lock().iter().find_map(|(number, report)| {
             let is_named = target == Some(report.target.as_str())
                 && module.is_none_or(|module| module == report.module.name());
             (is_named || id == Some(*number)).then(|| report.clone())

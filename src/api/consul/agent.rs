@@ -37,10 +37,6 @@ mod members;
 pub(super) mod own;
 mod service;
 
-/// Maximum length of a maintenance reason, in characters. Longer ones are cut, since the reason
-/// appears in every view.
-const MAX_REASON: usize = 512;
-
 /// The routes of the agent, including those that describe its cluster of one.
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -85,7 +81,7 @@ async fn services(asked: ApiRequest) -> ApiResult {
 
 async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     asked.caller.require_own_instance(&asked.app.view, &id)?;
-    let reason = reason(&asked.params, NO_SERVICE_REASON)?;
+    let reason = asked.params.maintenance_reason(NO_SERVICE_REASON)?;
     if set_if_shared(&asked.app.view, &asked.caller, &id, reason.as_ref()).await? {
         return Ok(());
     }
@@ -99,17 +95,7 @@ async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
 }
 
 async fn maintain_node(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
-    let reason = reason(&params, NO_NODE_REASON)?;
+    let reason = params.maintenance_reason(NO_NODE_REASON)?;
     app.view.maintenance.set(&[ArcStr::new()], reason.map(Request::without_end)).await?;
     Ok(())
-}
-
-/// The reason for maintenance; `None` if maintenance is to end.
-pub(in crate::api) fn reason(params: &Params, default: &str) -> ApiResult<Option<ArcStr>> {
-    if !params.enable()? {
-        return Ok(None);
-    }
-    let given = params.get("reason").unwrap_or_default();
-    let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
-    Ok(Some(if given.is_empty() { default.into() } else { given.into() }))
 }

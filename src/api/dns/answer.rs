@@ -11,6 +11,7 @@ use super::{
     records::Question,
     reply::{Addressee, Reply, SizeLimit},
 };
+use crate::model::closed_set;
 
 /// Size of a message's header, in bytes.
 const HEADER: usize = 12;
@@ -22,22 +23,13 @@ pub(super) const MAX_UDP: u16 = 4096;
 /// Maximum size of a UDP response in bytes if the client does not announce one.
 const PLAIN_UDP: usize = 512;
 
-/// How a query arrived.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transport {
-    /// Over UDP.
-    Udp,
-    /// Over TCP.
-    Tcp,
-}
-
-impl Transport {
-    /// The value of the metric label.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Udp => "udp",
-            Self::Tcp => "tcp",
-        }
+closed_set! {
+    /// How a query arrived.
+    pub Transport {
+        /// Over UDP.
+        Udp = "udp",
+        /// Over TCP.
+        Tcp = "tcp",
     }
 }
 

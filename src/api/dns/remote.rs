@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -27,6 +27,7 @@ use super::{
 use crate::{
     api::auth::{Access, Permitted},
     definition::decode_json,
+    model::sync::Mutex,
     outbound::{
         datacenters::{Datacenters, Remote},
         http::exchange::{Call, read_body},
@@ -93,7 +94,7 @@ impl Remotes {
         let permitted = Permitted { directory: Lookups::default(), access: self.access.clone() };
         for _ in 0..MAX_LOOKUPS {
             let answered = answer(zone, &permitted, asking);
-            let Some(missed) = permitted.directory.known().missed.pop_first() else {
+            let Some(missed) = permitted.directory.0.lock().missed.pop_first() else {
                 return answered;
             };
             match missed {
@@ -101,12 +102,12 @@ impl Remotes {
                     let path = path("health/service", &service, name);
                     let entries: Vec<Entry> = get(remote, path).await?;
                     let instances = entries.into_iter().filter_map(Entry::instance).collect();
-                    permitted.directory.known().services.insert(service, instances);
+                    permitted.directory.0.lock().services.insert(service, instances);
                 }
                 Missed::Node(node) => {
                     let path = path("catalog/node", &node, name);
                     let entry: Option<Entry> = get(remote, path).await?;
-                    permitted.directory.known().nodes.insert(node, entry.map(|it| it.node.node()));
+                    permitted.directory.0.lock().nodes.insert(node, entry.map(|it| it.node.node()));
                 }
             }
         }
@@ -148,22 +149,16 @@ enum Missed {
     Node(String),
 }
 
-impl Lookups {
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Directory for Lookups {
     fn service(&self, name: &str) -> Vec<Instance> {
-        let mut known = self.known();
+        let mut known = self.0.lock();
         let found = known.services.get(name).cloned();
         known.missed.extend(found.is_none().then(|| Missed::Service(name.to_owned())));
         found.unwrap_or_default()
     }
 
     fn node(&self, name: &str) -> Option<Arc<Node>> {
-        let mut known = self.known();
+        let mut known = self.0.lock();
         let found = known.nodes.get(name).cloned();
         known.missed.extend(found.is_none().then(|| Missed::Node(name.to_owned())));
         found.flatten()

@@ -31,7 +31,8 @@ use super::{
     remote::Remotes,
 };
 use crate::{
-    api::auth::Access, model::clock, outbound::datacenters::Datacenters, runtime::metrics,
+    api::auth::Access, api::socket::is_one_clients, model::clock,
+    outbound::datacenters::Datacenters, runtime::metrics,
 };
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.
@@ -155,18 +156,6 @@ fn send(socket: &Socket, message: Option<Vec<u8>>, path: &Path) {
     if let Some(Err(error)) = message.map(|message| socket.reply(&message, path)) {
         debug!(%error, client = %path.client, "A DNS answer is lost");
     }
-}
-
-fn is_one_clients(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionRefused
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::HostUnreachable
-            | io::ErrorKind::NetworkUnreachable
-            | io::ErrorKind::Interrupted
-    )
 }
 
 /// Answers over TCP until `stop`, on at most `connections` connections at once.

@@ -34,7 +34,7 @@ pub(in crate::api) fn answer(view: &DaemonView, headers: &HeaderMap) -> Response
     let format = negotiate(headers, metrics_config.native_histograms);
     let scrape =
         Scrape::start(registry, Arc::clone(store), metrics.clone(), metrics_config, format)
-            .with_failures(&view.incidents.present());
+            .with_services(view);
     let takes_gzip = takes_gzip(headers);
     let body = if takes_gzip { packed(scrape) } else { plain(scrape) };
     let mut response = body.into_response();

@@ -4,9 +4,11 @@ use std::{borrow::Borrow, collections::HashMap, sync::Arc, time::Duration};
 
 use super::Out;
 use crate::{
+    judge::service::{Counts, State},
     model::{CheckId, Reason, ServiceName, Serving, Status},
     monitor::{
-        checks::{Check, Class, discovered},
+        checks::{Check, Class, NODE_INSTANCE, discovered},
+        services::Sampled,
         state::{DURATION_BUCKETS, Times},
     },
     probe::ProbeType,
@@ -173,6 +175,30 @@ pub(super) fn targets(out: &mut Out, row: &Row) {
         out.sample(row, ("state", status.as_str()), Value::Count(count));
     }
     out.sample(row, ("state", STALE), Value::Count(row.stale));
+}
+
+/// Writes the counts of a service at its first row. Without counts the rules go by each check's targets,
+/// which is right for nodes, while the catalog is out of date, and where the targets say the same.
+pub(super) fn instances(out: &mut Out, rows: &[Row], at: usize, services: &Sampled) {
+    let name = rows[at].example.service.as_str();
+    let is_same = |row: Option<&Row>| row.is_some_and(|row| row.example.service.as_str() == name);
+    let is_due = name != NODE_INSTANCE && !is_same(rows[..at].last());
+    let Some(service) = services.get(name).filter(|it| is_due && !it.is_out_of_sight) else {
+        return;
+    };
+    let passing = usize::try_from(rows[at].states[Status::Passing.index()]).unwrap_or(0);
+    let is_plain = service.counts == Counts::failing_of(0, passing) && !is_same(rows.get(at + 1));
+    if is_plain && out.writer.is_compact {
+        out.admit(1);
+        return;
+    }
+    let counted = State::ALL.iter().map(|state| (state, service.counts.sum(&[*state])));
+    for (state, count) in counted.filter(|(_, count)| *count > 0) {
+        let mut labels = String::new();
+        push_label(&mut labels, "service_name", name);
+        push_label(&mut labels, "state", state.as_str());
+        out.plain(&labels, Value::Count(count as u64));
+    }
 }
 
 pub(super) fn interval(out: &mut Out, row: &Row) {

@@ -2,14 +2,18 @@
 //!
 //! Their number is limited, so that a large outage does not flood Prometheus when it is needed most.
 
-use std::{cmp::Reverse, collections::HashMap};
+use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
 use super::target::Targets;
 use crate::{
-    judge::incident::{Incident, Standings, list},
+    judge::incident::{FailingServices, Incident, list},
     model::{Outcome, Status, clock::Timestamp},
-    monitor::{checks::Check, incidents::Present},
-    runtime::metrics::text::push_label,
+    monitor::{checks::Check, incidents::IncidentState},
+    runtime::metrics::{
+        catalogue::{self, Family},
+        text::{Writer, push_label},
+    },
+    sink::links::Links,
 };
 
 /// Most failing targets, and most open incidents, that have a series.
@@ -23,6 +27,13 @@ const COLUMN: usize = 40;
 /// Most characters of a cause.
 const MAX_CAUSE: usize = 256;
 
+/// Most services whose cause the rules get, and most characters of it.
+const MAX_CAUSES: usize = 1000;
+const MAX_RULES_CAUSE: usize = 500;
+
+/// Most services whose alerts the rules withhold. The rest notify, which is better than a loss.
+const MAX_WITHHELD: usize = 10_000;
+
 /// The labels of a series, and when its failure began.
 pub(super) type Line = (String, Timestamp);
 
@@ -31,13 +42,21 @@ pub(super) type Line = (String, Timestamp);
 pub(super) struct Failures {
     targets: Vec<Line>,
     incidents: Vec<Line>,
+    services: Arc<FailingServices>,
+    links: Arc<Links>,
 }
 
 impl Failures {
-    pub(super) fn new(targets: Option<&Targets>, present: &Present) -> Self {
+    pub(super) fn new(
+        targets: Option<&Targets>,
+        present: &IncidentState,
+        links: Arc<Links>,
+    ) -> Self {
         Self {
             targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
             incidents: open(present.history.incidents()),
+            services: Arc::clone(&present.standings),
+            links,
         }
     }
 
@@ -48,11 +67,46 @@ impl Failures {
     pub(super) fn incidents(&self) -> &[Line] {
         &self.incidents
     }
+
+    /// Writes what lets the rules name the same cause as the daemon, and withhold the same alerts.
+    pub(super) fn write_services(&self, to: &mut Writer) {
+        let (own, following): (Vec<_>, Vec<_>) =
+            self.services.iter().partition(|it| it.1.follows.is_none());
+        let causes = own.iter().chain(&following).take(MAX_CAUSES).map(|(name, it)| {
+            let cause = it.brief.chars().take(MAX_RULES_CAUSE).collect();
+            let link = self.links.service(name).unwrap_or_default();
+            let seconds = it.since.unsigned_abs() / 1000;
+            (vec![name.to_string(), it.incident.clone(), cause, link], seconds)
+        });
+        write(to, &catalogue::SERVICE_FAILING, causes);
+        let pairs = following.iter().filter_map(|(name, it)| {
+            Some(vec![name.to_string(), it.follows.as_ref()?.to_string()])
+        });
+        write(to, &catalogue::SERVICE_FOLLOWS, pairs.map(|pair| (pair, 1)));
+        let muted = self.services.iter().filter(|(_, it)| it.is_muted);
+        write(to, &catalogue::SERVICE_MUTED, muted.map(|(name, _)| (vec![name.to_string()], 1)));
+    }
+}
+
+/// Each series has the values of the family's labels.
+fn write(
+    to: &mut Writer,
+    family: &'static Family,
+    series: impl Iterator<Item = (Vec<String>, u64)>,
+) {
+    for (nth, (values, count)) in series.take(MAX_WITHHELD).enumerate() {
+        if nth == 0 {
+            to.family(family);
+        }
+        let mut labels = String::new();
+        family.labels.iter().zip(values).for_each(|(name, it)| push_label(&mut labels, name, &it));
+        to.count(family.name, &[&labels], count);
+    }
 }
 
 /// The critical targets. Each service gets one series before any gets another, and a service that
 /// fails by itself comes before one that follows a dependency.
-fn failing(targets: &Targets, standings: &Standings) -> Vec<Line> {
+fn failing(targets: &Targets, standings: &FailingServices) -> Vec<Line> {
     let (mut taken, mut ranked) = (HashMap::<&str, usize>::new(), Vec::new());
     let all = targets.starting_at(0).enumerate();
     for (index, (seen, ..)) in all.filter(|(_, (seen, ..))| seen.status == Status::Critical) {
@@ -103,7 +157,7 @@ fn summary(incident: &Incident) -> Line {
     let names: Vec<_> = members.into_iter().map(|(name, _)| name.clone()).collect();
     let fitting =
         (2..=MAX_NAMED).rev().map(|most| list(&names, most)).find(|it| it.len() <= COLUMN);
-    let cause: String = incident.gist().chars().take(MAX_CAUSE).collect();
+    let cause: String = incident.brief().chars().take(MAX_CAUSE).collect();
     let mut labels = String::new();
     push_label(&mut labels, "incident", &incident.id);
     push_label(&mut labels, "services", &fitting.unwrap_or_else(|| list(&names, 1)));

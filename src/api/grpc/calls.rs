@@ -10,7 +10,7 @@ use tonic::{Code, Request, Status};
 use crate::{
     agent::register::Refused,
     api::{
-        auth::{Caller, Denied, confined},
+        auth::{Caller, Denied, gate::confined},
         error::ApiError,
         limits::Limits,
         overload::{Kind, Limiter},

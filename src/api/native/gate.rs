@@ -11,11 +11,7 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-pub(in crate::api) use self::revisions::Revisions;
-use self::{
-    question::{Question, Window},
-    revisions::Revision,
-};
+use self::question::{Question, Window};
 use super::replay;
 use crate::{
     api::{
@@ -23,6 +19,7 @@ use crate::{
         error::{ApiError, ApiResult},
         params::Params,
         request::ApiRequest,
+        revisions::Revision,
         state::App,
     },
     judge::{
@@ -37,7 +34,6 @@ use crate::{
 };
 
 mod question;
-mod revisions;
 
 pub(crate) const PATH: &str = "/v1/rollcall/gate";
 

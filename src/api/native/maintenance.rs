@@ -14,7 +14,6 @@ use crate::{
     },
     api::{
         auth::{Caller, Level, Resource, rule},
-        consul::maintenance_reason,
         error::{ApiError, ApiResult},
         params::Params,
         request::ApiRequest,
@@ -180,7 +179,7 @@ fn instances(asked: &ApiRequest, name: &str) -> ApiResult<(Vec<ArcStr>, Vec<Shar
 /// `None` if maintenance is to end.
 fn request(params: &Params, default_reason: &str) -> ApiResult<Option<Request>> {
     let time = params.get("for").map(duration).transpose()?;
-    match maintenance_reason(params, default_reason)? {
+    match params.maintenance_reason(default_reason)? {
         None if time.is_some() => Err(ApiError::bad("`for` needs enable=true")),
         None => Ok(None),
         Some(reason) => {

@@ -8,24 +8,24 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use tracing::error;
 
-pub(crate) use crate::api::status_page::messages::Kind;
+pub(crate) use crate::monitor::status_page::messages::Kind;
 use crate::{
     api::{
         auth::rule::{OPERATE, READ_OPERATOR},
         error::{ApiError, ApiResult},
         request::ApiRequest,
         route::{Routes, put_or_post},
-        status_page::{
-            StatusPage,
-            board::blocking,
-            messages::{self, Edit, Error, List},
-        },
     },
     judge::incident::Millis,
     model::{
         ServiceName,
         clock::{self, Timestamp},
     },
+    monitor::status_page::{
+        StatusPage,
+        messages::{self, Edit, Error, List},
+    },
+    runtime::tasks::blocking,
 };
 
 pub(crate) const PATH: &str = "/v1/rollcall/status-page/messages";
@@ -75,12 +75,12 @@ pub(super) fn routes() -> Routes {
 
 /// The latest first.
 async fn list(asked: ApiRequest) -> Json<Vec<Message>> {
-    let list = asked.app.view.status_board.messages.list();
+    let list = asked.app.view.services.status_page.messages.list();
     Json(list.messages.iter().rev().map(|message| Message::of(message)).collect())
 }
 
 async fn post(asked: ApiRequest, body: Bytes) -> ApiResult<Json<Message>> {
-    let config = asked.app.view.reload.status_page.load_full();
+    let config = Arc::clone(&asked.app.view.services.status_page.page().config);
     if !config.is_enabled() {
         return Err(ApiError::bad("there is no status page: `status_page.services` is empty"));
     }
@@ -89,7 +89,8 @@ async fn post(asked: ApiRequest, body: Bytes) -> ApiResult<Json<Message>> {
 }
 
 async fn edit(Path(id): Path<String>, asked: ApiRequest, body: Bytes) -> ApiResult<Json<Message>> {
-    let (id, edit) = (number(&id)?, read(&body, &asked.app.view.reload.status_page.load())?);
+    let (id, edit) =
+        (number(&id)?, read(&body, &asked.app.view.services.status_page.page().config)?);
     change(&asked, move |list, now| list.edit(now, id, edit)).await
 }
 
@@ -107,8 +108,8 @@ async fn change(
     asked: &ApiRequest,
     how: impl FnOnce(&mut List, Millis) -> Result<Arc<messages::Message>, Error> + Send + 'static,
 ) -> ApiResult<Json<Message>> {
-    let (board, now) = (Arc::clone(&asked.app.view.status_board), clock::now().millis());
-    let work = move || board.messages.change(|list| how(list, now));
+    let (services, now) = (Arc::clone(&asked.app.view.services), clock::now().millis());
+    let work = move || services.status_page.messages.change(|list| how(list, now));
     let message = blocking(work).await?;
     Ok(Json(Message::of(&message)))
 }

@@ -75,7 +75,7 @@ impl Guarded {
         rig.view.access = Access::new(Some(&policy(settings)), &[]);
         rig.fail("web-2");
         rig.fail("vault-2");
-        rig.derive_incidents();
+        rig.sample();
         let (sessions, router) = (rig.keep_sessions(), rig.router());
         let mut guarded = Self { rig, router, session: String::new(), _sessions: sessions };
         let local = |name: &str, notes: &str| {

@@ -34,7 +34,7 @@ pub(super) async fn outage() -> Rig {
     reporting.detail = Some("GET it: 503; reports: redis: DOWN (refused)".into());
     rig.monitor.observe(&rig.check("web-1"), &mut Machine::default(), reporting);
     rig.publish();
-    rig.derive_incidents();
+    rig.sample();
     rig
 }
 
@@ -80,7 +80,7 @@ async fn the_rows_of_the_page_begin_with_the_failing_components() {
 async fn a_list_is_narrowed_and_strange_parameters_are_refused() {
     let rig = outage().await;
     rig.pass("mail-1");
-    rig.derive_incidents();
+    rig.sample();
     for (query, statuses, more) in [
         ("", &["open", "ended"][..], 0),
         ("open", &["open"], 0),
@@ -103,7 +103,7 @@ async fn maintenance_ends_an_incident() {
     let mut rig = outage().await;
     rig.put("/v1/agent/service/maintenance/mail-1?enable=true", "").await;
     rig.obey();
-    rig.derive_incidents();
+    rig.sample();
     let report = rig.get(&format!("{PATH}?service=mail")).await.json();
     assert_eq!(report["incidents"][0]["timeline"][1]["event"], "removed", "{report}");
 }

@@ -100,8 +100,28 @@ async fn busy() -> Rig {
 }
 
 #[tokio::test]
+async fn each_service_has_its_instances_counted_once_and_the_node_has_not() {
+    let rig = Rig::new(&[
+        "_node _node http http://10.0.0.9/",
+        "web web-1 http http://10.0.0.1/",
+        "web web-2 tcp tcp://10.0.0.2:80",
+        "web web-3 http http://10.0.0.3/",
+    ])
+    .await;
+    rig.fail("web-1");
+    rig.fail("web-3");
+    rig.sample();
+    let body = rig.get("/metrics").await.body;
+    let lines = body.lines().filter_map(|line| line.strip_prefix("rollcall_service_instances"));
+    let expected =
+        [r#"{service_name="web",state="pending"} 1"#, r#"{service_name="web",state="critical"} 2"#];
+    assert_eq!(lines.collect::<Vec<_>>(), expected);
+}
+
+#[tokio::test]
 async fn every_family_of_the_catalogue_is_there_and_nothing_else() {
     let rig = busy().await;
+    rig.sample_without_incidents();
     let answer = rig.get("/metrics").await;
     assert_eq!(answer.header("content-type"), "text/plain; version=0.0.4; charset=utf-8");
     let families = parse(&answer.body);
@@ -270,7 +290,7 @@ async fn time_is_counted_up_to_the_scrape_and_without_per_target_series() {
 #[tokio::test]
 async fn a_failure_has_its_start_reason_and_cause_while_it_lasts() {
     let rig = busy().await;
-    rig.derive_incidents();
+    rig.sample();
     let since = rig.check("web-2").slot.read().changed.unwrap().seconds();
     let shown = async |family: &Family| -> Vec<String> {
         let text = rig.get("/metrics").await.body;
@@ -293,7 +313,7 @@ async fn a_failure_has_its_start_reason_and_cause_while_it_lasts() {
     );
 
     rig.pass("web-2");
-    rig.derive_incidents();
+    rig.sample();
     for family in catalogue::FAILURES {
         assert_eq!(shown(family).await, Vec::<String>::new());
     }

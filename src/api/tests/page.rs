@@ -58,7 +58,7 @@ async fn an_incident_keeps_its_cause_and_its_timeline_after_its_end() {
     let rig = outage().await;
     let uri = incident_of(&rig, "mail");
     rig.pass("mail-1");
-    rig.derive_incidents();
+    rig.sample();
     assert_in_order(
         &text(&rig, &uri).await,
         &[
@@ -84,11 +84,11 @@ async fn an_incident_unfolds_into_the_instances_that_fail_now() {
     let rig = Rig::new(&instances.each_ref().map(String::as_str)).await;
     rig.fail("api-1");
     rig.fail("api-2");
-    rig.derive_incidents();
+    rig.sample();
     rig.fail("api-3");
     rig.pass("api-1");
     rig.pass("api-2");
-    rig.derive_incidents();
+    rig.sample();
     let page = text(&rig, "/ui/").await;
     assert!(page.contains("api 1 of 3 instances fails critical api-3"), "{page}");
     assert!(!page.contains("api-1") && !page.contains("more"), "{page}");
@@ -103,7 +103,7 @@ async fn a_large_incident_is_a_short_row_and_has_pages() {
         rig.probed(&format!("i{n:03}"), Outcome::Failure(Reason::Status), Answer::Http(500));
     }
     rig.publish();
-    rig.derive_incidents();
+    rig.sample();
     let page = text(&rig, "/ui/").await;
     let parts = ["60 services fail", "720 instances of 60", "and 9 more", "and 55 more services"];
     assert_in_order(&page, &parts);
@@ -119,7 +119,7 @@ async fn an_open_page_is_told_of_an_incident_that_follows_its_event() {
     let began = tokio::time::Instant::now();
     tokio::join!(rig.get(&uri), async {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        rig.derive_incidents();
+        rig.sample();
     });
     assert_eq!(began.elapsed(), Duration::from_secs(1));
     assert_eq!(rig.get(&uri).await.status, 200);

@@ -24,7 +24,13 @@ async fn served(rig: Rig) -> Served {
     let mut tasks = JoinSet::new();
     let (view, limits) = (rig.view.clone(), rig.limits.clone());
     let listener = super::super::serve::Listener { socket: listener, tls: None };
-    tasks.spawn(super::super::serve::http_on(listener, view, limits, rig.stop.clone()));
+    tasks.spawn(super::super::serve::http_on(
+        listener,
+        router::router,
+        view,
+        limits,
+        rig.stop.clone(),
+    ));
     Served { rig, address, tasks }
 }
 

@@ -5,12 +5,9 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    api::{
-        native::status_messages::PATH,
-        status_page::{board, messages::Edit},
-    },
+    api::native::status_messages::PATH,
     model::{clock, section::Section as _},
-    monitor::availability::sampler,
+    monitor::{mutes::Selector, status_page::messages::Edit},
 };
 
 /// Friday, 2026-11-20 14:00:00 UTC.
@@ -29,18 +26,18 @@ async fn shop(settings: Value) -> Rig {
         rig.pass(instance);
     }
     rig.set_page(settings);
-    sampler::sample(&rig.view.check_table).await;
+    rig.sample();
     rig
 }
 
 impl Rig {
     fn set_page(&self, settings: Value) {
-        self.view.reload.status_page.store(Arc::new(serde_json::from_value(settings).unwrap()));
+        self.view.services.configure(serde_json::from_value(settings).unwrap());
     }
 
     /// The words of the page after a sample.
     async fn words(&self) -> String {
-        sampler::sample(&self.view.check_table).await;
+        self.sample();
         let page = self.get("/ui/status/").await.body;
         let text = Regex::new("(?s)<title>.*?</title>|<[^>]*>").unwrap().replace_all(&page, " ");
         text.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -65,8 +62,42 @@ fn has(text: &str, parts: &[&str]) {
     }
 }
 
-async fn minutes(count: u64) {
-    tokio::time::sleep(Duration::from_secs(count * 60)).await;
+impl Rig {
+    /// Lets minutes pass in which the daemon runs.
+    async fn run_for(&self, minutes: u64) {
+        for _ in 0..minutes * 6 {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            self.view.services.availability.advance(clock::now());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_muting_window_that_is_announced_is_maintenance_for_the_public() {
+    let _clock = clock::played::begin(START);
+    let rig = shop(json!({"services": ["db", "shop"], "maintenance_windows": ["night*"]})).await;
+    let window = |name: &str, service: &str| Selector {
+        window: name.into(),
+        services: vec![service.into()],
+        tags: Vec::new(),
+    };
+    rig.view.incidents.mutes.set(vec![window("nightly", "db"), window("internal", "shop")]);
+    for id in ["db-1", "shop-1", "shop-2", "shop-3"] {
+        rig.fail(id);
+    }
+    has(&rig.words().await, &["db maintenance", "shop down"]);
+    rig.run_for(2).await;
+    for id in ["db-1", "shop-1", "shop-2", "shop-3"] {
+        rig.pass(id);
+    }
+    rig.view.incidents.mutes.set(Vec::new());
+    let words = rig.words().await;
+    assert!(words.contains("shop was down for 2m") && !words.contains("db was"), "{words}");
+    let down = |name: &str| {
+        let (name, window) = (name.parse().unwrap(), crate::monitor::availability::Window::Day);
+        rig.view.services.availability.buckets(&name, window, clock::now())[23].down
+    };
+    assert_eq!((down("db"), down("shop")), (0, 120));
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,15 +109,15 @@ async fn the_threshold_decides_what_reads_degraded_and_what_is_an_incident() {
     has(&rig.get("/ui/status/badge.svg?service=shop").await.body, &["shop: up"]);
     has(&rig.get("/ui/badge.svg?service=shop").await.body, &["shop: degraded"]);
     assert_eq!(rig.entries().await, []);
-    minutes(1).await;
+    rig.run_for(1).await;
     rig.fail("shop-2");
     has(&rig.words().await, &["shop degraded for 0s, since 2026-11-20 14:01:00 UTC"]);
     let open = rig.entries().await;
     assert_eq!(open[0].1, "Ongoing: shop is degraded");
-    minutes(2).await;
+    rig.run_for(2).await;
     rig.fail("shop-3");
     has(&rig.words().await, &["shop down for 0s, since 2026-11-20 14:03:00 UTC"]);
-    minutes(7).await;
+    rig.run_for(7).await;
     rig.pass("shop-1");
     rig.pass("shop-2");
     let title = "shop was down for 7m and degraded for 2m";
@@ -105,7 +136,7 @@ async fn nothing_internal_is_shown_unless_it_is_revealed() {
     };
     let rig = shop(settings(&[])).await;
     rig.fail("db-1");
-    rig.derive_incidents();
+    rig.sample();
     has(&rig.words().await, &["Data down Orders down", "Other services up shop up"]);
     has(&rig.get("/ui/status.svg?service=db").await.body, &["Orders: down"]);
     rig.set_page(json!({"groups": [{"name": "All", "services": ["*"]}]}));
@@ -150,9 +181,9 @@ async fn maintenance_is_planned_then_under_way_then_past() {
         ],
     );
     assert!(!words.contains("Private"), "{words}");
-    minutes(60).await;
+    rig.run_for(60).await;
     has(&rig.words().await, &["are up Upgrade In progress", "Planned maintenance Backup"]);
-    minutes(60).await;
+    rig.run_for(60).await;
     has(&rig.words().await, &["Past incidents Upgrade Completed"]);
     let feed = rig.get("/ui/status/feed.atom").await.body;
     has(&feed, &["Completed: Upgrade</title>\n<updated>2026-11-20T16:00:00.000Z"]);
@@ -199,7 +230,7 @@ async fn a_bad_message_is_refused_and_changes_nothing() {
 #[tokio::test]
 async fn the_number_of_messages_and_of_their_texts_is_limited() {
     let rig = shop(json!({"services": ["shop"]})).await;
-    let (messages, now) = (&rig.view.status_board.messages, clock::now().millis());
+    let (messages, now) = (&rig.view.services.status_page.messages, clock::now().millis());
     let edit = |resolves| Edit {
         title: Some("a".into()),
         text: Some("b".into()),
@@ -228,26 +259,29 @@ async fn the_number_of_messages_and_of_their_texts_is_limited() {
 async fn history_and_messages_survive_a_restart_and_a_failed_write_is_not_shown() {
     let _clock = clock::played::begin(START);
     let folder = tempfile::tempdir().unwrap();
-    let open = |rig: &Rig| board::open(rig.view.clone(), folder.path().into(), rig.stop.clone());
+    let open = async |rig: &Rig| rig.view.services.load(folder.path()).await;
     let rig = shop(json!({"services": ["db"]})).await;
-    tokio::join!(open(&rig).await, async {
+    open(&rig).await;
+    tokio::join!(biased; rig.view.services.keep(folder.path(), &rig.stop), async {
         rig.fail("db-1");
-        sampler::sample(&rig.view.check_table).await;
+        rig.sample();
         assert_eq!(rig.write_message("", json!({"title": "Kept"})).await.status, 200);
-        // Nobody looks at the page.
-        minutes(1).await;
+        rig.run_for(1).await;
         rig.stop.cancel();
     });
+    tokio::time::sleep(Duration::from_secs(600)).await;
     let rig = shop(json!({"services": ["db"]})).await;
     rig.fail("db-1");
-    drop(open(&rig).await);
-    has(&rig.words().await, &["Kept Notice", "db down for 59s, since 2026-11-20 14:00:01 UTC"]);
+    open(&rig).await;
+    has(&rig.words().await, &["Kept Notice", "db down for 11m, since 2026-11-20 14:00:00 UTC"]);
+    rig.pass("db-1");
+    has(&rig.words().await, &["db was down for 1m "]);
     std::fs::create_dir(folder.path().join("status-messages.json.new")).unwrap();
     assert_eq!(rig.write_message("/1", json!({"title": "Lost"})).await.status, 500);
     has(&rig.words().await, &["Kept Notice"]);
 
     std::fs::write(folder.path().join("status-messages.json"), "{").unwrap();
-    drop(open(&rig).await);
+    open(&rig).await;
     let names = std::fs::read_dir(folder.path()).unwrap().map(|it| it.unwrap().file_name());
     has(&format!("{:?}", names.collect::<Vec<_>>()), &["status-messages.json.damaged-"]);
 }
@@ -258,7 +292,7 @@ async fn badges_and_the_feed_have_only_characters_that_xml_allows() {
     let rig = Rig::new(&[&format!("{name} a-1 http http://10.0.0.1/")]).await;
     rig.set_page(json!({"title": "b\u{1}\u{0}", "services": ["*"]}));
     rig.fail("a-1");
-    sampler::sample(&rig.view.check_table).await;
+    rig.sample();
     let draft = json!({"title": name, "text": name, "services": [name]});
     assert_eq!(rig.write_message("", draft).await.status, 200);
     for path in ["badge.svg", "status.svg", "status/badge.svg", "status/feed.atom"] {

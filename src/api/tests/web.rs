@@ -7,10 +7,11 @@ use super::*;
 use crate::{
     api::{
         state::App,
-        web::{Directory, action, badge, instance, overview, service},
+        web::{action, badge, directory::Directory, instance, overview, service},
     },
+    judge::service::Condition,
     model::clock,
-    monitor::availability::{Condition, Window, sampler},
+    monitor::availability::Window,
 };
 
 /// `api` is up, `shop` degraded and `zoo` down.
@@ -26,7 +27,7 @@ async fn outage() -> Rig {
         rig.pass(passing);
         rig.fail(critical);
     }
-    sampler::sample(&rig.view.check_table).await;
+    rig.sample_without_incidents();
     rig
 }
 
@@ -38,7 +39,7 @@ fn rows(page: &str) -> Vec<String> {
 
 fn show_publicly(rig: &Rig, services: &[&str]) {
     let services = services.iter().map(ToString::to_string).collect();
-    rig.view.reload.status_page.store(Arc::new(StatusPage { services, ..StatusPage::default() }));
+    rig.view.services.configure(StatusPage { services, ..StatusPage::default() });
 }
 
 async fn send(
@@ -250,8 +251,15 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
     let _clock = clock::played::begin(Timestamp::from_seconds(1_795_183_200));
     let folder = tempfile::tempdir().unwrap();
     let pass = |seconds: u64| tokio::time::sleep(Duration::from_millis(seconds * 1000 + 1));
-    let run = |rig: &Rig| {
-        sampler::run(Arc::clone(&rig.view.check_table), folder.path().into(), rig.stop.clone())
+    let run = async |rig: &Rig| {
+        let DaemonView { services, incidents, metrics, check_table, .. } = &rig.view;
+        services.load(folder.path()).await;
+        let population = Arc::new(Local::new(Arc::clone(check_table)));
+        let following = services.follow(population, incidents, &metrics.incidents);
+        tokio::join!(
+            services.keep(folder.path(), &rig.stop),
+            rig.stop.run_until_cancelled(following)
+        );
     };
     let api = "api".parse().unwrap();
     let rig = outage().await;
@@ -268,8 +276,8 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
         pass(20).await;
         rig.stop.cancel();
     });
-    let availability = rig.view.check_table.availability();
-    assert_eq!(availability.condition(&api), Some(Condition::Unknown));
+    let availability = &rig.view.services.availability;
+    assert_eq!(rig.view.services.public_verdict("api").condition, Condition::Unknown);
     let last = availability.buckets(&api, Window::Day, clock::now())[23];
     assert_eq!((last.up, last.down, last.unknown), (90, 10, 520));
     let badge = rig.get("/ui/badge.svg?service=api&window=30d").await.body;
@@ -282,10 +290,16 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
         Rig::new(&["api api-1 http http://10.0.0.1/", "_node _node http http://10.0.0.2/"]).await;
     rig.pass("api-1");
     rig.fail("_node");
-    sampler::sample(&rig.view.check_table).await;
+    rig.sample();
     show_publicly(&rig, &["*"]);
     let page = rig.get("/ui/status").await.body;
     assert!(page.contains("1 service is down") && !page.contains("_node"), "{page}");
+    let present = rig.view.incidents.present();
+    let (api, node) = (&present.standings["api"], &present.standings["_node"]);
+    assert!(
+        node.counts.pages() && api.follows.as_deref() == Some("_node"),
+        "one page: {present:?}"
+    );
 }
 
 #[tokio::test]
@@ -299,7 +313,7 @@ async fn a_check_that_stays_unknown_is_nowhere_shown_as_up() {
     .await;
     show_publicly(&rig, &["api"]);
     let shows = async |condition: &str, headline: &str| {
-        sampler::sample(&rig.view.check_table).await;
+        rig.sample();
         let badge = rig.get("/ui/status.svg?service=api").await.body;
         assert!(badge.contains(&format!("<title>api: {condition}</title>")), "{badge}");
         for path in ["/ui/status", "/ui/"] {

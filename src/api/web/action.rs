@@ -7,13 +7,10 @@ use http::{HeaderMap, StatusCode, header};
 use tokio::time::{Instant, sleep};
 use url::form_urlencoded;
 
-use super::{Directory, filter::Filter, page::Problem};
+use super::{directory::Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{
-        auth::Resource, consul::maintenance_reason, error::ApiError,
-        native::maintenance::set_if_shared, params::Params,
-    },
+    api::{auth::Resource, error::ApiError, native::maintenance::set_if_shared, params::Params},
     model::Status,
     monitor::checks::InstanceView,
 };
@@ -62,7 +59,7 @@ pub(in crate::api) async fn maintain(
     body: String,
 ) -> Result<Redirect, Problem> {
     let (form, listed) = submitted(&directory, Resource::Services, &headers, &body)?;
-    let reason = maintenance_reason(&form, NO_SERVICE_REASON);
+    let reason = form.maintenance_reason(NO_SERVICE_REASON);
     let reason = reason.map_err(|error| Problem::bad(error.text()))?;
     let (view, begins) = (directory.view(), reason.is_some());
     let id = listed.instance.id.as_str();

@@ -9,11 +9,11 @@ use axum::{
 };
 use http::header;
 
-use super::{Directory, chart::Bar, filter::Filter, format, page::Problem, xml};
+use super::{chart::Bar, directory::Directory, filter::Filter, format, page::Problem, xml};
 use crate::{
     api::{state::App, view::DaemonView},
+    judge::service::Condition,
     model::{ServiceName, clock},
-    monitor::availability::Condition,
 };
 
 /// Most characters of a service's name.
@@ -49,7 +49,7 @@ impl Part {
 
 /// The address of a service's badge: the public one, if there is one.
 pub(super) fn address(view: &DaemonView, service: &ServiceName) -> String {
-    let is_public = view.reload.status_page.load().shows(service.as_str());
+    let is_public = view.services.status_page.page().config.shows(service.as_str());
     let name: String = url::form_urlencoded::byte_serialize(service.as_str().as_bytes()).collect();
     format!("{}.svg?service={name}", if is_public { "status" } else { "badge" })
 }
@@ -60,7 +60,7 @@ pub(in crate::api) async fn of_visible(
     filter: Filter,
 ) -> Result<Response, Problem> {
     let (view, service) = (directory.view(), directory.service(filter.get("service"))?);
-    let condition = view.check_table.availability().condition(&service).unwrap_or_default();
+    let condition = view.services.public_verdict(service.as_str()).condition;
     render(view, &service, service.as_str(), condition, &filter)
 }
 
@@ -69,12 +69,11 @@ pub(super) async fn of_public(
     State(app): State<Arc<App>>,
     filter: Filter,
 ) -> Result<Response, Problem> {
-    let (name, config) = (filter.get("service"), app.view.reload.status_page.load());
-    let service = name.parse().ok().filter(|_| config.shows(name));
+    let (name, page) = (filter.get("service"), app.view.services.status_page.page());
+    let config = &page.config;
     let missing = || Problem::not_found(format!("The status page has no service “{name}”."));
-    let (service, availability) =
-        (service.ok_or_else(missing)?, app.view.check_table.availability());
-    let condition = config.condition(availability, &availability.impaired(), &service);
+    let service = name.parse().ok().filter(|_| config.shows(name)).ok_or_else(missing)?;
+    let condition = app.view.services.public_verdict(name).condition_from(config.degraded_percent);
     render(&app.view, &service, config.display_name(name), condition, &filter)
 }
 

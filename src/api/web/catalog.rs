@@ -8,17 +8,18 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory,
+    directory::Directory,
     filter::{Choice, Filter, Pager},
     format::{self, Moment},
     page::{self, Frame},
+    tally::Tally,
 };
 use crate::{
     agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
     cluster::shared::{Ownership, SharedChecks},
     judge,
     model::{Status, clock},
-    monitor::{availability::Counts, checks::Instance},
+    monitor::checks::Instance,
     probe::{Endpoint, Host, http::components_first},
     store::{
         CheckRef, Tables,
@@ -66,7 +67,7 @@ pub(in crate::api) async fn show(directory: Directory, filter: Filter) -> Respon
 fn render(directory: &Directory, filter: &Filter) -> Response {
     let view = directory.view();
     let frame = Frame::new(view, "Catalog");
-    let (mut counts, mut admitted) = (Counts::default(), Vec::new());
+    let (mut counts, mut admitted) = (Tally::default(), Vec::new());
     let tables = view.catalog().read();
     for service in tables.services().filter(|row| directory.shows(row)) {
         let status = judge::worst(checks(&tables, service).map(status));
@@ -92,7 +93,7 @@ fn render(directory: &Directory, filter: &Filter) -> Response {
                 view.shared.as_deref().and_then(|shared| shared.ownership(&check.row));
         }
     }
-    let passing = format::number(counts[Status::Passing]);
+    let passing = format::number(counts.of(Status::Passing));
     page::html(&CatalogPage {
         frame,
         filter,

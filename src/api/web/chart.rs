@@ -53,7 +53,7 @@ impl Bar {
         window: Window,
         now: Timestamp,
     ) -> Self {
-        let buckets = view.check_table.availability().buckets(service, window, now);
+        let buckets = view.services.availability.buckets(service, window, now);
         let sum = |of: fn(&Bucket) -> u32| buckets.iter().map(|b| u64::from(of(b))).sum::<u64>();
         let (up, down) = (sum(|bucket| bucket.up), sum(|bucket| bucket.down));
         // A quarter of each step is the gap, and the last column ends at the edge.

@@ -16,7 +16,7 @@ use crate::{
     model::{ServiceName, Status},
     monitor::{
         checks::{InstanceRef, InstanceView},
-        incidents::Present,
+        incidents::IncidentState,
     },
     store::row::Service,
 };
@@ -121,7 +121,7 @@ impl Directory {
     /// their [`Self::part_of`].
     pub(super) fn incidents<'a>(
         &self,
-        present: &'a Present,
+        present: &'a IncidentState,
         service: Option<&str>,
     ) -> Vec<&'a Incident> {
         let is_wanted = |incident: &&Incident| match service {

@@ -32,16 +32,14 @@ pub(super) struct Remark {
 impl Remark {
     fn of(event: &Event) -> Option<Self> {
         let (word, to) = (event.reason.as_str(), &event.to);
-        let publication = Publication::ALL.iter().find(|what| what.as_str() == word);
-        let publication = publication.map(|what| match what {
+        let publication = Publication::named(word).map(|what| match what {
             Publication::Held => ("warning", "failure held back".to_owned()),
             Publication::Damped => ("warning", "recovery held back".to_owned()),
             Publication::Released => ("unknown", format!("published as {to}")),
             Publication::Flapping => ("warning", "began to flap".to_owned()),
             Publication::Steady => ("unknown", "ceased to flap".to_owned()),
         });
-        let registration = Registered::ALL.iter().find(|what| what.as_str() == word);
-        let registration = registration.map(|what| match what {
+        let registration = Registered::named(word).map(|what| match what {
             Registered::Conflict => ("warning", "replaced by another owner".to_owned()),
             Registered::Expired => ("warning", "deregistered".to_owned()),
             Registered::Restored => ("unknown", "registered again".to_owned()),

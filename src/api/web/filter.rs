@@ -7,12 +7,13 @@ use url::form_urlencoded;
 use super::{
     format::{self, BY_URGENCY},
     page::Problem,
+    tally::Tally,
 };
 use crate::{
     api::params::Params,
     model::Status,
     monitor::{
-        availability::{Counts, Window},
+        availability::Window,
         checks::{Instance, discovered},
     },
 };
@@ -140,11 +141,11 @@ impl Filter {
     }
 
     /// For each status, its number of instances and a link that turns its filter on or off.
-    pub(super) fn statuses(&self, counts: &Counts) -> Vec<(Choice, usize)> {
+    pub(super) fn statuses(&self, counts: &Tally) -> Vec<(Choice, usize)> {
         let choice = |status: Status| {
             let is_current = self.status == Some(status);
             let href = self.with("status", if is_current { "" } else { status.as_str() });
-            (Choice { label: status.as_str(), href, is_current }, counts[status])
+            (Choice { label: status.as_str(), href, is_current }, counts.of(status))
         };
         BY_URGENCY.map(choice).into()
     }

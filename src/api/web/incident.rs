@@ -4,7 +4,7 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory,
+    directory::Directory,
     filter::{Filter, Pager},
     format::{self, Moment},
     page::{self, Frame, Problem},

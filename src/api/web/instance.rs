@@ -4,8 +4,9 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
-    Directory, action,
+    action,
     chart::{self, Plot, Step},
+    directory::Directory,
     evidence::{self, Transition},
     filter::Filter,
     format::{self, Moment},
@@ -171,7 +172,7 @@ fn headed(holding: &Holding) -> Option<(&'static str, String)> {
         "guard" => "Failure held back",
         "damping" => "Recovery held back",
         "flapping" => "Unstable",
-        "doubt" | "inconclusive" => "Trouble at the daemon",
+        "doubt" | "inconclusive" => "FailureKey at the daemon",
         "back_off" => "Fewer probes",
         "stale" => "No recent result",
         "gap" => "Counting anew",

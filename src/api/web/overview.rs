@@ -7,25 +7,24 @@ use axum::response::Response;
 use tokio::time::Instant;
 
 use super::{
-    Directory,
     chart::Bar,
+    directory::Directory,
     filter::{Choice, Filter, Pager},
     format::{self, BY_URGENCY},
     incident::row::IncidentRow,
     page::{self, Frame, Problem},
     row::InstanceRow,
+    tally::Tally,
 };
 use crate::{
     api::view::DaemonView,
     judge::{
         incident::Incident,
         self_health::{Confidence, Symptom},
+        service::{Condition, State},
     },
     model::{InstanceId, ServiceName, Status, clock},
-    monitor::{
-        availability::{Condition, Counts},
-        checks::discovered,
-    },
+    monitor::checks::discovered,
 };
 
 /// How many incidents, and how many instances, are listed above the services.
@@ -98,7 +97,7 @@ impl Headline {
 /// What one pass over all instances finds.
 #[derive(Default)]
 struct Survey {
-    counts: Counts,
+    counts: Tally,
     services: Vec<Surveyed>,
     /// With a filter the instances that it admits, otherwise those that need attention and are in none
     /// of the incidents above them.
@@ -109,7 +108,7 @@ struct Survey {
 
 struct Surveyed {
     name: ServiceName,
-    counts: Counts,
+    counts: Tally,
     /// Whether the filter admits one of its instances.
     is_admitted: bool,
 }
@@ -121,7 +120,7 @@ impl Survey {
         directory.each_instance(|found| {
             let name = found.service();
             if survey.services.last().is_none_or(|last| last.name != *name) {
-                let (name, counts) = (name.clone(), Counts::default());
+                let (name, counts) = (name.clone(), Tally::default());
                 survey.services.push(Surveyed { name, counts, is_admitted: false });
             }
             let Some(service) = survey.services.last_mut() else { return };
@@ -139,7 +138,9 @@ impl Survey {
                 _ if is_filtered => is_admitted,
                 Status::Critical => !incidents.iter().any(|incident| fails_in(incident, name)),
                 Status::Warning => true,
-                Status::Unknown => found.stays_unknown(),
+                Status::Unknown => {
+                    matches!(found.contribution(true), State::Stale | State::Inconclusive)
+                }
                 Status::Passing | Status::Maintenance => false,
             };
             if is_listed {
@@ -147,7 +148,7 @@ impl Survey {
             }
         });
         survey.instances.sort_by_key(|(urgency, _)| *urgency);
-        survey.services.sort_by_cached_key(|service| service.counts.condition());
+        survey.services.sort_by_cached_key(|it| it.counts.condition(directory.view(), &it.name));
         survey
     }
 }
@@ -182,7 +183,8 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let (incidents, more_incidents) = listed.split_at(listed.len().min(MAX_INCIDENTS));
     let Survey { counts, mut services, instances, tags, namespaces } =
         Survey::take(directory, filter, incidents);
-    let conditions: Vec<_> = services.iter().map(|service| service.counts.condition()).collect();
+    let conditions: Vec<_> =
+        services.iter().map(|it| it.counts.condition(view, &it.name)).collect();
     let headline = headline(view, &conditions, open.len());
     if let Some(headline) = &headline {
         frame.title = format!("{} · rollcall", headline.text);
@@ -195,8 +197,12 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let row = |Surveyed { name, counts, .. }: &Surveyed| ServiceRow {
         name: name.clone(),
         href: format!("service{}", filter.with("name", name.as_str())),
-        condition: counts.condition().as_str(),
-        counts: BY_URGENCY.into_iter().map(|of| (of, counts[of])).filter(|(_, n)| *n > 0).collect(),
+        condition: counts.condition(view, name).as_str(),
+        counts: BY_URGENCY
+            .into_iter()
+            .map(|of| (of, counts.of(of)))
+            .filter(|(_, n)| *n > 0)
+            .collect(),
         bar: Bar::new(view, name, window, now),
     };
     let (first, more) = instances.split_at(instances.len().min(MAX_INSTANCES));
@@ -225,7 +231,9 @@ fn headline(view: &DaemonView, conditions: &[Condition], open: usize) -> Option<
     let is_calm = conditions.iter().all(|condition| *condition > Condition::Degraded);
     if view.cluster.is_some() && is_calm && open > 0 {
         let text = format!("{} in the cluster", format::many(open, "open incident"));
-        return Some(Headline { condition: Condition::Down.as_str(), text });
+        let failing = view.incidents.present();
+        let worst = failing.standings.values().map(|it| it.counts.verdict().condition).min();
+        return Some(Headline { condition: worst.unwrap_or_default().as_str(), text });
     }
     Headline::new(conditions)
 }

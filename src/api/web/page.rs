@@ -8,7 +8,7 @@ use super::format;
 use crate::{
     api::{auth::Denied, error::ApiError, view::DaemonView},
     model::clock,
-    monitor::incidents::Present,
+    monitor::incidents::IncidentState,
     runtime::build,
 };
 
@@ -53,7 +53,7 @@ impl Frame {
             version: build::VERSION,
             sequence: view.events.last(),
             incidents: mark(&view.incidents.present()),
-            has_status_page: view.reload.status_page.load().is_enabled(),
+            has_status_page: view.services.status_page.page().config.is_enabled(),
             is_in_cluster: view.cluster.is_some(),
         };
         Self { daemon: Some(daemon), ..Self::public(format!("{title} · rollcall")) }
@@ -62,7 +62,7 @@ impl Frame {
 
 /// A number that changes when a service enters or leaves an incident. That follows the event behind it
 /// by a moment, in which a page may be rendered.
-pub(super) fn mark(present: &Present) -> u64 {
+pub(super) fn mark(present: &IncidentState) -> u64 {
     let steps: usize = present.history.incidents().map(|it| 1 + it.timeline.len()).sum();
     steps as u64
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{
-    Directory,
     chart::Plot,
+    directory::Directory,
     format::{self, Moment},
 };
 use crate::{

@@ -26,14 +26,14 @@ use crate::{
         auth::rule::PUBLIC,
         route::{Routes, get},
         state::App,
-        status_page::{
-            StatusPage,
-            board::{Present, Service},
-        },
         view::DaemonView,
     },
+    judge::service::Condition,
     model::clock::{self, Timestamp},
-    monitor::availability::{Condition, Window},
+    monitor::{
+        availability::Window,
+        status_page::{self, Service, StatusPage},
+    },
 };
 
 mod event;
@@ -94,8 +94,8 @@ pub(super) fn routes() -> Routes {
         .route("/ui/status/logo", get(PUBLIC, logo))
 }
 
-fn present(view: &DaemonView) -> Result<Arc<Present>, Problem> {
-    let present = Some(view.status_board.present(view)).filter(|it| it.config.is_enabled());
+fn present(view: &DaemonView) -> Result<Arc<status_page::Page>, Problem> {
+    let present = Some(view.services.status_page.page()).filter(|it| it.config.is_enabled());
     let missing = || Problem::not_found("There is no status page: status_page.services is empty.");
     present.ok_or_else(missing)
 }
@@ -110,13 +110,13 @@ fn show(view: &DaemonView, query: Option<&str>, base: &'static str) -> Result<Re
     let mut groups = Vec::new();
     for members in shown.chunk_by(|a, b| a.group == b.group) {
         let mut rows = Vec::new();
-        for Service { name, condition, since, .. } in members {
+        for Service { name, condition, .. } in members {
             let passed = |at| format::span(now.since(Timestamp::from_millis(at)).as_secs());
             let outage = present.history.outage(name.as_str());
             rows.push(Row {
                 name: config.display_name(name.as_str()),
                 condition: condition.as_str(),
-                since: since.map(|at| (Time::new(at), passed(at))),
+                since: present.history.since(name.as_str()).map(|at| (Time::new(at), passed(at))),
                 details: outage.map(|outage| events.details(outage)).unwrap_or_default(),
                 bar: Bar::new(view, name, window, now),
             });
@@ -147,7 +147,7 @@ fn show(view: &DaemonView, query: Option<&str>, base: &'static str) -> Result<Re
 }
 
 impl<'a> Group<'a> {
-    fn new(present: &'a Present, index: Option<usize>, rows: Vec<Row<'a>>) -> Self {
+    fn new(present: &'a status_page::Page, index: Option<usize>, rows: Vec<Row<'a>>) -> Self {
         let groups = &present.config.groups;
         let other = (!groups.is_empty()).then_some("Other services");
         let members = present.services.iter().filter(|service| service.group == index);

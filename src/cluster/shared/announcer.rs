@@ -4,7 +4,6 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::MutexGuard,
     time::Duration,
 };
 
@@ -41,7 +40,7 @@ struct State {
 impl Announcer {
     /// Has a key written, or deleted with `None`.
     pub(super) fn set(&self, key: String, value: Option<Vec<u8>>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.values.get(&key) == value.as_ref() {
             return;
         }
@@ -55,7 +54,7 @@ impl Announcer {
 
     /// Has a key written or deleted again, since etcd has it otherwise.
     pub(super) fn repeat(&self, key: String) {
-        self.state().unwritten.insert(key);
+        self.state.lock().unwritten.insert(key);
         self.changed.notify_one();
     }
 
@@ -81,7 +80,7 @@ impl Announcer {
             let written = cluster.client.txn(request).await;
             if let Err(error) = &written {
                 debug!(%error, "Calls and votes not written; will retry");
-                self.state().unwritten.extend(keys);
+                self.state.lock().unwritten.extend(keys);
                 // Rule files that do not know of a full etcd see no other sign of it.
                 cluster.metrics.sync_errors.inc_by(error.is_full().into());
             }
@@ -91,13 +90,13 @@ impl Announcer {
 
     /// Has all keys written again, since they have gone with a lease.
     pub(super) fn repeat_all(&self) {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         state.unwritten.extend(state.values.keys().cloned());
     }
 
     /// Takes the keys of one transaction, with its operations.
     pub(super) fn take(&self, lease: i64) -> (Vec<String>, Vec<pb::RequestOp>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let (mut keys, mut ops, mut bytes) = (Vec::new(), Vec::new(), 0);
         while keys.len() < MAX_KEYS
             && bytes < MAX_BYTES
@@ -112,9 +111,5 @@ impl Announcer {
             keys.push(key);
         }
         (keys, ops)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps the slots that this daemon probes in a file, for a start while etcd is away.
 
-use std::{collections::BTreeSet, io, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::sleep};
@@ -29,16 +29,7 @@ struct Saved {
 impl LastShare {
     /// `None` if the file names no slots of this cluster.
     pub(super) async fn load(&self) -> Option<BTreeSet<Slot>> {
-        let read = tokio::fs::read(&self.path).await;
-        let saved = match read.and_then(|json| Ok(serde_json::from_slice::<Saved>(&json)?)) {
-            Ok(saved) => saved,
-            Err(error) => {
-                if error.kind() != io::ErrorKind::NotFound {
-                    warn!(path = %self.path.display(), %error, "Cannot read the last share");
-                }
-                return None;
-            }
-        };
+        let saved: Saved = files::read(&self.path).await?;
         let slots: Option<BTreeSet<_>> = saved.slots.iter().map(|it| Slot::parse(it)).collect();
         slots.filter(|slots| !slots.is_empty() && saved.prefix == self.prefix)
     }

@@ -1,11 +1,12 @@
-//! The instances of the whole cluster, as incidents see them.
+//! The instances of the whole cluster, as a population.
 //!
 //! Every daemon reads the same rows of the catalog, and so derives the same incidents. While these
 //! cannot be read or written, it lays its [`own`] statuses over them.
 //!
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
-//! - The instances of a failed daemon keep their last statuses.
+//! - The checks of a node are no service. They count for each instance on it.
+//! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
 //!   without etcd knows only what it probes, and after a minute takes other services as removed.
 
@@ -31,12 +32,13 @@ use crate::{
     judge::{
         self,
         incident::{Millis, sample::Failure},
+        service::State,
     },
     model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, sync::Mutex},
     monitor::{
         checks::Changes,
         cluster::ClusterChecks as _,
-        incidents::population::{Population, Subject},
+        services::population::{Population, Subject},
     },
     probe::http::reported_components,
     store::{CheckRef, Checked, Tables},
@@ -78,8 +80,7 @@ impl Catalog {
         let board = self.shared.board.borrow();
         let calls = Slot::all().flat_map(|slot| board.slot(slot).calls.values());
         let found = calls.flat_map(|calls| &calls.checks).filter_map(|call| {
-            let reason =
-                Reason::ALL.iter().copied().find(|it| it.as_str() == call.reason.as_str())?;
+            let reason = Reason::named(&call.reason)?;
             let key = (subject::Subject::new(&call.node, &call.instance)?, call.check.clone());
             (call.vote == judge::quorum::Vote::Critical).then_some((key, reason))
         });
@@ -96,7 +97,8 @@ impl Population for Catalog {
         self.seen.store(store.read().index(), Relaxed);
         self.changes.lock().look();
         let mut overlay = self.overlay.lock();
-        overlay.follow(self.is_stale(), Instant::now());
+        let is_stale = self.is_stale();
+        overlay.follow(is_stale, Instant::now());
         let mut pass = Pass::begin(shared, &mut overlay, look);
         let names: Vec<_> = store.read().service_names().cloned().collect();
         let (now, reasons) = (clock::now().millis(), self.reasons());
@@ -104,8 +106,9 @@ impl Population for Catalog {
             // The mirror waits for one service at most.
             let tables = store.read();
             for instance in tables.checked_service(&name) {
-                let listed = Listed { shared, tables: &tables, reasons: &reasons, instance, now };
-                if !pass.replaces(&instance.row, &listed) {
+                let listed =
+                    Listed { shared, tables: &tables, reasons: &reasons, instance, now, is_stale };
+                if listed.is_observed() && !pass.replaces(&instance.row, &listed) {
                     look(&listed);
                 }
             }
@@ -142,10 +145,16 @@ struct Listed<'a> {
     reasons: &'a Reasons,
     instance: &'a Checked,
     now: Millis,
+    is_stale: bool,
 }
 
 impl Listed<'_> {
-    /// The checks that daemons run, with what these have observed.
+    /// Whether a daemon has it in its check table. Others are only listed, by a client.
+    fn is_observed(&self) -> bool {
+        self.instance.row.origin.is_local() || self.checks().next().is_some()
+    }
+
+    /// Its checks that daemons run, with what these have observed.
     fn checks(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
         let node = self.tables.node(&self.instance.row.node);
         let is_shared = node.is_some_and(|node| subject::is_shared_node(node));
@@ -154,6 +163,14 @@ impl Listed<'_> {
                 || (row.origin.is_local() && !row.run.is_empty());
             is_run.then(|| (row, subject::observed(self.tables, row)))
         })
+    }
+
+    /// The critical checks that the daemon on its node has of that node.
+    fn node_failures(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
+        let all = self.tables.node_checks(&self.instance.row.node);
+        all.filter(|row| row.origin.is_local() && !row.run.is_empty() && !row.remarks().forecast)
+            .map(|row| (row, subject::observed(self.tables, row)))
+            .filter(|(_, status)| *status == Status::Critical)
     }
 
     /// Why a check fails, if this daemon probes it or its owner has called for votes.
@@ -189,13 +206,25 @@ impl Subject for Listed<'_> {
         self.instance.row.tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
-    fn status(&self) -> Status {
+    fn state(&self, for_operators: bool) -> State {
         if self.tables.check_ref(&self.instance.row.node, NODE_MAINTENANCE).is_some()
             || self.instance.checks().any(subject::is_maintenance)
         {
-            return Status::Maintenance;
+            return State::Maintenance;
         }
-        judge::worst(self.checks().map(|(_, status)| status))
+        let state = |(row, status): (CheckRef<'_>, Status)| {
+            let remarks = row.remarks();
+            let is_excused = remarks.forecast && !for_operators && status != Status::Unknown;
+            State::of(if is_excused { Status::Passing } else { status }, remarks.stale)
+        };
+        let row = &self.instance.row;
+        let has_failed = || subject::failed_for(self.tables, &row.node).is_some();
+        let least = if !for_operators && has_failed() { State::Pending } else { State::Passing };
+        self.checks().chain(self.node_failures()).map(state).fold(least, State::max)
+    }
+
+    fn is_out_of_sight(&self) -> bool {
+        self.is_stale
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
@@ -208,7 +237,7 @@ impl Subject for Listed<'_> {
             let (remarks, stamp) = (row.remarks(), row.since().millis());
             let detail = remarks.strip(&row.output()).to_owned();
             Failure {
-                instance: format!("{}/{}", row.node, row.service()).into(),
+                instance: format!("{}/{}", row.node, self.instance.row.id).into(),
                 // A row that is held back has the time of the status before.
                 since: if remarks.held { self.now } else { stamp },
                 stamp,
@@ -218,7 +247,8 @@ impl Subject for Listed<'_> {
                 ..Failure::default()
             }
         };
-        critical.map(failure).reduce(Failure::with)
+        let own = critical.map(failure).reduce(Failure::with);
+        own.or_else(|| self.node_failures().next().map(failure))
     }
 
     fn last_passed(&self) -> Option<Millis> {

@@ -1,20 +1,20 @@
 //! Which instances of the catalog and of the configuration are shared, and what their checks mean.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
 use super::slots::Slot;
 use crate::{
-    agent::{Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
+    agent::{ALIVE, Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
     definition::{UniqueIds, external},
     judge::Verdict,
-    model::{InstanceId, Status, hash},
+    model::{InstanceId, Status, clock, hash},
     monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host, Target},
     store::{
         CheckRef, Tables, folded,
-        row::{Node, Origin},
+        row::{Health, Node, Origin},
     },
 };
 
@@ -76,6 +76,12 @@ impl Subject {
     pub(super) fn status_row<'a>(&self, tables: &'a Tables, check: &str) -> Option<CheckRef<'a>> {
         self.row(tables, check).filter(|_| !tables.is_saved_copy())
     }
+}
+
+/// For how long the daemon on a node has been failed, and so has said nothing about its instances.
+pub(super) fn failed_for(tables: &Tables, node: &str) -> Option<Duration> {
+    let alive = tables.check_ref(node, ALIVE).filter(|it| it.status == Health::Critical)?;
+    Some(clock::now().since(alive.since()))
 }
 
 pub(super) fn is_external(node: &Node) -> bool {

@@ -1,6 +1,6 @@
 //! What any daemon can tell about shared checks, whoever owns them.
 
-use std::{collections::BTreeSet, mem, sync::Arc};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
@@ -9,10 +9,9 @@ use super::{
     subject::{self, Definitions, Subject},
 };
 use crate::{
-    agent::{
-        NODE_MAINTENANCE, SERVICE_MAINTENANCE, publish::holds::status, register::Refused, rows,
-    },
+    agent::{NODE_MAINTENANCE, publish::holds::status, register::Refused, rows},
     judge::quorum::Vote,
+    model::clock::Timestamp,
     model::{ServiceName, Status},
     monitor::{
         checks::{self, Registration},
@@ -21,6 +20,9 @@ use crate::{
     },
     store::{CheckRef, Tables, row::Check},
 };
+
+/// For so long a failed daemon may only be restarting, and Alertmanager still has its page.
+const RESTART: Duration = Duration::from_secs(120);
 
 /// Who probes a shared check, and what they say.
 #[derive(Debug, Clone, Default)]
@@ -172,6 +174,8 @@ pub(super) fn checks_of_service(
             instance: subject.id,
             check: row.run.clone().try_into().ok(),
             status: if is_out { Status::Maintenance } else { subject::observed(tables, row) },
+            is_silent: row.remarks().stale,
+            is_own: false,
             since: row.since(),
         })
     };
@@ -184,20 +188,34 @@ pub(super) fn checks_of_service(
     }
     let instances = tables.checked_service(service.as_str());
     let instances = instances.filter(|instance| instance.row.name == service.as_str());
-    let of_another_daemon = |row: CheckRef<'_>| {
+    let mut all = Vec::new();
+    for instance in instances {
+        let (node, id, before) = (&instance.row.node, &instance.row.id, all.len());
+        all.extend(instance.checks().filter_map(shown));
         // A daemon that has stopped says nothing about its instances: their last statuses count.
-        let is_in_service = tables.check_ref(&row.node, NODE_MAINTENANCE).is_none()
-            && tables
-                .check_ref(&row.node, &format!("{SERVICE_MAINTENANCE}{}", row.service()))
-                .is_none();
-        let is_probed = row.origin.is_local() && row.node != daemon && is_in_service;
-        Some(SharedCheck {
-            instance: Subject::new(&row.node, row.service()).filter(|_| is_probed)?.id,
-            check: Some(row.run.clone().try_into().ok()?),
-            status: subject::observed(tables, row),
-            since: row.since(),
-        })
-    };
-    let rows = instances.flat_map(crate::store::Checked::checks);
-    rows.filter_map(|row| shown(row).or_else(|| of_another_daemon(row))).collect()
+        let is_in_service = tables.check_ref(node, NODE_MAINTENANCE).is_none()
+            && !instance.checks().any(subject::is_maintenance);
+        let Some(subject) = Subject::new(node, id).filter(|_| is_in_service) else { continue };
+        let is_gone = subject::failed_for(tables, node) > Some(RESTART);
+        let unchecked = SharedCheck {
+            instance: subject.id,
+            check: None,
+            status: Status::Passing,
+            is_silent: false,
+            is_own: *node == daemon,
+            since: Timestamp::default(),
+        };
+        all.extend(instance.checks().filter(|row| row.origin.is_local()).filter_map(|row| {
+            let status = subject::observed(tables, row);
+            Some(SharedCheck {
+                check: Some(row.run.clone().try_into().ok()?),
+                status,
+                is_silent: row.remarks().stale || (status == Status::Critical && is_gone),
+                since: row.since(),
+                ..unchecked.clone()
+            })
+        }));
+        all.extend((instance.row.origin.is_local() && all.len() == before).then_some(unchecked));
+    }
+    all
 }

@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Description, Incident, Member,
-    sample::{Counts, Failing, KEYS},
+    sample::{Failing, KEYS},
 };
-use crate::model::Reason;
+use crate::judge::service::Counts;
+use crate::model::{Reason, closed_set};
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
@@ -20,33 +21,22 @@ const MAX_EVIDENCE: usize = 10;
 /// Most components of a service, and most dependents, that are named.
 const MAX_NAMED: usize = 3;
 
-/// What a statement is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Kind {
-    /// A host, node or zone where several services fail and nothing passes.
-    Place,
-    /// Many services that have failed together.
-    Widespread,
-    Dependency,
-    /// A component that targets report as failing.
-    Component,
-    /// What the failing instances of a service have and the passing ones lack.
-    Attribute,
-    /// How many instances fail, and for what reason.
-    Failure,
-}
-
-impl Kind {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Place => "place",
-            Self::Widespread => "widespread",
-            Self::Dependency => "dependency",
-            Self::Component => "component",
-            Self::Attribute => "attribute",
-            Self::Failure => "failure",
-        }
+closed_set! {
+    /// What a statement is about.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub(crate) Kind {
+        /// A host, node or zone where several services fail and nothing passes.
+        Place = "place",
+        /// Many services that have failed together.
+        Widespread = "widespread",
+        Dependency = "dependency",
+        /// A component that targets report as failing.
+        Component = "component",
+        /// What the failing instances of a service have and the passing ones lack.
+        Attribute = "attribute",
+        /// How many instances fail, and for what reason.
+        Failure = "failure",
     }
 }
 
@@ -59,7 +49,7 @@ pub(crate) struct Fact {
 
 impl Fact {
     /// The text up to what a target has written about a component, which may differ at every probe.
-    pub(super) fn gist(&self) -> &str {
+    pub(super) fn brief(&self) -> &str {
         self.text.split(" (").next().unwrap_or_default()
     }
 }
@@ -82,11 +72,11 @@ impl Member {
         if failing.count < old.failing || (failing.count == old.failing && failing.is_undescribed) {
             return;
         }
-        let total = failing.count + counts.passing + counts.unknown;
+        let total = counts.in_service();
         let mut facts = components(service, failing);
         facts.extend(attributes(service, failing));
         facts.push(failure(service, failing, total));
-        let is_same = old.facts.iter().map(Fact::gist).eq(facts.iter().map(Fact::gist));
+        let is_same = old.facts.iter().map(Fact::brief).eq(facts.iter().map(Fact::brief));
         if !is_same || old.failing != failing.count || old.instances != failing.instances {
             let (instances, detail) = (failing.instances.clone(), failing.detail.clone());
             self.description =
@@ -191,12 +181,12 @@ impl Incident {
 
     /// The cause in one line: what explains most, and how the instances fail. It has nothing of what
     /// targets have written about their components.
-    pub(crate) fn gist(&self) -> String {
+    pub(crate) fn brief(&self) -> String {
         let cause = self.cause();
         let first = cause.first();
         let failure = cause.iter().find(|it| it.kind == Kind::Failure);
         let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
-        both.map(Fact::gist).collect::<Vec<_>>().join(". ")
+        both.map(Fact::brief).collect::<Vec<_>>().join(". ")
     }
 
     pub(super) fn place(&self) -> Option<Fact> {

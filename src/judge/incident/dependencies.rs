@@ -84,7 +84,7 @@ impl Sample {
             }
         }
         let unknown = self.declared.iter().flat_map(|(service, own)| {
-            let unknown = own.iter().filter(|name| !self.counts.contains_key(*name));
+            let unknown = own.iter().filter(|name| !self.services.contains_key(*name));
             unknown.map(|name| Problem::Unknown([service.clone(), name.clone()]))
         });
         cycles.into_iter().map(Problem::Cycle).chain(unknown).collect()

@@ -10,12 +10,12 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, Incident, Millis, PlaceEvidence, Sample, Standings, Step,
+    Entry, FailingServices, Incident, Millis, PlaceEvidence, Sample, Step,
     dependencies::Problem,
     grouping::{self, Group, MAX_GRACE, Outage, Situation},
     standing,
 };
-use crate::model::hash;
+use crate::{judge::service::Condition, model::hash};
 
 /// For how long after its end a failure of the same service continues an incident.
 pub(crate) const RELAPSE: Millis = 5 * 60_000;
@@ -60,7 +60,7 @@ pub(crate) struct Findings {
     /// How many incidents it has opened.
     pub(crate) opened: usize,
     pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: Standings,
+    pub(crate) standings: FailingServices,
 }
 
 /// Where a service is before a sample is applied.
@@ -155,7 +155,7 @@ impl History {
 
     fn track_outages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
         for (name, outage) in &mut self.outages {
-            if sample.counts_of(name).passing > 0 || end_of(sample, name, is_starting).is_some() {
+            if sample.counts_of(name).serving() > 0 || end_of(sample, name, is_starting).is_some() {
                 outage.until.get_or_insert(now);
             }
         }
@@ -163,8 +163,7 @@ impl History {
         let is_recent = |until| is_starting || now < until + MAX_GRACE;
         self.outages.retain(|_, outage| outage.until.is_none_or(is_recent));
         for (name, failing) in &sample.failing {
-            let counts = sample.counts_of(name);
-            if counts.passing + counts.unknown == 0 {
+            if sample.counts_of(name).verdict().condition == Condition::Down {
                 let new = Outage { since: failing.latest, until: None };
                 self.outages.entry(name.clone()).or_insert(new).until = None;
             }
@@ -287,7 +286,7 @@ impl History {
             Some(it) if it.is_dependent && (dependency.is_none() || is_elsewhere(it.incident)) => {
                 let from = &mut self.active[it.incident];
                 let former = from.services.get(name).and_then(|member| member.dependency.clone());
-                let has_recovered = |name: &ArcStr| sample.counts_of(name).passing > 0;
+                let has_recovered = |name: &ArcStr| sample.counts_of(name).serving() > 0;
                 outlasted = former.filter(|former| dependency.is_none() && has_recovered(former));
                 from.end(name, Step::Moved, now);
                 since = now;
@@ -411,11 +410,15 @@ fn forget_past_services(incident: &mut Incident, now: Millis) {
 
 /// How the failure of a service has ended; `None` if it has not, or that is not known yet.
 fn end_of(sample: &Sample, service: &str, is_starting: bool) -> Option<Step> {
-    match sample.counts.get(service) {
+    let Some(counts) = sample.services.get(service).map(|it| it.counts) else {
+        return (!is_starting && !sample.is_incomplete).then_some(Step::Removed);
+    };
+    match counts.verdict().condition {
         _ if sample.failing.contains_key(service) => None,
-        None => (!is_starting && !sample.is_incomplete).then_some(Step::Removed),
-        Some(counts) if counts.unknown > 0 && (is_starting || counts.passing == 0) => None,
-        Some(counts) if counts.passing > 0 => Some(Step::Recovered),
-        Some(_) => Some(Step::Removed),
+        // Just after a start, those without a result may be the ones that failed.
+        _ if is_starting && counts.without_result() > 0 => None,
+        Condition::Up | Condition::Degraded => Some(Step::Recovered),
+        Condition::Maintenance => Some(Step::Removed),
+        Condition::Down | Condition::Unknown => None,
     }
 }

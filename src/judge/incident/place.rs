@@ -50,7 +50,7 @@ pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec
         there.retain(|(name, since)| !taken.contains(*name) && since + TOGETHER >= latest);
         let services: Vec<_> = there.into_iter().map(|(name, _)| name.clone()).collect();
         let instances = services.iter().map(|name| sample.failing[name].count).sum();
-        let pass_elsewhere = services.iter().all(|name| sample.counts_of(name).passing > 0);
+        let pass_elsewhere = services.iter().all(|name| sample.counts_of(name).serving() > 0);
         let Some(last_passed) = sample.last_passed[key] else { continue };
         if services.len() < 2 || (instances < MANY && !pass_elsewhere) {
             continue;

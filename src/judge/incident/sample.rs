@@ -11,7 +11,10 @@ use super::{
     Millis,
     dependencies::{self, Declared},
 };
-use crate::model::Reason;
+use crate::{
+    judge::service::{Counts, State},
+    model::Reason,
+};
 
 /// The names of [`Attributes`]. The first [`PLACES`] say where an instance runs.
 pub(super) const KEYS: [&str; 4] = ["host", "node", "zone", "version"];
@@ -28,16 +31,6 @@ const MAX_COMPONENTS: usize = 32;
 
 /// The host, node, zone and version of an instance, as far as it has them.
 pub(crate) type Attributes = [Option<ArcStr>; 4];
-
-/// What is known of an instance.
-#[derive(Debug)]
-pub(crate) enum State {
-    /// It is usable, perhaps with a warning.
-    Passing,
-    Failing(Box<Failure>),
-    Unknown,
-    Maintenance,
-}
 
 /// A critical instance.
 #[derive(Debug, Clone, Default)]
@@ -64,7 +57,7 @@ pub(crate) struct Failure {
 /// All services at one moment.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
-    pub(super) counts: HashMap<ArcStr, Counts>,
+    pub(super) services: HashMap<ArcStr, Service>,
     pub(super) failing: BTreeMap<ArcStr, Failing>,
     pub(super) declared: Declared,
     /// The latest success of a passing instance at each place where one fails, by the index of its key
@@ -76,13 +69,11 @@ pub(crate) struct Sample {
     pub(crate) is_incomplete: bool,
 }
 
-/// The instances of a service that do not fail.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Counts {
-    pub(super) passing: usize,
-    pub(super) unknown: usize,
+#[derive(Debug, Default)]
+pub(super) struct Service {
+    pub(super) counts: Counts,
     /// The latest success of one that passes. It is only known while something fails.
-    pub(super) last_passed: Option<Millis>,
+    last_passed: Option<Millis>,
 }
 
 /// The failing instances of a service.
@@ -140,26 +131,24 @@ impl Failure {
 }
 
 impl Sample {
-    /// Adds an instance, with the value of its metadata key `depends_on`.
-    pub(crate) fn count(&mut self, service: &ArcStr, depends_on: Option<&str>, state: State) {
-        if let Some(list) = depends_on {
-            dependencies::declare(&mut self.declared, service, list);
-        }
-        let counts = self.counts.entry(service.clone()).or_default();
-        match state {
-            State::Passing => counts.passing += 1,
-            State::Unknown => counts.unknown += 1,
-            State::Maintenance => {}
-            State::Failing(failure) => {
-                let failing = self.failing.entry(service.clone()).or_default();
-                if failing.count == 0 {
-                    for (places, value) in self.passes_at.iter_mut().zip(&failure.attributes) {
-                        places.extend(value.clone().map(|value| (value, None)));
-                    }
-                }
-                failing.add(*failure);
+    /// Adds an instance. For a critical one, also call [`Self::fail`].
+    pub(crate) fn count(&mut self, service: &ArcStr, state: State) {
+        self.services.entry(service.clone()).or_default().counts.count(state);
+    }
+
+    /// Adds the dependencies that an instance lists, separated by commas.
+    pub(crate) fn declare(&mut self, service: &ArcStr, list: &str) {
+        dependencies::declare(&mut self.declared, service, list);
+    }
+
+    pub(crate) fn fail(&mut self, service: &ArcStr, failure: Failure) {
+        let failing = self.failing.entry(service.clone()).or_default();
+        if failing.count == 0 {
+            for (places, value) in self.passes_at.iter_mut().zip(&failure.attributes) {
+                places.extend(value.clone().map(|value| (value, None)));
             }
         }
+        failing.add(failure);
     }
 
     pub(crate) fn has_failures(&self) -> bool {
@@ -176,8 +165,8 @@ impl Sample {
                 *passes = (*passes).max(Some(passed));
             }
         }
-        if let Some(counts) = self.counts.get_mut(service) {
-            counts.last_passed = counts.last_passed.max(Some(passed));
+        if let Some(known) = self.services.get_mut(service) {
+            known.last_passed = known.last_passed.max(Some(passed));
         }
         let Some(Failing { others, common, first, .. }) = self.failing.get_mut(service) else {
             return;
@@ -191,7 +180,11 @@ impl Sample {
     }
 
     pub(super) fn counts_of(&self, service: &str) -> Counts {
-        self.counts.get(service).copied().unwrap_or_default()
+        self.services.get(service).map(|it| it.counts).unwrap_or_default()
+    }
+
+    pub(super) fn last_pass_of(&self, service: &str) -> Option<Millis> {
+        self.services.get(service)?.last_passed
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     cause::Fact,
     sample::{Failing, PLACES},
 };
+use crate::judge::service::Counts;
 
 /// For how long after a service has failed its dependencies may turn out to be the cause.
 const DEPENDENCY_WAIT: Millis = 20_000;
@@ -16,26 +17,24 @@ const DEPENDENCY_WAIT: Millis = 20_000;
 /// For how long other instances may turn out to fail with it: a default interval and its confirmation.
 const EVIDENCE_WAIT: Millis = 15_000;
 
-/// Most dependents of a service that are listed as endangered.
-const MAX_ENDANGERED: usize = 8;
+/// Most dependents of a service that are waited for.
+const MAX_DEPENDENTS: usize = 8;
 
 /// Most statements of one service's cause.
 const MAX_FACTS: usize = 4;
 
 /// The services that fail, by name.
-pub(crate) type Standings = BTreeMap<ArcStr, Standing>;
+pub(crate) type FailingServices = BTreeMap<ArcStr, FailingService>;
 
 /// A failing service at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct FailingService {
     pub(crate) incident: String,
     pub(crate) since: Millis,
-    pub(crate) failing: usize,
-    /// Without the instances in maintenance.
-    pub(crate) total: usize,
+    pub(crate) counts: Counts,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
-    pub(crate) gist: String,
+    pub(crate) brief: String,
     /// The service at the end of its chain of dependencies, whose notification stands for it.
     pub(crate) follows: Option<ArcStr>,
     /// Whether a window mutes all its failing instances.
@@ -43,18 +42,11 @@ pub(crate) struct Standing {
     /// Whether it is only known to have failed before a restart.
     pub(crate) is_unconfirmed: bool,
     /// Its dependencies that have not passed a probe since it failed, and may yet be found down.
-    pub(crate) suspects: Vec<ArcStr>,
+    pub(crate) awaited_dependencies: Vec<ArcStr>,
     /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
-    pub(crate) endangered: Vec<ArcStr>,
+    pub(crate) awaited_dependents: Vec<ArcStr>,
     /// Whether these, or instances of the same service or place, have yet to show whether they fail too.
     pub(crate) is_unsettled: bool,
-}
-
-impl Standing {
-    /// Whether more than half of its instances fail.
-    pub(crate) const fn is_major(&self) -> bool {
-        self.failing * 2 > self.total
-    }
 }
 
 pub(super) fn all(
@@ -62,8 +54,8 @@ pub(super) fn all(
     sample: &Sample,
     now: Millis,
     is_starting: bool,
-) -> Standings {
-    let (mut all, passing) = (Standings::new(), passing_dependents(sample));
+) -> FailingServices {
+    let (mut all, passing) = (FailingServices::new(), passing_dependents(sample));
     for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
@@ -78,28 +70,26 @@ pub(super) fn all(
 
             let counts = sample.counts_of(name);
             let is_recent = is_within(member, EVIDENCE_WAIT, now);
-            let exposed = passing.get(name).filter(|_| is_recent && counts.passing == 0);
+            let exposed = passing.get(name).filter(|_| is_recent && counts.serving() == 0);
             let exposed = exposed.into_iter().flatten().copied();
-            let unprobed =
-                exposed.filter(|it| sample.counts_of(it).last_passed < Some(failing.latest));
-            let endangered: Vec<_> = unprobed.take(MAX_ENDANGERED).cloned().collect();
-            let standing = Standing {
+            let unprobed = exposed.filter(|it| sample.last_pass_of(it) < Some(failing.latest));
+            let awaited_dependents: Vec<_> = unprobed.take(MAX_DEPENDENTS).cloned().collect();
+            let standing = FailingService {
                 incident: incident.id.clone(),
                 since: member.since,
-                failing: failing.count,
-                total: failing.count + counts.passing + counts.unknown,
+                counts,
                 cause: joined(|fact| &fact.text),
-                gist: joined(Fact::gist),
+                brief: joined(Fact::brief),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
                 is_muted: is_muted(sample, name),
                 is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
-                suspects: suspects(sample, name, member, now),
+                awaited_dependencies: awaited_dependencies(sample, name, member, now),
                 is_unsettled: is_recent
                     && (awaits_place
-                        || counts.unknown > 0
-                        || !endangered.is_empty()
+                        || counts.without_result() > 0
+                        || !awaited_dependents.is_empty()
                         || has_unprobed_peers(sample, failing)),
-                endangered,
+                awaited_dependents,
             };
             all.insert(name.clone(), standing);
         }
@@ -110,7 +100,8 @@ pub(super) fn all(
 /// For each failing service, those that depend on it and have an instance that passes.
 fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
     let mut all = HashMap::<_, Vec<_>>::new();
-    for (service, own) in sample.declared.iter().filter(|(it, _)| sample.counts_of(it).passing > 0)
+    for (service, own) in
+        sample.declared.iter().filter(|(it, _)| sample.counts_of(it).serving() > 0)
     {
         for dependency in own.iter().filter(|it| sample.failing.contains_key(*it)) {
             all.entry(dependency).or_default().push(service);
@@ -152,13 +143,14 @@ fn root_of<'a>(
     Some(root)
 }
 
-fn suspects(sample: &Sample, name: &str, member: &Member, now: Millis) -> Vec<ArcStr> {
+fn awaited_dependencies(sample: &Sample, name: &str, member: &Member, now: Millis) -> Vec<ArcStr> {
     let is_open = member.dependency.is_none()
         && member.outlasted.is_none()
         && is_within(member, DEPENDENCY_WAIT, now);
     let is_suspect = |dependency: &&ArcStr| {
         let counts = sample.counts_of(dependency);
-        counts.passing + counts.unknown > 0 && counts.last_passed < Some(member.since)
+        counts.in_service() > counts.failing()
+            && sample.last_pass_of(dependency) < Some(member.since)
     };
     let declared = sample.declared.get(name).filter(|_| is_open);
     declared.into_iter().flatten().filter(is_suspect).cloned().collect()

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{
-    History, Millis, Sample, Standings,
+    FailingServices, History, Millis, Sample,
     dependencies::Problem,
-    sample::{Attributes, Failure, State},
+    sample::{Attributes, Failure},
 };
-use crate::model::Reason;
+use crate::{judge::service::State, model::Reason};
 
 pub(crate) const DAY: Millis = 86_400_000;
 
@@ -26,7 +26,7 @@ pub(crate) struct World {
     pub(crate) instances: BTreeMap<String, Instance>,
     pub(crate) history: History,
     pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: Standings,
+    pub(crate) standings: FailingServices,
     pub(crate) now: Millis,
     pub(crate) probed: Option<Millis>,
     pub(crate) is_starting: bool,
@@ -117,15 +117,20 @@ impl World {
         for Instance { service, attributes, depends_on, failure, is_unknown } in
             self.instances.values()
         {
+            let service = &service.as_str().into();
             let state = match failure.clone() {
-                _ if *is_unknown => State::Unknown,
+                _ if *is_unknown => State::Pending,
                 None => State::Passing,
                 Some(failure) => {
                     let (attributes, last_failed) = (attributes.clone(), Some(probed));
-                    State::Failing(Box::new(Failure { last_failed, attributes, ..failure }))
+                    sample.fail(service, Failure { last_failed, attributes, ..failure });
+                    State::Critical
                 }
             };
-            sample.count(&service.as_str().into(), depends_on.as_deref(), state);
+            sample.count(service, state);
+            if let Some(list) = depends_on {
+                sample.declare(service, list);
+            }
         }
         for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
             sample.compare(&passing.service, &passing.attributes, probed);

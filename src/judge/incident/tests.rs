@@ -1,7 +1,7 @@
 //! Which incidents there are, and what they say.
 
 use super::{
-    History, Incident, Standing,
+    FailingService, History, Incident,
     sample::Failure,
     testing::{DAY, World},
 };
@@ -314,7 +314,7 @@ fn a_restricted_incident_names_no_other_service() {
     }
 }
 
-fn standing<'a>(world: &'a World, service: &str) -> &'a Standing {
+fn standing<'a>(world: &'a World, service: &str) -> &'a FailingService {
     &world.standings[service]
 }
 
@@ -322,13 +322,16 @@ fn standing<'a>(world: &'a World, service: &str) -> &'a Standing {
 fn a_dependent_suspects_its_dependency_until_that_has_been_probed() {
     let mut world = World::shop();
     world.probed = Some(world.now - 1);
-    assert_eq!(standing(world.fail("web").wait(19), "web").suspects, ["redis"]);
-    assert!(standing(world.clone().wait(1), "web").suspects.is_empty(), "it waits no longer");
+    assert_eq!(standing(world.fail("web").wait(19), "web").awaited_dependencies, ["redis"]);
+    assert!(
+        standing(world.clone().wait(1), "web").awaited_dependencies.is_empty(),
+        "it waits no longer"
+    );
     let mut well = World { probed: None, now: world.now - 10_000, ..world.clone() };
-    assert!(standing(well.wait(1), "web").suspects.is_empty());
+    assert!(standing(well.wait(1), "web").awaited_dependencies.is_empty());
 
     let web = standing(world.fail("redis").wait(1), "web");
-    assert_eq!((web.follows.as_deref(), web.suspects.len()), (Some("redis"), 0));
+    assert_eq!((web.follows.as_deref(), web.awaited_dependencies.len()), (Some("redis"), 0));
     assert_eq!(
         standing(&world, "redis").cause,
         "redis went down; web depends on it. the only instance of redis fails with timeout_connect"
@@ -342,7 +345,7 @@ fn a_chain_follows_its_end_unless_that_is_muted() {
     assert_eq!(standing(&world, "web").follows.as_deref(), Some("db"));
     assert!(
         standing(&world, "web")
-            .gist
+            .brief
             .starts_with("the only failing instance of web reports db: DOWN. ")
     );
     world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).wait(1);

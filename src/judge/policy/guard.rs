@@ -21,7 +21,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap, hash_map::Entry},
-    fmt,
     num::NonZeroU32,
     time::Duration,
 };

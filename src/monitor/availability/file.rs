@@ -1,35 +1,19 @@
 //! `availability.json` in the data directory.
 
-use std::{
-    collections::BTreeMap,
-    fmt, fs,
-    io::{self, Write as _},
-    path::Path,
-};
+use std::{collections::BTreeMap, fmt, io, path::Path, sync::MutexGuard};
 
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{Error as _, MapAccess, Visitor},
 };
-use tracing::error;
 
 use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
-use crate::{model::ServiceName, runtime::files};
-
-pub(super) const NAME: &str = "availability.json";
-
-const VERSION: u32 = 1;
+use crate::{model::ServiceName, runtime::files::StateFile};
 
 const DISORDER: &str = "its times are out of order";
 
-#[derive(Deserialize)]
-struct Head {
-    version: u32,
-}
-
 #[derive(Serialize, Deserialize)]
 struct Saved<Services> {
-    version: u32,
     /// The daemon's running time in seconds.
     uptime: u32,
     /// Hours since the Unix epoch, each with the running time at its start.
@@ -46,7 +30,7 @@ struct Service {
 }
 
 /// Writes one service after the other, without a copy of all.
-struct Services<'a>(&'a Ledger);
+struct Services<'a>(MutexGuard<'a, Ledger>);
 
 impl Serialize for Services<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -57,47 +41,24 @@ impl Serialize for Services<'_> {
     }
 }
 
-/// Replaces the file, so that a crash leaves the old one or the new one.
-pub(super) fn save(availability: &Availability, directory: &Path) -> io::Result<()> {
-    // No reader waits for the disk.
-    let bytes = {
-        let ledger = availability.ledger();
-        let (uptime, hours) = (ledger.uptime.seconds(), ledger.uptime.hours().to_vec());
-        serde_json::to_vec(&Saved { version: VERSION, uptime, hours, services: Services(&ledger) })?
+pub(super) fn at(directory: &Path) -> StateFile {
+    StateFile::new(directory.join("availability.json"), 1)
+}
+
+pub(super) fn save(availability: &Availability, file: &StateFile) -> io::Result<()> {
+    let ledger = availability.0.lock();
+    let (uptime, hours) = (ledger.uptime.seconds(), ledger.uptime.hours().to_vec());
+    file.save(Saved { uptime, hours, services: Services(ledger) })
+}
+
+pub(super) fn load(file: &StateFile) -> Ledger {
+    let restore = |Saved { uptime, hours, services: Histories(services) }| {
+        let uptime = Uptime::restore(uptime, hours)
+            .filter(|_| services.values().all(|history| history.changed() <= uptime))
+            .ok_or_else(|| io::Error::other(DISORDER))?;
+        Ok(Ledger { uptime, services })
     };
-    let path = directory.join(NAME);
-    let write = |to: &mut io::BufWriter<_>| to.write_all(&bytes);
-    files::replace_via(&path, &path.with_extension("json.new"), write).map_err(|(_, error)| error)
-}
-
-/// Reads the file. One that cannot be used is set aside and reported, and the history starts anew.
-pub(super) fn load(directory: &Path) -> Ledger {
-    let path = directory.join(NAME);
-    match read(&path) {
-        Ok(ledger) => ledger,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ledger::default(),
-        Err(error) => {
-            let moved_to = files::set_aside(&path).ok().map(|aside| aside.display().to_string());
-            error!(path = %path.display(), %error, moved_to, "Starting without the saved availability");
-            Ledger::default()
-        }
-    }
-}
-
-fn read(path: &Path) -> io::Result<Ledger> {
-    let open = || fs::File::open(path).map(io::BufReader::new);
-    // The version is read alone first, because another version may have another shape.
-    let Head { version } = serde_json::from_reader(open()?)?;
-    if version != VERSION {
-        let text = format!("it has version {version}; this release reads version {VERSION}");
-        return Err(io::Error::other(text));
-    }
-    let Saved::<Histories> { uptime, hours, services: Histories(services), .. } =
-        serde_json::from_reader(open()?)?;
-    let uptime = Uptime::restore(uptime, hours)
-        .filter(|_| services.values().all(|history| history.changed() <= uptime))
-        .ok_or_else(|| io::Error::other(DISORDER))?;
-    Ok(Ledger { uptime, services, ..Ledger::default() })
+    file.load(restore).unwrap_or_default()
 }
 
 /// Reads one service after the other. A copy of all would leave its memory scattered among them.

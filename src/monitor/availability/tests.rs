@@ -46,8 +46,9 @@ impl Rig {
 
     fn restart_after(&mut self, seconds: i64) {
         let folder = tempfile::tempdir().unwrap();
-        file::save(&self.availability, folder.path()).unwrap();
-        self.availability = Availability(Mutex::new(file::load(folder.path())));
+        file::save(&self.availability, &file::at(folder.path())).unwrap();
+        self.availability =
+            Availability(Arc::new(Mutex::new(file::load(&file::at(folder.path())))));
         self.now += seconds;
     }
 
@@ -58,27 +59,7 @@ impl Rig {
     }
 
     fn points(&self) -> usize {
-        self.availability.ledger().services[&web()].points().count()
-    }
-}
-
-#[test]
-fn a_service_is_up_while_one_instance_is_usable() {
-    use Status::{Critical, Passing, Warning};
-    for (statuses, condition) in [
-        (&[Passing, Status::Maintenance, Status::Unknown][..], Up),
-        (&[Passing, Critical], Degraded),
-        (&[Warning], Degraded),
-        (&[Critical, Status::Maintenance, Status::Unknown], Down),
-        (&[Status::Maintenance], Maintenance),
-        (&[Status::Maintenance, Status::Unknown], Unknown),
-        (&[], Unknown),
-    ] {
-        let mut counts = Counts::default();
-        for status in statuses {
-            counts.add(*status);
-        }
-        assert_eq!(counts.condition(), condition, "{statuses:?}");
+        self.availability.0.lock().services[&web()].points().count()
     }
 }
 
@@ -126,13 +107,13 @@ fn a_service_that_comes_back_has_its_history_until_that_is_too_old() {
     let mut rig = Rig::new();
     rig.run(Up, 50);
     rig.run(None, 70);
-    assert_eq!((rig.availability.condition(&web()), rig.availability.services("")), (None, vec![]));
+    assert_eq!(rig.availability.services(""), []);
     rig.run(Down, 20);
     assert_eq!(rig.totals(Window::Day), (50, 20));
     assert_eq!(rig.availability.services("w"), [web()]);
     assert_eq!(rig.availability.services("a"), []);
     rig.run(None, 32 * 24 * HOUR);
-    assert!(rig.availability.ledger().services.is_empty());
+    assert!(rig.availability.0.lock().services.is_empty());
 }
 
 #[test]
@@ -143,7 +124,7 @@ fn of_absent_services_only_the_latest_are_kept() {
     rig.availability.record(rig.now(), names.collect());
     rig.now += 5;
     rig.run(None, 10);
-    let ledger = rig.availability.ledger();
+    let ledger = rig.availability.0.lock();
     assert_eq!((ledger.services.len(), ledger.services.contains_key(&web())), (MAX_ABSENT, false));
 }
 
@@ -166,8 +147,8 @@ fn the_first_format_is_read() {
     let folder = tempfile::tempdir().unwrap();
     let text = r#"{"version":1,"uptime":100,"hours":[[498648,0]],
         "services":{"web":{"up":true,"points":[[0,0,0],[30,0,30]]}}}"#;
-    fs::write(folder.path().join(file::NAME), text).unwrap();
-    let availability = Availability(Mutex::new(file::load(folder.path())));
+    fs::write(file::at(folder.path()).path, text).unwrap();
+    let availability = Availability(Arc::new(Mutex::new(file::load(&file::at(folder.path())))));
     assert_eq!(Rig { availability, now: MIDNIGHT + 100 }.totals(Window::Day), (70, 30));
 }
 
@@ -189,8 +170,8 @@ fn a_file_that_cannot_be_used_is_set_aside() {
         with("[[101,0,0]]"),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(file::NAME), &text).unwrap();
-        assert!(file::load(folder.path()).services.is_empty(), "{text}");
+        fs::write(file::at(folder.path()).path, &text).unwrap();
+        assert!(file::load(&file::at(folder.path())).services.is_empty(), "{text}");
         let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
         assert!(aside.to_str().unwrap().contains("availability.json.damaged-"), "{text}");
         assert_eq!(fs::read_to_string(aside).unwrap(), text);

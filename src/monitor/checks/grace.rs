@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::Check;
-use crate::model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex};
+use crate::{
+    judge::service::State,
+    model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex},
+};
 
 /// Why failures of a check that has never succeeded do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,6 +105,17 @@ impl Graces {
             .get(&check.instance)
             .is_some_and(|of| of.contains_key(&check.definition.id));
         is_granted && !has_succeeded(check)
+    }
+
+    /// What a check contributes to the verdict on its service, with its grace.
+    pub(crate) fn contribution(&self, check: &Check, forecasts: bool) -> State {
+        let own = check.slot.contribution(forecasts);
+        if own == State::Inconclusive && self.has(check) { State::Starting } else { own }
+    }
+
+    /// Whether the probes of a check have never said anything, and no grace explains that.
+    pub(crate) fn is_inconclusive(&self, check: &Check) -> bool {
+        self.contribution(check, true) == State::Inconclusive
     }
 
     /// The checks that have a grace.

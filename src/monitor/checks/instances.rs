@@ -67,7 +67,7 @@ impl InstanceChecks {
         &instance.id
     }
 
-    fn service(&self) -> &ServiceName {
+    pub(super) fn service(&self) -> &ServiceName {
         let Self::Unchecked(_, instance) = self else { return &self.checks()[0].service };
         &instance.service
     }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use super::{Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, State};
+use super::{
+    Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, NODE_INSTANCE, State,
+};
 use crate::{
-    judge,
+    judge::{self, service},
     model::{InstanceId, ServiceName, Status, compact::Pairs},
 };
 
@@ -19,6 +21,8 @@ pub(crate) struct InstanceRef<'a> {
     held: &'a InstanceChecks,
     state: &'a State,
     graces: &'a Graces,
+    /// The checks of the node, while one is critical.
+    failing_node: Option<&'a InstanceChecks>,
 }
 
 impl<'a> InstanceRef<'a> {
@@ -27,17 +31,11 @@ impl<'a> InstanceRef<'a> {
     }
 
     pub(crate) fn service(self) -> &'a ServiceName {
-        let InstanceChecks::Unchecked(_, instance) = self.held else {
-            return &self.held.checks()[0].service;
-        };
-        &instance.service
+        self.held.service()
     }
 
     pub(crate) fn meta(self) -> &'a Pairs {
-        let InstanceChecks::Unchecked(_, instance) = self.held else {
-            return &self.held.checks()[0].meta;
-        };
-        &instance.meta
+        self.held.meta()
     }
 
     pub(crate) fn tags(self) -> &'a [ArcStr] {
@@ -57,26 +55,38 @@ impl<'a> InstanceRef<'a> {
 
     /// See [`InstanceView::current_status`].
     pub(crate) fn current_status(self) -> Status {
-        let maintenance = &self.state.maintenance;
-        let is_on_node = || !self.held.checks().iter().any(|check| check.slot.is_shared());
-        let is_out =
-            (maintenance.node.is_some() && is_on_node()) || maintenance.get(self.id()).is_some();
-        current_status(self.held.checks(), is_out)
+        current_status(self.held.checks(), self.is_in_maintenance())
     }
 
-    /// Like [`Self::current_status`], without forecasts: what availability counts.
-    pub(crate) fn status_for_uptime(self) -> Status {
-        let status = self.current_status();
-        if !matches!(status, Status::Warning | Status::Critical) {
-            return status;
+    /// What it contributes to the verdict on its service; see `CheckState::contribution`.
+    pub(crate) fn contribution(self, forecasts: bool) -> service::State {
+        if self.is_in_maintenance() {
+            return service::State::Maintenance;
         }
-        let checks = self.held.checks().iter();
-        judge::worst(checks.map(|check| check.slot.status_for_uptime().unwrap_or_default()))
+        let own = self.checks().iter().map(|check| self.graces.contribution(check, forecasts));
+        own.chain(self.failing_node().map(|_| service::State::Critical)).max().unwrap_or_default()
     }
 
-    /// Whether a check has been without a result for too long. One that is new or starting has not.
-    pub(crate) fn stays_unknown(self) -> bool {
-        self.held.checks().iter().any(|check| check.slot.stays_unknown() && !self.graces.has(check))
+    /// The checks of the node that it runs on, while one is critical.
+    pub(crate) fn failing_node(self) -> Option<&'a [Arc<Check>]> {
+        let node = self.failing_node?;
+        (node.id() != self.id() && self.is_on_node()).then(|| node.checks())
+    }
+
+    fn is_on_node(self) -> bool {
+        !self.checks().iter().any(|check| check.slot.is_shared())
+    }
+
+    fn is_in_maintenance(self) -> bool {
+        let maintenance = &self.state.maintenance;
+        (maintenance.node.is_some() && self.is_on_node()) || maintenance.get(self.id()).is_some()
+    }
+}
+
+impl State {
+    fn failing_node(&self) -> Option<&InstanceChecks> {
+        let fails = |check: &Arc<Check>| check.slot.contribution(false) == service::State::Critical;
+        self.instances.get(NODE_INSTANCE).filter(|node| node.checks().iter().any(fails))
     }
 }
 
@@ -106,9 +116,10 @@ impl Visit<'_> {
     /// Calls `look` for the instances of the next slice. Returns false if there were none.
     pub(crate) fn advance(&mut self, mut look: impl FnMut(InstanceRef<'_>)) -> bool {
         let state = self.check_table.read();
-        let mut last = None;
+        let (mut last, graces, failing_node) =
+            (None, self.check_table.graces(), state.failing_node());
         for held in state.instances.after(self.last.as_ref()).take(SLICE) {
-            look(InstanceRef { held, state: &state, graces: self.check_table.graces() });
+            look(InstanceRef { held, state: &state, graces, failing_node });
             last = Some(held);
         }
         let Some(last) = last.cloned() else { return false };
@@ -130,10 +141,10 @@ impl CheckTable {
         mut look: impl FnMut(InstanceRef<'_>),
     ) {
         let state = self.read();
-        state
-            .instances
-            .of(service)
-            .for_each(|held| look(InstanceRef { held, state: &state, graces: self.graces() }));
+        let (graces, failing_node) = (self.graces(), state.failing_node());
+        for held in state.instances.of(service) {
+            look(InstanceRef { held, state: &state, graces, failing_node });
+        }
     }
 
     /// Whether a service has an instance.

@@ -83,16 +83,13 @@ impl Stored {
 
     /// Decodes the event; `None` if this version does not understand it.
     pub(crate) fn read(self) -> Option<Event> {
-        let status = |word: &str| Status::ALL.iter().copied().find(|s| s.as_str() == word);
-        let registered = |word: &str| Registered::ALL.iter().copied().find(|r| r.as_str() == word);
-        let published = |word: &str| Publication::ALL.iter().copied().find(|p| p.as_str() == word);
         let cause = match (self.probe, self.registered, self.published) {
             (Some(probe), ..) => probe.read()?,
             (None, Some((what, detail)), _) => {
-                Cause::Registration { what: registered(&what)?, detail: detail.into() }
+                Cause::Registration { what: Registered::named(&what)?, detail: detail.into() }
             }
             (None, None, Some((what, detail))) => {
-                Cause::Publication { what: published(&what)?, detail: detail.into() }
+                Cause::Publication { what: Publication::named(&what)?, detail: detail.into() }
             }
             (None, None, None) => {
                 Cause::Operator { reason: self.operator.unwrap_or_default().into() }
@@ -104,8 +101,8 @@ impl Stored {
                 instance: self.instance.parse().ok()?,
                 check: self.check.parse().ok()?,
             },
-            from: status(&self.from)?,
-            to: status(&self.to)?,
+            from: Status::named(&self.from)?,
+            to: Status::named(&self.to)?,
             at: Timestamp::from_millis(self.at),
             cause,
         };
@@ -142,11 +139,7 @@ impl Probe {
     }
 
     fn read(self) -> Option<Cause> {
-        let reason = || {
-            let word = self.reason.as_deref()?;
-            Reason::ALL.iter().copied().find(|reason| reason.as_str() == word)
-        };
-        let serving = |word: &str| Serving::ALL.iter().copied().find(|s| s.as_str() == word);
+        let reason = || Reason::named(self.reason.as_deref()?);
         let mut phases = Phases::default();
         for (phase, nanos) in Phase::ALL.iter().zip(&self.phases) {
             phases.add(*phase, Duration::from_nanos(*nanos));
@@ -163,7 +156,7 @@ impl Probe {
             phases,
             answer: match (self.http, self.grpc.as_deref()) {
                 (Some(code), _) => Answer::Http(code),
-                (None, Some(word)) => serving(word).map_or(Answer::None, Answer::Grpc),
+                (None, Some(word)) => Serving::named(word).map_or(Answer::None, Answer::Grpc),
                 (None, None) => Answer::None,
             },
             peer: self.peer,

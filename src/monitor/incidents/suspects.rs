@@ -28,7 +28,8 @@ pub(crate) async fn probe(incidents: &Incidents, check_table: &CheckTable) {
         probed.retain(|_, at| at.elapsed() < PAUSE);
         let mut due = Vec::new();
         for standing in incidents.present().standings.values() {
-            for service in standing.suspects.iter().chain(&standing.endangered) {
+            for service in standing.awaited_dependencies.iter().chain(&standing.awaited_dependents)
+            {
                 if let Entry::Vacant(entry) = probed.entry(service.clone()) {
                     entry.insert(Instant::now());
                     due.extend(healthy_checks(check_table, service));

@@ -81,13 +81,13 @@ fn services_that_are_gone_make_room_when_it_is_needed() {
 fn the_file_is_private_and_keeps_its_format() {
     let (folder, latencies) = (tempfile::tempdir().unwrap(), Latencies::default());
     latencies.add(&name("web"), probes(&[10, 20]), at(7));
-    file::save(&latencies, folder.path()).unwrap();
-    let path = folder.path().join(file::NAME);
+    file::save(&latencies, &file::at(folder.path())).unwrap();
+    let path = file::at(folder.path()).path;
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     let rows = "[[[480007,2,30000,20000]],[[480006,2,30000,20000]],[[480000,2,30000,20000]]]";
     let text = format!(r#"{{"version":1,"services":{{"web":{rows}}}}}"#);
     assert_eq!(fs::read_to_string(&path).unwrap(), text);
-    assert_eq!(file::load(folder.path()), *latencies.0.lock());
+    assert_eq!(file::load(&file::at(folder.path())), *latencies.0.lock());
 }
 
 #[test]
@@ -99,8 +99,8 @@ fn a_file_that_cannot_be_used_is_set_aside() {
         r#"{"version":1,"services":{"web":[[[2,1,1,1],[2,1,1,1]],[],[]]}}"#,
     ] {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(file::NAME), text).unwrap();
-        assert!(file::load(folder.path()).is_empty(), "{text}");
+        fs::write(file::at(folder.path()).path, text).unwrap();
+        assert!(file::load(&file::at(folder.path())).is_empty(), "{text}");
         let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
         assert!(aside.to_str().unwrap().contains("latency.json.damaged-"), "{text}");
     }

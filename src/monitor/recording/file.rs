@@ -4,16 +4,14 @@ use std::{
     collections::{BTreeMap, HashMap},
     fs, io,
     num::NonZeroU32,
-    path::{Path, PathBuf},
+    path::Path,
     sync::Arc,
     time::Duration,
 };
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
-use tokio::{task::spawn_blocking, time::sleep};
 use tokio_util::sync::CancellationToken;
-use tracing::error;
 
 use super::{Entry, Input, Recorder, Subject};
 use crate::{
@@ -21,19 +19,14 @@ use crate::{
     model::{CheckKey, Outcome, Reason, Status, clock::Timestamp, compact::Pairs},
     monitor::checks::CheckTable,
     probe::ProbeType,
-    runtime::files,
+    runtime::files::StateFile,
 };
-
-pub(super) const NAME: &str = "recording.json";
-
-const VERSION: u32 = 1;
 
 /// How often the file is replaced while the daemon runs.
 const EVERY: Duration = Duration::from_secs(300);
 
 #[derive(Serialize, Deserialize)]
 struct Saved {
-    version: u32,
     services: BTreeMap<String, Service>,
 }
 
@@ -74,60 +67,34 @@ enum SavedInput {
 #[derive(Serialize, Deserialize)]
 struct SavedMachine(String, i32, u8, bool);
 
-/// Saves the recordings now and then until `stop`, and then once more.
-pub(crate) async fn keep(
-    check_table: Arc<CheckTable>,
-    directory: PathBuf,
-    stop: CancellationToken,
-) {
-    loop {
-        let is_last = stop.run_until_cancelled(sleep(EVERY)).await.is_none();
-        let (check_table, directory) = (Arc::clone(&check_table), directory.clone());
-        let saved = spawn_blocking(move || save(check_table.recorder(), &directory)).await;
-        if let Err(error) = saved.map_err(io::Error::other).flatten() {
-            error!(%error, "Cannot save the recorded results");
-        }
-        if is_last {
-            return;
-        }
-    }
+pub(crate) fn at(directory: &Path) -> StateFile {
+    StateFile::new(directory.join("recording.json"), 1)
 }
 
-/// Replaces the file, so that a crash leaves the old one or the new one.
-pub(super) fn save(recorder: &Recorder, directory: &Path) -> io::Result<()> {
-    let path = directory.join(NAME);
+/// Saves the recordings now and then until `stop`, and then once more.
+pub(crate) async fn keep(check_table: Arc<CheckTable>, file: StateFile, stop: CancellationToken) {
+    file.save_every(EVERY, &stop, move |to| save(check_table.recorder(), to)).await;
+}
+
+pub(super) fn save(recorder: &Recorder, file: &StateFile) -> io::Result<()> {
     let services = recorder.services().into_iter();
     let services: BTreeMap<_, _> = services
         .filter_map(|name| Some((name.to_string(), Service::of(&recorder.entries(&name)?))))
         .collect();
     if services.is_empty() {
         // An old file would bring its results back at the next start.
-        return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+        return if file.path.exists() { fs::remove_file(&file.path) } else { Ok(()) };
     }
-    let write = |to: &mut io::BufWriter<_>| {
-        Ok(serde_json::to_writer(to, &Saved { version: VERSION, services })?)
-    };
-    files::replace_via(&path, &path.with_extension("json.new"), write).map_err(|(_, error)| error)
+    file.save(Saved { services })
 }
 
-/// Fills the recordings, which must still be empty. A file that cannot be used is set aside.
-pub(crate) fn load(recorder: &Recorder, directory: &Path) {
-    let path = directory.join(NAME);
-    match read(recorder, &path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            let moved_to = files::set_aside(&path).ok().map(|aside| aside.display().to_string());
-            error!(%error, moved_to, "Starting without the recorded results");
-        }
-        Ok(()) | Err(_) => {}
-    }
+/// Fills the recordings, which must still be empty.
+pub(crate) fn load(recorder: &Recorder, file: &StateFile) {
+    file.load(|saved| restore(recorder, saved));
 }
 
-fn read(recorder: &Recorder, path: &Path) -> io::Result<()> {
-    let Saved { version, mut services } = serde_json::from_slice(&fs::read(path)?)?;
-    if version != VERSION {
-        return Err(io::Error::other(format!("it has the unknown version {version}")));
-    }
-    let taps = &mut *recorder.taps();
+fn restore(recorder: &Recorder, Saved { mut services }: Saved) -> io::Result<()> {
+    let taps = &mut *recorder.0.lock();
     for name in services.keys().filter_map(|name| name.parse().ok()) {
         taps.admit(&name);
     }
@@ -168,18 +135,17 @@ impl Service {
     fn into_entries(self) -> Option<Vec<Entry>> {
         let subjects = self.checks.into_iter().map(|check| check.into_subject().map(Arc::new));
         let subjects: Vec<_> = subjects.collect::<Option<_>>()?;
-        let reason = |word: String| Reason::ALL.iter().copied().find(|one| one.as_str() == word);
         let maintenance = |is_on| if is_on { Maintenance::On } else { Maintenance::Off };
         let entry = |Row(position, started, micros, input, before)| {
             let input = match input {
                 SavedInput::Ok => Input::Result(Outcome::Success),
-                SavedInput::Warning(word) => Input::Result(Outcome::Warning(reason(word)?)),
-                SavedInput::Failure(word) => Input::Result(Outcome::Failure(reason(word)?)),
+                SavedInput::Warning(word) => Input::Result(Outcome::Warning(Reason::named(&word)?)),
+                SavedInput::Failure(word) => Input::Result(Outcome::Failure(Reason::named(&word)?)),
                 SavedInput::Maintenance(is_on) => Input::Maintenance(maintenance(is_on)),
                 SavedInput::Reinstated => Input::Reinstated,
             };
             let SavedMachine(word, streak, gap, is_out) = before;
-            let verdict = *Verdict::ALL.iter().find(|verdict| verdict.as_str() == word)?;
+            let verdict = Verdict::named(&word)?;
             let streak = Streak::new(streak).with_gap(gap);
             Some(Entry {
                 subject: Arc::clone(subjects.get(position)?),

@@ -103,7 +103,7 @@ fn detection_counts_from_the_first_failure_of_a_row() {
 
 fn recorder(capacity: usize) -> (Recorder, ServiceName) {
     let (recorder, name) = (Recorder::default(), "web".parse::<ServiceName>().unwrap());
-    recorder.taps().rings.insert(name.clone(), Ring { capacity, ..Ring::default() });
+    recorder.0.lock().rings.insert(name.clone(), Ring { capacity, ..Ring::default() });
     (recorder, name)
 }
 
@@ -126,19 +126,19 @@ fn the_file_reads_back_as_it_was_and_a_damaged_one_is_set_aside() {
     let (before, name) = recorder(100);
     for (instance, as_in_consul) in [("a", false), ("b", true)] {
         for entry in live(&subject(instance, [1, 2, 3], as_in_consul), ".wx|x[x].").0 {
-            before.taps().rings.get_mut(&name).unwrap().push(entry);
+            before.0.lock().rings.get_mut(&name).unwrap().push(entry);
         }
     }
-    file::save(&before, folder.path()).unwrap();
+    file::save(&before, &file::at(folder.path())).unwrap();
     let (after, _) = recorder(100);
-    file::load(&after, folder.path());
+    file::load(&after, &file::at(folder.path()));
     assert_eq!(after.entries(&name), before.entries(&name));
     assert_eq!(after.entries(&name).unwrap().len(), 16);
 
-    let path = folder.path().join(file::NAME);
+    let path = file::at(folder.path()).path;
     std::fs::write(&path, "{\"version\": 1, \"serv").unwrap();
     let (empty, _) = recorder(100);
-    file::load(&empty, folder.path());
+    file::load(&empty, &file::at(folder.path()));
     assert_eq!(empty.entries(&name), Some(Vec::new()));
     assert!(!path.exists() && folder.path().read_dir().unwrap().count() == 1);
 }

@@ -7,7 +7,10 @@
 use std::time::Duration;
 
 use super::{CheckState, Rare, State, moment};
-use crate::model::{Outcome, Schedule, Status, clock::Timestamp};
+use crate::{
+    judge::service,
+    model::{Outcome, Schedule, Status, clock::Timestamp},
+};
 
 /// The exported values of a target at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -46,30 +49,23 @@ impl CheckState {
         self.state().current_status()
     }
 
-    /// Whether the last result is stale, or several probes have not led to a first verdict because they
-    /// were inconclusive.
-    pub(crate) fn stays_unknown(&self) -> bool {
+    /// What it contributes to the verdict on its service. Without `forecasts`, a result that only says that
+    /// a valid certificate will expire passes.
+    pub(crate) fn contribution(&self, forecasts: bool) -> service::State {
         let state = self.state();
-        let is_fruitless = state.shown() == Status::Unknown
-            && matches!(state.outcome, Some(Outcome::Inconclusive(_)))
-            && state.rare().inconclusive >= Schedule::STALE_AFTER.get();
-        state.stale || is_fruitless
+        let is_fruitless = || {
+            matches!(state.outcome, Some(Outcome::Inconclusive(_)))
+                && state.rare().inconclusive >= Schedule::STALE_AFTER.get()
+        };
+        let is_failing = matches!(state.shown(), Status::Warning | Status::Critical);
+        let is_excused = is_failing && !forecasts && state.rare().is_forecast;
+        let status = if is_excused { Status::Passing } else { state.shown() };
+        service::State::of(status, state.stale || (status == Status::Unknown && is_fruitless()))
     }
 
-    /// Like [`Self::current_status`], but passing if nothing is wrong except that a valid certificate
-    /// will expire.
-    pub(crate) fn status_for_uptime(&self) -> Option<Status> {
-        let state = self.state();
-        match state.current_status()? {
-            Status::Warning | Status::Critical if state.rare().is_forecast => {
-                (!state.stale).then_some(Status::Passing)
-            }
-            status @ (Status::Unknown
-            | Status::Passing
-            | Status::Warning
-            | Status::Critical
-            | Status::Maintenance) => Some(status),
-        }
+    /// Whether the last result only says that a valid certificate will expire.
+    pub(crate) fn is_forecast(&self) -> bool {
+        self.state().rare().is_forecast
     }
 
     /// Records that the target gave a sign of life without being probed: it closed an idle

@@ -100,7 +100,6 @@ struct StatusBody {
     #[serde(default)]
     db_size: Number,
     /// Since etcd 3.6.
-    #[serde(default)]
     db_size_quota: Option<Number>,
     #[serde(default)]
     errors: Vec<String>,

@@ -18,7 +18,7 @@
 use std::{
     collections::HashMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
@@ -220,14 +220,14 @@ impl Names {
         };
         match found {
             Ok(found) => {
-                self.good().remember(question, &found, false);
+                self.good.lock().remember(question, &found, false);
                 Ok(found.ips)
             }
             Err(miss @ (Miss::Unknown(_) | Miss::Ours(_))) => {
                 self.recall(question).unwrap_or(Err(miss))
             }
             Err(Miss::Absent(text)) => {
-                self.good().kept.remove(question);
+                self.good.lock().kept.remove(question);
                 Err(Miss::Absent(text))
             }
         }
@@ -238,14 +238,10 @@ impl Names {
         if self.is_forgetful {
             return None;
         }
-        let mut good = self.good();
+        let mut good = self.good.lock();
         let kept = good.kept.get_mut(question).filter(|kept| kept.is_usable())?;
         kept.is_unused = false;
         Some(kept.answer.clone())
-    }
-
-    fn good(&self) -> MutexGuard<'_, Good> {
-        self.good.lock()
     }
 }
 
@@ -361,7 +357,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_late_answer_that_the_name_is_gone_replaces_its_addresses() {
         let (names, shop) = (Names::default(), question("shop"));
-        names.good().remember(&shop, &whole(&[Ipv4Addr::LOCALHOST.into()]), false);
+        names.good.lock().remember(&shop, &whole(&[Ipv4Addr::LOCALHOST.into()]), false);
         let gone = Miss::Absent("no such name".into());
         slowly(&names, Err(gone.clone())).await;
         tokio::time::sleep(Duration::from_secs(8)).await;
@@ -386,13 +382,13 @@ mod tests {
     async fn what_was_good_last_serves_for_ten_minutes() {
         let names = Names::default();
         let (shop, ip) = (question("shop"), IpAddr::from(Ipv4Addr::LOCALHOST));
-        names.good().remember(&shop, &whole(&[ip]), false);
+        names.good.lock().remember(&shop, &whole(&[ip]), false);
         tokio::time::advance(GOOD_FOR).await;
         assert_eq!(names.recall(&shop), Some(Ok(vec![ip])));
         assert_eq!(names.recall(&question("other")), None);
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(names.recall(&shop), None);
-        names.good().remember(&shop, &whole(&[ip]), false);
+        names.good.lock().remember(&shop, &whole(&[ip]), false);
         assert_eq!(names.recall(&shop), Some(Ok(vec![ip])));
     }
 
@@ -401,14 +397,14 @@ mod tests {
         let names = Names::default();
         let ip = IpAddr::from(Ipv4Addr::LOCALHOST);
         for n in 0..=MAX_KEPT {
-            names.good().remember(&question(&n.to_string()), &whole(&vec![ip; 1000]), false);
+            names.good.lock().remember(&question(&n.to_string()), &whole(&vec![ip; 1000]), false);
         }
-        assert_eq!(names.good().kept.len(), MAX_KEPT);
+        assert_eq!(names.good.lock().kept.len(), MAX_KEPT);
         assert_eq!(names.recall(&question(&MAX_KEPT.to_string())), None);
         assert_eq!(names.recall(&question("0")).unwrap().unwrap().len(), dial::MAX_ASKED + 1);
         tokio::time::advance(GOOD_FOR + SWEEP).await;
-        names.good().remember(&question("new"), &whole(&[ip]), false);
-        assert_eq!(names.good().kept.len(), 1);
+        names.good.lock().remember(&question("new"), &whole(&[ip]), false);
+        assert_eq!(names.good.lock().kept.len(), 1);
         assert_eq!(names.recall(&question("new")), Some(Ok(vec![ip])));
     }
 
@@ -417,11 +413,11 @@ mod tests {
         let names = Names::default();
         let (shop, ips) = (question("shop"), [1, 2].map(|n| IpAddr::from([10, 0, 0, n])));
         let part = Found { ips: vec![ips[0]], is_whole: false };
-        names.good().remember(&shop, &whole(&ips), false);
-        names.good().remember(&shop, &part, false);
+        names.good.lock().remember(&shop, &whole(&ips), false);
+        names.good.lock().remember(&shop, &part, false);
         assert_eq!(names.recall(&shop), Some(Ok(ips.to_vec())));
         tokio::time::advance(GOOD_FOR + Duration::from_secs(1)).await;
-        names.good().remember(&shop, &part, false);
+        names.good.lock().remember(&shop, &part, false);
         assert_eq!(names.recall(&shop), Some(Ok(part.ips)));
     }
 }

@@ -3,48 +3,30 @@
 //! `docs/metrics.md` is generated from it, and the exposition uses it. A test compares it with the
 //! metrics of a running daemon, and with those used by dashboards and alerts.
 
+use crate::model::closed_set;
 use std::fmt::Write as _;
 
-/// The type of a metric family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// A value that only increases while the process runs.
-    Counter,
-    /// A value that can go up and down.
-    Gauge,
-    /// Observations counted in buckets.
-    Histogram,
-}
-
-impl Kind {
-    /// The name of the type in the exposition format.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-        }
+closed_set! {
+    /// The type of a metric family.
+    pub Kind {
+        /// A value that only increases while the process runs.
+        Counter = "counter",
+        /// A value that can go up and down.
+        Gauge = "gauge",
+        /// Observations counted in buckets.
+        Histogram = "histogram",
     }
 }
 
-/// What the number of series depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
-    /// It is constant.
-    Process,
-    /// The number of check definitions.
-    Check,
-    /// The number of targets.
-    Target,
-}
-
-impl Class {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Process => "process",
-            Self::Check => "check",
-            Self::Target => "target",
-        }
+closed_set! {
+    /// What the number of series depends on.
+    pub Class {
+        /// It is constant.
+        Process = "process",
+        /// The number of check definitions.
+        Check = "check",
+        /// The number of targets.
+        Target = "target",
     }
 }
 
@@ -239,6 +221,8 @@ families! {
         "Always 1; the labels carry the address and the configured metadata of the target.";
     TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]
         "Targets of a check, by observed status. Passing and warning ones whose last result is stale count as stale instead.";
+    SERVICE_INSTANCES = "rollcall_service_instances" Gauge Check ["service_name", "state"]
+        "Instances of a service that this daemon checks, by [state](concepts.md#when-a-service-is-down); absent if there are none. In a cluster, each daemon counts those of all, and leaves the series out while it cannot.";
     CHECK_INTERVAL = "rollcall_check_interval_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured interval.";
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]

@@ -14,6 +14,7 @@ use crate::{
     model::{
         Extra, Status,
         clock::{self, Timestamp},
+        closed_set,
     },
     probe::ProbeType,
 };
@@ -37,34 +38,19 @@ const DETECTION_BUCKETS: [f64; 14] =
 const DNS_BUCKETS: [f64; 8] = [0.000_01, 0.000_05, 0.000_1, 0.000_5, 0.001, 0.005, 0.05, 0.5];
 const HTTP_BUCKETS: [f64; 8] = [0.001, 0.005, 0.025, 0.1, 0.5, 1.0, 5.0, 30.0];
 
-/// Why a run was skipped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Skip {
-    /// The previous run has not finished.
-    Overrun,
-    /// Too many probes are in flight.
-    Saturated,
-    /// Too many probes are in flight to the same host.
-    Destination,
-    /// The run was already too late when its turn came.
-    Late,
-    /// The daemon is shutting down.
-    Shutdown,
-}
-
-impl Skip {
-    const ALL: [Self; 5] =
-        [Self::Overrun, Self::Saturated, Self::Destination, Self::Late, Self::Shutdown];
-
-    /// The value of the metric label.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Overrun => "overrun",
-            Self::Saturated => "saturated",
-            Self::Destination => "destination",
-            Self::Late => "late",
-            Self::Shutdown => "shutdown",
-        }
+closed_set! {
+    /// Why a run was skipped.
+    pub Skip {
+        /// The previous run has not finished.
+        Overrun = "overrun",
+        /// Too many probes are in flight.
+        Saturated = "saturated",
+        /// Too many probes are in flight to the same host.
+        Destination = "destination",
+        /// The run was already too late when its turn came.
+        Late = "late",
+        /// The daemon is shutting down.
+        Shutdown = "shutdown",
     }
 }
 
@@ -75,7 +61,7 @@ pub struct Daemon {
     started: Timestamp,
     /// How late probes started, in seconds.
     pub lag: Histogram,
-    skipped: [IntCounter; Skip::ALL.len()],
+    skipped: [IntCounter; Skip::COUNT],
     extra: [IntCounter; Extra::COUNT],
     pub(crate) detection: HistogramVec,
     /// Idle connections held as tripwires.
@@ -167,7 +153,8 @@ impl Daemon {
         r.gauges(&catalogue::BUILD_INFO).with_label_values(&crate::runtime::build::LABELS).set(1);
         let made = Self {
             lag: r.histogram(&catalogue::SCHEDULER_LAG, &LAG_BUCKETS),
-            skipped: Skip::ALL.map(|skip| skipped.with_label_values(&[skip.as_str()])),
+            skipped: std::array::from_fn(|at| Skip::ALL[at])
+                .map(|skip| skipped.with_label_values(&[skip.as_str()])),
             extra: std::array::from_fn(|i| extra.with_label_values(&[Extra::ALL[i].as_str()])),
             detection: r.histograms(&catalogue::DETECTION, &DETECTION_BUCKETS),
             tripwires: r.gauge(&catalogue::TRIPWIRES),

@@ -1,6 +1,6 @@
 //! Metrics of incidents and of declared dependencies.
 
-use prometheus::{IntCounter, IntGauge, IntGaugeVec};
+use prometheus::{IntCounter, IntGauge};
 
 use super::{catalogue, registry::Registry};
 
@@ -10,9 +10,6 @@ pub(crate) struct IncidentMetrics {
     pub(crate) opened: IntCounter,
     pub(crate) cycles: IntGauge,
     pub(crate) unknown: IntGauge,
-    pub(crate) failing: IntGaugeVec,
-    pub(crate) follows: IntGaugeVec,
-    pub(crate) muted: IntGaugeVec,
 }
 
 impl IncidentMetrics {
@@ -21,9 +18,6 @@ impl IncidentMetrics {
         Self {
             open: r.gauge(&catalogue::INCIDENTS_OPEN),
             opened: r.counter(&catalogue::INCIDENTS),
-            failing: r.gauges(&catalogue::SERVICE_FAILING),
-            follows: r.gauges(&catalogue::SERVICE_FOLLOWS),
-            muted: r.gauges(&catalogue::SERVICE_MUTED),
             cycles: problems.with_label_values(&["cycle"]),
             unknown: problems.with_label_values(&["unknown"]),
         }

@@ -7,29 +7,21 @@ use prometheus::{Histogram, IntCounter, IntGauge};
 use crate::judge::self_health::{Reachability, Report, Symptom};
 
 use super::{catalogue, registry::Registry, set_count};
+use crate::model::closed_set;
 
 const CANARY_BUCKETS: [f64; 8] = [0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5];
 
-/// Why a failure is not counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Void {
-    /// The daemon was not running for a part of the probe.
-    Stalled,
-    /// The daemon does not trust itself.
-    Abstaining,
+closed_set! {
+    /// Why a failure is not counted.
+    pub Void {
+        /// The daemon was not running for a part of the probe.
+        Stalled = "stalled",
+        /// The daemon does not trust itself.
+        Abstaining = "abstaining",
+    }
 }
 
 impl Void {
-    const ALL: [Self; 2] = [Self::Stalled, Self::Abstaining];
-
-    /// The value of the metric label.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Stalled => "stalled",
-            Self::Abstaining => "abstaining",
-        }
-    }
-
     /// An explanation for humans, to be put before the probe's output.
     pub const fn remark(self) -> &'static str {
         match self {
@@ -48,7 +40,7 @@ pub struct SelfHealthMetrics {
     anchors: [IntGauge; Reachability::COUNT],
     canary: Histogram,
     canary_failures: IntCounter,
-    voids: [IntCounter; Void::ALL.len()],
+    voids: [IntCounter; Void::COUNT],
 }
 
 impl SelfHealthMetrics {
@@ -67,7 +59,8 @@ impl SelfHealthMetrics {
             }),
             canary: r.histogram(&catalogue::CANARY_DURATION, &CANARY_BUCKETS),
             canary_failures: r.counter(&catalogue::CANARY_FAILURES),
-            voids: Void::ALL.map(|void| voids.with_label_values(&[void.as_str()])),
+            voids: std::array::from_fn(|at| Void::ALL[at])
+                .map(|void| voids.with_label_values(&[void.as_str()])),
         }
     }
 

@@ -80,7 +80,7 @@ pub struct Writer {
     out: String,
     format: Format,
     protobuf: protobuf::Encoder,
-    is_compact: bool,
+    pub(crate) is_compact: bool,
     /// That of the current family.
     shape: Shape,
 }

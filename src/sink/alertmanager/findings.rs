@@ -6,6 +6,7 @@ use arcstr::ArcStr;
 
 use super::alert::{Alert, CERTIFICATE, CHECK_DOWN, Labels, label};
 use crate::{
+    judge::service::{Counts, State},
     model::Status,
     monitor::{checks::InstanceView, cluster::SharedCheck},
 };
@@ -34,10 +35,13 @@ pub(super) struct Elsewhere {
     checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
+    pub(super) instances: Counts,
     /// By the id of the check.
-    pub(super) counts: BTreeMap<ArcStr, Count>,
-    /// Those without a status, whose id is not known either.
-    pub(super) unknown: usize,
+    pub(super) targets: BTreeMap<ArcStr, Counts>,
+    /// The targets without a status, whose check is not known either.
+    pub(super) unassigned: Counts,
+    /// The checks that have no target here, and whose page may still be true.
+    pub(super) kept: BTreeSet<ArcStr>,
 }
 
 /// What has become of the failure of a target that has moved.
@@ -50,14 +54,6 @@ pub(super) enum Outcome {
     GoesOn,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Count {
-    pub(super) critical: usize,
-    pub(super) healthy: usize,
-    /// Whether this daemon probes targets of the same check.
-    pub(super) is_also_here: bool,
-}
-
 impl Elsewhere {
     pub(super) fn new(shared: &[SharedCheck], here: &[InstanceView], is_stale: bool) -> Self {
         let mut found = Self { is_stale, ..Self::default() };
@@ -65,15 +61,17 @@ impl Elsewhere {
             return found;
         }
         let here: HashSet<_> = here.iter().map(|view| &view.instance.id).collect();
-        for one in shared.iter().filter(|it| !here.contains(&it.instance)) {
-            let SharedCheck { instance, check, status, .. } = one;
-            found.checks.entry(instance.shared()).or_default().push(one.clone());
-            match check.as_ref().map(|check| found.counts.entry(check.shared()).or_default()) {
-                _ if *status == Status::Maintenance => {}
-                Some(count) if *status == Status::Critical => count.critical += 1,
-                Some(count) if *status != Status::Unknown => count.healthy += 1,
-                Some(_) | None => found.unknown += 1,
+        let state = |it: &SharedCheck| State::of(it.status, it.is_silent);
+        for one in shared.iter().filter(|it| !it.is_own && !here.contains(&it.instance)) {
+            found.checks.entry(one.instance.shared()).or_default().push(one.clone());
+            if let Some(check) = &one.check {
+                found.targets.entry(check.shared()).or_default().count(state(one));
+            } else if one.status == Status::Unknown {
+                found.unassigned.count(state(one));
             }
+        }
+        for checks in found.checks.values() {
+            found.instances.count(checks.iter().map(state).max().unwrap_or_default());
         }
         found
     }
@@ -107,8 +105,6 @@ impl Elsewhere {
 
     /// Whether an alert about a whole check, all of whose targets have moved, may still be true.
     pub(super) fn keeps(&self, labels: &Labels) -> bool {
-        let count = labels.get("check").and_then(|check| self.counts.get(check.as_str()));
-        labels.get("alertname").is_some_and(|name| name == CHECK_DOWN)
-            && count.is_some_and(|it| !it.is_also_here && it.critical + self.unknown > it.healthy)
+        label(labels, "alertname") == CHECK_DOWN && self.kept.contains(label(labels, "check"))
     }
 }

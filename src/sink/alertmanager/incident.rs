@@ -11,15 +11,12 @@ use super::{
 use crate::{
     judge::incident::dependencies,
     model::{ServiceName, clock::Timestamp},
-    monitor::{
-        checks::InstanceView,
-        incidents::{self, Incidents},
-    },
+    monitor::{checks::InstanceView, incidents::Incidents, services},
     sink::messages::whole_seconds,
 };
 
 /// For how long alerts that an incident could withhold wait for it to open.
-const SAMPLE_WAIT: Duration = incidents::MAX_PAUSE.saturating_add(Duration::from_secs(2));
+const SAMPLE_WAIT: Duration = services::MAX_PAUSE.saturating_add(Duration::from_secs(2));
 
 /// For how long others wait for their cause. Alertmanager does not notify again for an annotation.
 const CAUSE_WAIT: Duration = Duration::from_secs(5);
@@ -52,7 +49,9 @@ impl Context<'_> {
             // A dependency stands for it only with a page.
             Some(it) => {
                 let is_told = |root: &str| !(self.pages && self.ledger.only_warns_of(root));
-                it.is_muted || !it.suspects.is_empty() || it.follows.as_deref().is_some_and(is_told)
+                it.is_muted
+                    || !it.awaited_dependencies.is_empty()
+                    || it.follows.as_deref().is_some_and(is_told)
             }
             None => self.awaits_sample(findings),
         };
@@ -93,7 +92,7 @@ impl Context<'_> {
             || self.instances.iter().any(depends)
         {
             SAMPLE_WAIT
-        } else if self.incidents.is_followed() {
+        } else if self.incidents.present().is_sampled {
             CAUSE_WAIT
         } else {
             return false;

@@ -2,14 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
     path::Path,
     sync::Arc,
     time::Duration,
 };
 
 use serde::{Deserialize, Serialize};
-use tracing::warn;
 
 use super::{
     alert::{Alert, CHECK_DOWN, DAEMON, Labels, TARGET_DOWN, label},
@@ -21,6 +19,7 @@ use crate::{
         clock::{self, Timestamp},
     },
     monitor::cluster::CONFIRMATION,
+    runtime::files,
 };
 
 /// For how long the end of an alert is repeated, for an Alertmanager that restarts before it has
@@ -72,14 +71,7 @@ impl Ledger {
     /// The alerts that fired when the daemon stopped. Without the file they expire in Alertmanager
     /// instead of being resolved, so a damaged one does not stop the daemon.
     pub(super) async fn load(path: &Path) -> Self {
-        let read = tokio::fs::read(path).await;
-        let saved = read.and_then(|json| Ok(serde_json::from_slice::<Vec<Saved>>(&json)?));
-        let saved = saved.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                warn!(path = %path.display(), %error, "Cannot read the alerts that were firing");
-            }
-            Vec::new()
-        });
+        let saved: Vec<Saved> = files::read(path).await.unwrap_or_default();
         let mut ledger = Self::default();
         for Saved { alert, delivered_ms } in saved {
             let mut alert = Arc::unwrap_or_clone(alert);
@@ -154,6 +146,13 @@ impl Ledger {
     pub(super) fn knows(&self, service: &ServiceName, labels: &Labels) -> bool {
         self.firing.get(service).is_some_and(|alerts| alerts.contains_key(labels))
             || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
+    }
+
+    /// The checks that the pages of a service name.
+    pub(super) fn paged_checks(&self, service: &ServiceName) -> Vec<String> {
+        let all = self.firing.get(service).into_iter().flat_map(BTreeMap::keys);
+        let pages = all.filter(|labels| label(labels, "alertname") == CHECK_DOWN);
+        pages.map(|labels| label(labels, "check").to_owned()).collect()
     }
 
     /// Whether targets of a service are reported down, but none of its checks.

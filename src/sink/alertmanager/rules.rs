@@ -12,12 +12,14 @@ use super::{
     alert::{Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, Labels, SEVERITIES, TARGET_DOWN},
     doubts::Doubts,
     findings::{Elsewhere, Findings},
+    page::{self, Candidate, Stage, Tally},
     template::Template,
 };
 use crate::{
-    model::{CheckId, CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
+    judge::service::State,
+    model::{CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::{
-        checks::{Check, InstanceView},
+        checks::{Check, InstanceView, NODE_INSTANCE, grace::Graces},
         cluster::SharedCheck,
     },
     sink::{
@@ -54,46 +56,57 @@ pub(super) struct Service<'a> {
     pub(super) shared: &'a [SharedCheck],
     pub(super) snapshot: &'a Snapshot,
     pub(super) doubts: &'a Doubts,
+    pub(super) graces: &'a Graces,
+    /// The checks that its pages name so far.
+    pub(super) paged: &'a [String],
 }
 
-/// The checks of one id and protocol.
+/// This daemon's checks of one id and protocol.
 #[derive(Default)]
-struct Tally<'a> {
+struct Targets<'a> {
+    tally: Tally,
     critical: Vec<&'a Check>,
     unknown: Vec<&'a Check>,
-    healthy: usize,
-    /// How many of the critical ones, and how many of the healthy ones, are unconfirmed.
-    unconfirmed_down: usize,
-    unconfirmed_up: usize,
+    /// Whether a present result of this daemon shows a failure.
+    has_evidence: bool,
     is_shared: bool,
-    /// Those of unknown status that may soon have one.
-    open: usize,
     /// Those that have long been without a result, and whether any has been for a short time.
     overdue: Vec<&'a Check>,
     is_awaited: bool,
     any: Option<&'a Check>,
 }
 
-impl<'a> Tally<'a> {
-    fn add(&mut self, check: &'a Check, Condition { status, evidence }: Condition) {
+/// By the id and the protocol. A check that only other daemons have has no protocol.
+type Checks<'a> = BTreeMap<(&'a str, &'static str), Targets<'a>>;
+
+impl<'a> Targets<'a> {
+    /// Returns what the check contributes to the verdict, and whether that is unconfirmed.
+    fn add(&mut self, check: &'a Check, condition: Condition, graces: &Graces) -> (State, bool) {
+        let Condition { status, evidence } = condition;
         self.any = Some(check);
         self.is_shared |= check.slot.is_shared();
-        match status {
-            Status::Critical => self.critical.push(check),
-            Status::Unknown => self.unknown.push(check),
-            Status::Passing | Status::Warning => self.healthy += 1,
-            Status::Maintenance => {}
-        }
-        match evidence {
-            Evidence::Current => {}
-            Evidence::Awaited => {
-                self.open += usize::from(status == Status::Unknown);
-                self.is_awaited = true;
+        self.is_awaited |= evidence == Evidence::Awaited;
+        self.overdue.extend((evidence == Evidence::Overdue).then_some(check));
+        let is_unconfirmed = evidence == Evidence::Unconfirmed;
+        let state = match status {
+            Status::Critical => {
+                self.critical.push(check);
+                self.has_evidence |= !is_unconfirmed;
+                State::Critical
             }
-            Evidence::Overdue => self.overdue.push(check),
-            Evidence::Unconfirmed if status == Status::Critical => self.unconfirmed_down += 1,
-            Evidence::Unconfirmed => self.unconfirmed_up += 1,
-        }
+            Status::Unknown => {
+                self.unknown.push(check);
+                // A failure from before a restart is pending too, until it is probed.
+                let own = graces.contribution(check, true);
+                let is_silent = matches!(own, State::Starting | State::Inconclusive);
+                if is_silent { own } else { State::Pending }
+            }
+            // For a page, a warning or a stale success counts like any success.
+            Status::Passing | Status::Warning => State::Passing,
+            Status::Maintenance => State::Maintenance,
+        };
+        self.tally.count(state, is_unconfirmed);
+        (state, is_unconfirmed)
     }
 }
 
@@ -118,33 +131,47 @@ impl Rules {
         failing: &[CheckKey],
         now: Timestamp,
     ) -> Findings {
-        let Service { instances, shared, snapshot, doubts } = service;
+        let Service { instances, shared, snapshot, doubts, graces, .. } = service;
         let failing: HashSet<_> = failing.iter().collect();
         let mut findings = Findings {
             exists: !instances.is_empty(),
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
-        let mut tallies = BTreeMap::<_, Tally<'_>>::new();
-        let checks = instances.iter().flat_map(|instance| &instance.checks);
-        for check in checks.filter(|check| check.service.as_str() != self.exempt) {
-            let key = (&check.definition.id, check.definition.probe.probe_type().as_str());
-            let condition = if !failing.is_empty() && failing.contains(&check.key()) {
-                Condition { status: Status::Critical, evidence: Evidence::Unconfirmed }
-            } else {
-                doubts.apply(check, snapshot.condition(check))
+        let mut whole = Tally::default().with(findings.elsewhere.instances);
+        let mut checks = Checks::new();
+        for view in instances.iter().filter(|it| it.instance.service.as_str() != self.exempt) {
+            let unchecked =
+                if view.maintenance.is_some() { State::Maintenance } else { State::Passing };
+            let mut states = vec![(unchecked, false)];
+            for check in &view.checks {
+                let key =
+                    (check.definition.id.as_str(), check.definition.probe.probe_type().as_str());
+                let condition = if !failing.is_empty() && failing.contains(&check.key()) {
+                    Condition { status: Status::Critical, evidence: Evidence::Unconfirmed }
+                } else {
+                    doubts.apply(check, snapshot.condition(check))
+                };
+                states.push(checks.entry(key).or_default().add(check, condition, graces));
+                if condition.evidence == Evidence::Unconfirmed {
+                    self.await_confirmation(check, condition.status, &mut findings);
+                }
+                if check.slot.read_numbers().certificate_expiry.is_some() {
+                    self.judge_certificate(check, condition, now, &mut findings);
+                }
+            }
+            // One confirmed failure is enough, but a success needs all checks to be confirmed.
+            let weight = |(state, is_unconfirmed): &(State, bool)| {
+                (*state, *is_unconfirmed != (*state == State::Critical))
             };
-            tallies.entry(key).or_default().add(check, condition);
-            if condition.evidence == Evidence::Unconfirmed {
-                self.await_confirmation(check, condition.status, &mut findings);
-            }
-            if check.slot.read_numbers().certificate_expiry.is_some() {
-                self.judge_certificate(check, condition, now, &mut findings);
-            }
+            let (state, is_unconfirmed) = states.into_iter().max_by_key(weight).unwrap_or_default();
+            whole.count(state, is_unconfirmed);
         }
-        for ((id, _), tally) in tallies {
-            self.judge_targets(&tally, now, &mut findings);
-            self.judge_page((id, &tally), snapshot, now, &mut findings);
+        for targets in checks.values() {
+            self.judge_targets(targets, now, &mut findings);
+        }
+        if self.check_down {
+            self.judge_pages(service, (&whole, checks), now, &mut findings);
         }
         findings
     }
@@ -160,8 +187,8 @@ impl Rules {
     }
 
     /// Adds the warnings about the checks of one id and protocol.
-    fn judge_targets(&self, tally: &Tally<'_>, now: Timestamp, findings: &mut Findings) {
-        let Tally { critical, unknown, overdue, is_awaited, any, .. } = tally;
+    fn judge_targets(&self, targets: &Targets<'_>, now: Timestamp, findings: &mut Findings) {
+        let Targets { critical, unknown, overdue, is_awaited, any, .. } = targets;
         match (overdue.first(), any) {
             (Some(check), _) => {
                 findings.firing.push(self.template.check_unknown(check, overdue.len(), now));
@@ -177,52 +204,88 @@ impl Rules {
             .extend(unknown.iter().map(|check| self.template.labels(TARGET_DOWN, check)));
     }
 
-    /// Adds what follows for their page.
-    fn judge_page(
+    /// Adds what follows from the verdict on the `whole` service for the page of each check.
+    fn judge_pages(
         &self,
-        (id, tally): (&CheckId, &Tally<'_>),
-        snapshot: &Snapshot,
+        Service { instances, shared, snapshot, paged, .. }: Service<'_>,
+        (whole, checks): (&Tally, Checks<'_>),
         now: Timestamp,
         findings: &mut Findings,
     ) {
-        let Tally { critical, unknown, healthy, open, any, is_shared, .. } = tally;
-        let Tally { unconfirmed_down, unconfirmed_up, .. } = *tally;
-        let others = findings.elsewhere.counts.entry(id.shared()).or_default();
-        others.is_also_here = true;
-        let Some(check) = critical.first().copied().or(*any).filter(|_| self.check_down) else {
-            return;
+        let (mut checks, others) = (checks, std::mem::take(&mut findings.elsewhere.targets));
+        let unassigned = findings.elsewhere.unassigned;
+        for id in others.keys() {
+            if !checks.keys().any(|(known, _)| known == &id.as_str()) {
+                checks.insert((id, ""), Targets::default());
+            }
+        }
+        let candidate = |((id, _), here): (&(&str, _), &Targets<'_>)| {
+            let is_meant =
+                |it: &&SharedCheck| it.check.as_ref().is_some_and(|it| it.as_str() == *id);
+            let failing = shared.iter().filter(is_meant).filter(|it| it.status == Status::Critical);
+            let has_sender = failing.clone().any(|it| !it.is_own && !it.is_silent);
+            Candidate {
+                targets: here.tally.with(others.get(*id).copied().unwrap_or_default() + unassigned),
+                is_eligible: !here.critical.is_empty()
+                    || (has_sender && !snapshot.is_catalog_stale),
+                is_kept: others.is_empty() && paged.iter().any(|it| it == id),
+                since: failing.map(|it| it.since).min(),
+            }
         };
-        let (down, up) = (critical.len() + others.critical, healthy + others.healthy);
-        // These cannot keep a page from beginning, and do not end it while others are critical.
-        let unknown_for_long = if down > 0 { unknown.len() - open } else { 0 };
+        let candidates: Vec<_> = checks.iter().map(candidate).collect();
+        // Nodes are not instances of one service: each that fails takes its own instances with it.
+        let is_of_nodes =
+            instances.first().is_some_and(|it| it.instance.service.as_str() == NODE_INSTANCE);
+        let stages = page::stages(whole, &candidates);
+        let rest = candidates.iter().map(|it| &it.targets).zip(stages);
+        for (((id, _), here), (targets, stage)) in checks.iter().zip(rest) {
+            let (whole, stage) =
+                if is_of_nodes { (targets, targets.stage()) } else { (whole, stage) };
+            if here.any.is_none() && stage >= Stage::Undecided {
+                findings.elsewhere.kept.insert((*id).into());
+            }
+            self.judge_page(here, (stage, targets, whole), (snapshot, now), findings);
+        }
+    }
+
+    /// Adds the page that names one check, as far as this daemon's `here` targets of it support that.
+    fn judge_page(
+        &self,
+        here: &Targets<'_>,
+        (stage, targets, whole): (Stage, &Tally, &Tally),
+        (snapshot, now): (&Snapshot, Timestamp),
+        findings: &mut Findings,
+    ) {
+        let Targets { critical, has_evidence, is_shared, any, .. } = here;
+        let Some(check) = critical.first().copied().or(*any) else { return };
+        let (counts, labels) = (targets.counts(), || self.template.labels(CHECK_DOWN, check));
         // Other daemons may have instances too, which the catalog will show in a moment.
         let is_early = snapshot.is_starting
             && snapshot.is_catalog_stale
             && critical.iter().any(|check| !check.slot.is_shared());
-        let open = open + findings.elsewhere.unknown;
-        let has_evidence = critical.len() > unconfirmed_down;
         let is_outdated = !has_evidence && (snapshot.is_catalog_stale || !critical.is_empty());
-        let labels = || self.template.labels(CHECK_DOWN, check);
-        // Failures show sooner than successes, so targets without a status count for neither
-        // side: the alert begins and ends only if they could not change that.
-        let is_unverified = if !critical.is_empty() && down > up + open && !is_early {
-            findings.firing.push(self.template.check_down(check, down, down + up + open, now));
-            // It would not fire if the unconfirmed ones had recovered.
-            !has_evidence || down - unconfirmed_down <= up + open + unconfirmed_down
-        } else if down + open + unknown_for_long > up {
-            findings.undecided.insert(labels());
-            findings.verified.extend(has_evidence.then(labels));
-            down > 0 && is_outdated
-        } else if down + open + unknown_for_long + unconfirmed_up > up - unconfirmed_up {
-            // Their former owner may have paged for failures that it could not store.
-            findings.undecided.insert(labels());
-            true
-        } else if down > 0 {
-            findings.recovering.insert(labels());
-            // Each owner counts the time of a recovery from another moment, so one may have ended it.
-            *is_shared || is_outdated
-        } else {
-            false
+        let is_unverified = match stage {
+            Stage::Due if !critical.is_empty() && !is_early => {
+                let alert =
+                    self.template.check_down(check, counts.failing(), counts.in_service(), now);
+                findings.firing.push(alert);
+                !(*has_evidence && whole.is_certain())
+            }
+            Stage::Due | Stage::Undecided => {
+                findings.undecided.insert(labels());
+                findings.verified.extend(has_evidence.then(labels));
+                counts.failing() > 0 && is_outdated
+            }
+            Stage::Doubtful => {
+                findings.undecided.insert(labels());
+                true
+            }
+            Stage::Recovering => {
+                findings.recovering.insert(labels());
+                // Each owner counts the time of a recovery from another moment, so one may have ended it.
+                *is_shared || is_outdated
+            }
+            Stage::Over => false,
         };
         findings.unverified.extend(is_unverified.then(labels));
     }

@@ -132,7 +132,7 @@ impl Template {
     fn alert(&self, name: &str, check: &Check, description: String, now: Timestamp) -> Alert {
         let summary = match name {
             TARGET_DOWN => "A target is failing its health check.",
-            CHECK_DOWN => "Fewer than half of the targets of a check are healthy.",
+            CHECK_DOWN => "Most instances of a service are failing.",
             CHECK_UNKNOWN => "Nobody knows whether targets of a check are healthy.",
             _ => "The certificate of a target expires soon.",
         };

@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::{findings::Findings, *};
 use crate::{
-    judge::incident::Standing,
+    judge::incident::FailingService,
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
-        checks::InstanceView,
+        checks::{InstanceView, grace::Graces},
         cluster::{ClusterChecks as _, SharedCheck},
     },
     sink::{
@@ -21,6 +21,8 @@ use crate::{
     },
     source::{SourceId, testing::discovered},
 };
+
+mod verdict;
 
 const ALONE: Place<'static> =
     Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };
@@ -39,7 +41,14 @@ fn evaluate(
     now: clock::Timestamp,
 ) -> Findings {
     rules.evaluate(
-        Service { instances, shared, snapshot: &Snapshot::default(), doubts: &Doubts::default() },
+        Service {
+            instances,
+            shared,
+            snapshot: &Snapshot::default(),
+            doubts: &Doubts::default(),
+            graces: &Graces::default(),
+            paged: &[],
+        },
         &[],
         now,
     )
@@ -406,7 +415,10 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
     rig.observe("b", FAILS);
     rig.run(async {
         assert_eq!(rig.sent_within(59_000).await, "+b");
-        assert!(rig.sent_within(7_000).await.starts_with("+* +?"), "all that is known is down");
+        rig.observe("a", Outcome::Inconclusive(Reason::Dns));
+        rig.observe("a", Outcome::Inconclusive(Reason::Dns));
+        let sent = rig.sent_within(7_000).await;
+        assert!(sent.starts_with("+*") && sent.contains("+?"), "all that is known is down: {sent}");
         rig.observe("b", Outcome::Success);
         assert_eq!(rig.sent_within(1_100).await, "-* -b");
         rig.observe("a", Outcome::Success);
@@ -694,9 +706,9 @@ async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
 }
 
 impl Rig {
-    fn stands(&self, standing: Standing) {
-        let standings = Standings::from([("web.shop".into(), standing)]).into();
-        self.alerter.incidents.publish(Present { standings, ..Present::default() });
+    fn stands(&self, standing: FailingService) {
+        let standings = FailingServices::from([("web.shop".into(), standing)]).into();
+        self.alerter.incidents.publish(IncidentState { standings, ..IncidentState::default() });
     }
 }
 
@@ -704,8 +716,11 @@ impl Rig {
 async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_one() {
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a"]);
-    let because =
-        |cause: &str| Standing { cause: cause.to_owned(), since: 1500, ..Standing::default() };
+    let because = |cause: &str| FailingService {
+        cause: cause.to_owned(),
+        since: 1500,
+        ..FailingService::default()
+    };
     rig.run(async {
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(5).await, "+* +a");
@@ -723,9 +738,9 @@ async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_
 #[tokio::test(start_paused = true)]
 async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
     let reasons = [
-        Standing { is_muted: true, ..Standing::default() },
-        Standing { follows: Some("redis".into()), ..Standing::default() },
-        Standing { suspects: vec!["redis".into()], ..Standing::default() },
+        FailingService { is_muted: true, ..FailingService::default() },
+        FailingService { follows: Some("redis".into()), ..FailingService::default() },
+        FailingService { awaited_dependencies: vec!["redis".into()], ..FailingService::default() },
     ];
     let _clock = clock::played::begin(clock::now());
     for reason in reasons {
@@ -736,7 +751,7 @@ async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
             rig.observe("a", FAILS);
             assert_eq!(rig.sent_within(70_000).await, "", "{reason:?}");
             let released = clock::now().millis();
-            rig.stands(Standing::default());
+            rig.stands(FailingService::default());
             sleep(Duration::from_millis(5)).await;
             assert!(rig.sent.borrow().iter().all(|alert| alert.since_ms >= released));
             assert_eq!(rig.sent_within(0).await, "+* +a");

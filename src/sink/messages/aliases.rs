@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     message::{Event, Message},
-    view::Trouble,
+    view::FailureKey,
 };
 use crate::judge::incident::{History, Incident};
 
@@ -176,12 +176,12 @@ impl Aliases {
 }
 
 /// The services that fail in these incidents.
-fn failing<'a>(incidents: impl Iterator<Item = &'a Incident>) -> HashSet<Trouble> {
+fn failing<'a>(incidents: impl Iterator<Item = &'a Incident>) -> HashSet<FailureKey> {
     let members = incidents.flat_map(|incident| &incident.services);
     let ongoing = members.filter(|(_, member)| member.ended.is_none());
-    ongoing.map(|(name, _)| Trouble::of(name, false)).collect()
+    ongoing.map(|(name, _)| FailureKey::of(name, false)).collect()
 }
 
-fn is_about(message: &Message, failing: &HashSet<Trouble>) -> bool {
+fn is_about(message: &Message, failing: &HashSet<FailureKey>) -> bool {
     message.memory.troubles.iter().any(|trouble| failing.contains(trouble))
 }

@@ -7,9 +7,10 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::view::{Trouble, View};
+use super::view::{FailureKey, View};
 use crate::{
-    judge::incident::{Incident, Member, Millis, Standings, Step, list},
+    judge::incident::{FailingServices, Incident, Member, Millis, Step, list},
+    judge::service::{Condition, Counts, Verdict},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -80,6 +81,9 @@ pub(super) struct Service {
     follows: Option<ArcStr>,
     instances: Vec<ArcStr>,
     detail: String,
+    /// Only needed for the order and the title, while the message is written.
+    #[serde(skip)]
+    verdict: Verdict,
 }
 
 /// What decides whether a further message is news.
@@ -89,7 +93,7 @@ pub(super) struct Memory {
     pub(super) at: Millis,
     /// The service that it names first.
     pub(super) lead: ArcStr,
-    pub(super) troubles: Vec<Trouble>,
+    pub(super) troubles: Vec<FailureKey>,
     pub(super) is_widespread: bool,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
@@ -205,6 +209,7 @@ impl Message {
                 follows: None,
                 instances: vec!["example-1".into()],
                 detail: "status 503".to_owned(),
+                verdict: Verdict::default(),
             }],
             more_services: 0,
             began: whole_seconds(now),
@@ -252,12 +257,12 @@ impl Service {
 }
 
 /// What messages call an incident, for those who show it elsewhere.
-pub(crate) fn title(incident: &Incident, standings: &Standings) -> String {
+pub(crate) fn title(incident: &Incident, standings: &FailingServices) -> String {
     headline(&services(incident, standings), incident.last_end().is_some())
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.
-fn services(incident: &Incident, standings: &Standings) -> Vec<Service> {
+fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
     let is_over = incident.last_end().is_some();
     // A dependency that has recovered still says what its dependents suffer from.
     let members = incident.services.iter();
@@ -267,8 +272,9 @@ fn services(incident: &Incident, standings: &Standings) -> Vec<Service> {
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
         let standing = standings.get(name).filter(|_| member.ended.is_none());
-        let (failing, total) =
-            standing.map_or((worst.failing, worst.total), |it| (it.failing, it.total));
+        let counts =
+            standing.map_or_else(|| Counts::failing_of(worst.failing, worst.total), |it| it.counts);
+        let (failing, total) = (counts.failing(), counts.in_service());
         // The instances are those of the worst moment, too.
         let instances = if failing == worst.failing { worst.instances.clone() } else { Vec::new() };
         let follows = member.dependency.clone();
@@ -279,12 +285,13 @@ fn services(incident: &Incident, standings: &Standings) -> Vec<Service> {
             follows,
             instances,
             detail: worst.detail.clone(),
+            verdict: counts.verdict(),
         }
     };
     let shown =
         members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
     let mut all: Vec<_> = shown.map(describe).collect();
-    all.sort_by_key(|it| (it.follows.is_some(), it.failing * 2 <= it.total, Reverse(it.failing)));
+    all.sort_by_key(|it| (it.follows.is_some(), !it.verdict.pages, Reverse(it.failing)));
     all
 }
 
@@ -300,14 +307,14 @@ fn headline(services: &[Service], is_past: bool) -> String {
         list(&some.iter().map(|it| short(&it.name)).collect::<Vec<_>>(), MAX_NAMED)
     };
     let failing: usize = services.iter().map(|it| it.failing).sum();
-    let is_partial = services.iter().any(|it| it.failing < it.total);
+    let is_partial = services.iter().any(|it| it.verdict.condition != Condition::Down);
     let fail = |count: usize| match count {
         _ if is_past => "failed",
         1 => "fails",
         _ => "fail",
     };
     let own = match independent {
-        [only] if only.failing == only.total => {
+        [only] if only.verdict.condition == Condition::Down => {
             format!("{} {} down", names(independent), if is_past { "was" } else { "is" })
         }
         [Service { failing, total, .. }] => {

@@ -10,11 +10,11 @@ use std::{
 
 use super::{
     message::{Event, Message, Severity},
-    view::{Audience, Trouble, View},
+    view::{Audience, FailureKey, View},
 };
 use crate::{
     judge::incident::{Incident, Millis, RELAPSE},
-    monitor::incidents::Present,
+    monitor::incidents::IncidentState,
 };
 
 /// The longest that a first message waits for the picture, if ever more services join.
@@ -44,7 +44,7 @@ pub(super) struct Plan {
 struct Told {
     last: Arc<Message>,
     /// The troubles that are no news, with when each was last seen.
-    known: HashMap<Trouble, Millis>,
+    known: HashMap<FailureKey, Millis>,
     /// Since when it has been less severe than it was told.
     eased: Option<Millis>,
 }
@@ -60,7 +60,7 @@ impl Plan {
     /// The messages that are due now. They count as told from here on.
     pub(super) fn next(
         &mut self,
-        present: &Present,
+        present: &IncidentState,
         audience: &Audience,
         now: Millis,
     ) -> Vec<Arc<Message>> {
@@ -73,8 +73,9 @@ impl Plan {
             if told.is_empty() && incident.ended.is_some() {
                 continue;
             }
-            let was_told =
-                |name: &str| told.iter().any(|it| it.known.contains_key(&Trouble::of(name, false)));
+            let was_told = |name: &str| {
+                told.iter().any(|it| it.known.contains_key(&FailureKey::of(name, false)))
+            };
             let Some(part) = audience.part(incident, &present.standings, was_told) else {
                 unmatched.extend(told.into_iter().map(|it| (it.last.key.clone(), it)));
                 continue;

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     monitor::{
         election::{Candidacy, Elections},
-        incidents::Present,
+        incidents::IncidentState,
     },
     sink::delivery::Delivery,
 };
@@ -92,7 +92,7 @@ impl Standby {
     pub(super) fn pass_on(
         &mut self,
         due: Vec<Arc<Message>>,
-        present: &Present,
+        present: &IncidentState,
         delivery: &Delivery<Message>,
     ) {
         let now = Instant::now();
@@ -142,7 +142,7 @@ impl Standby {
     fn to_send<'a>(
         &self,
         kept: &'a Kept,
-        present: &Present,
+        present: &IncidentState,
         delivery: &Delivery<Message>,
     ) -> HashMap<&'a str, usize> {
         // The index of the latest message, and of the first that matters. The receiver may have had an
@@ -166,7 +166,7 @@ impl Standby {
     }
 
     /// Whether a leader sends a message that has been kept `since` then.
-    fn is_due(&self, since: Instant, message: &Message, present: &Present) -> bool {
+    fn is_due(&self, since: Instant, message: &Message, present: &IncidentState) -> bool {
         let Some(leads_since) = self.sends_since else { return false };
         if since >= leads_since {
             return true;
@@ -195,7 +195,7 @@ impl Standby {
         message
     }
 
-    fn note_sent_alone(&mut self, present: &Present, delivery: &Delivery<Message>) {
+    fn note_sent_alone(&mut self, present: &IncidentState, delivery: &Delivery<Message>) {
         let outbox = delivery.outbox();
         if present.is_stale {
             self.sent_alone.extend(outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned());

@@ -12,7 +12,7 @@ use crate::{
     judge::incident::{sample::Failure, testing::World},
     monitor::{
         election::{Candidacy, Elections},
-        incidents::Present,
+        incidents::IncidentState,
     },
     runtime::metrics::Daemon,
     sink::{WebhookConfig, testing::Fake},
@@ -28,9 +28,9 @@ struct Rig {
     all: Vec<Arc<Message>>,
 }
 
-fn present(world: &World) -> Present {
+fn present(world: &World) -> IncidentState {
     let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
-    Present { history, standings, is_starting: world.is_starting, ..Present::default() }
+    IncidentState { history, standings, is_starting: world.is_starting, ..IncidentState::default() }
 }
 
 impl Rig {
@@ -66,7 +66,7 @@ fn an_outage_and_its_consequences_are_one_message_and_one_end() {
     rig.is_silent_for(5);
     rig.world.fail("redis");
     rig.is_silent_for(2);
-    assert_eq!(rig.world.standings["redis"].endangered, ["api"]);
+    assert_eq!(rig.world.standings["redis"].awaited_dependents, ["api"]);
     rig.world.probed = None;
     assert_eq!(rig.within(1), ["redis is down, and with it web"]);
     let expected = [
@@ -348,7 +348,8 @@ type Chat = Fake<Message, Box<dyn Fn(&[Arc<Message>]) -> u16 + Sync>>;
 async fn in_a_cluster(is_stale: bool, script: impl AsyncFnOnce(&Seat, &Chat, &AtomicU16)) {
     let (folder, seat) = (tempfile::tempdir().unwrap(), Seat::default());
     let (incidents, stop) = (Incidents::default(), CancellationToken::new());
-    incidents.publish(Present { is_stale, ..present(World::of(&["web-1"]).fail("web").wait(1)) });
+    incidents
+        .publish(IncidentState { is_stale, ..present(World::of(&["web-1"]).fail("web").wait(1)) });
     let standby = Standby::new(Arc::new(seat.clone()), String::new(), Duration::from_secs(180));
     let mut announcer =
         Announcer { incidents, audience: Audience::default(), standby: Some(standby) };
@@ -398,8 +399,12 @@ fn without_etcd_only_what_was_told_without_it_is_ended() {
     for is_alone in [false, true] {
         let (mut world, mut plan) = (World::of(&["web-1"]), Plan::default());
         let mut count = |world: &World, is_stale| {
-            plan.next(&Present { is_stale, ..present(world) }, &Audience::default(), world.now)
-                .len()
+            plan.next(
+                &IncidentState { is_stale, ..present(world) },
+                &Audience::default(),
+                world.now,
+            )
+            .len()
         };
         assert_eq!(count(world.fail("web").wait(1), is_alone), 1);
         assert_eq!(count(world.heal("web").wait(30), true), usize::from(is_alone));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::Severity;
 use crate::{
-    judge::incident::{Incident, Member, Millis, Standing, Standings, Step},
+    judge::incident::{FailingService, FailingServices, Incident, Member, Millis, Step},
     model::{hash, pattern},
     sink::links::Links,
 };
@@ -30,18 +30,18 @@ pub(crate) struct Audience {
 #[derive(Debug)]
 pub(super) struct View<'a> {
     pub(super) incident: &'a Incident,
-    pub(super) standings: &'a Standings,
+    pub(super) standings: &'a FailingServices,
     pub(super) audience: &'a Audience,
     pub(super) now: Millis,
 }
 
-/// That a service fails, or that most of it does. It is a hash, since a message may keep thousands.
+/// That a service fails, or that it pages. It is a hash, since a message may keep thousands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Trouble(u64);
+pub(super) struct FailureKey(u64);
 
-impl Trouble {
-    pub(super) fn of(service: &str, is_major: bool) -> Self {
-        Self(hash::check(service, if is_major { "major" } else { "" }))
+impl FailureKey {
+    pub(super) fn of(service: &str, pages: bool) -> Self {
+        Self(hash::check(service, if pages { "major" } else { "" }))
     }
 }
 
@@ -51,7 +51,7 @@ impl Audience {
     pub(super) fn part<'a>(
         &self,
         incident: &'a Incident,
-        standings: &Standings,
+        standings: &FailingServices,
         was_told: impl Fn(&str) -> bool,
     ) -> Option<Cow<'a, Incident>> {
         let is_muted = |name: &str| standings.get(name).is_some_and(|it| it.is_muted);
@@ -91,45 +91,45 @@ impl View<'_> {
     /// Whether its cause and its extent are known as well as they will be.
     pub(super) fn is_settled(&self) -> bool {
         let mut standings = self.ongoing().filter_map(|(_, _, standing)| standing);
-        standings.all(|it| !it.is_unsettled && it.suspects.is_empty())
+        standings.all(|it| !it.is_unsettled && it.awaited_dependencies.is_empty())
     }
 
-    /// Whether no service is known to be mostly down, and none may be.
+    /// Whether no service pages, and none may.
     pub(super) fn is_minor(&self) -> bool {
-        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.is_major()))
+        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.counts.pages()))
     }
 
     /// Those of the services that follow no dependency, each with whether it is a reason for a message.
-    pub(super) fn troubles(&self) -> impl Iterator<Item = (Trouble, Severity, bool)> {
+    pub(super) fn troubles(&self) -> impl Iterator<Item = (FailureKey, Severity, bool)> {
         let independent = self.ongoing().filter(|(_, member, _)| member.dependency.is_none());
-        let each =
-            independent.filter_map(|(name, _, standing)| {
-                let (standing, minor) = (standing?, Severity::Warning);
-                let is_alarming = self.is_alarming(standing) && standing.suspects.is_empty();
-                let major = Some(self.severity(standing)).filter(|severity| *severity > minor);
-                let both = [minor].into_iter().chain(major);
-                Some(both.map(move |severity| {
-                    (Trouble::of(name, severity > minor), severity, is_alarming)
-                }))
-            });
+        let each = independent.filter_map(|(name, _, standing)| {
+            let (standing, minor) = (standing?, Severity::Warning);
+            let is_alarming =
+                self.is_alarming(standing) && standing.awaited_dependencies.is_empty();
+            let major = Some(self.severity(standing)).filter(|severity| *severity > minor);
+            let both = [minor].into_iter().chain(major);
+            Some(both.map(move |severity| {
+                (FailureKey::of(name, severity > minor), severity, is_alarming)
+            }))
+        });
         each.flatten()
     }
 
     /// A service has no standing while it has neither failed nor recovered since the daemon started.
-    fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member, Option<&Standing>)> {
+    fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member, Option<&FailingService>)> {
         let ongoing = self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
         ongoing.map(|(name, member)| (name, member, self.standings.get(name)))
     }
 
     /// A dependent whose dependency has just recovered either does so too, or gets its own incident.
-    fn is_alarming(&self, standing: &Standing) -> bool {
+    fn is_alarming(&self, standing: &FailingService) -> bool {
         let is_in_grace =
             standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root));
         !(standing.is_muted || standing.is_unconfirmed || is_in_grace)
     }
 
-    const fn severity(&self, standing: &Standing) -> Severity {
-        if standing.is_major() && !self.audience.is_partial {
+    fn severity(&self, standing: &FailingService) -> Severity {
+        if standing.counts.pages() && !self.audience.is_partial {
             Severity::Critical
         } else {
             Severity::Warning

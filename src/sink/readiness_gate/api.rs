@@ -57,7 +57,7 @@ impl Pods for Client {
         is_transition: bool,
     ) -> Result<(), Error> {
         let status = if condition.is_true() { "True" } else { "False" };
-        let reason = condition.reason();
+        let reason = condition.as_str();
         let mut condition =
             json!({ "type": CONDITION, "status": status, "reason": reason, "message": message });
         if is_transition {

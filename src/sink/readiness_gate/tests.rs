@@ -37,7 +37,7 @@ impl Cluster {
         let condition = self.conditions.lock().unwrap()[index];
         let gate = condition.map(|condition| {
             let status = if condition.is_true() { "True" } else { "False" };
-            json!({ "type": "rollcall.dev/ready", "status": status, "reason": condition.reason() })
+            json!({ "type": "rollcall.dev/ready", "status": status, "reason": condition.as_str() })
         });
         // kubelet is slow to follow the gate.
         let ready = json!({ "type": "Ready", "status": "True" });

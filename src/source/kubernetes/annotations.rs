@@ -9,7 +9,7 @@ use serde::de::{Visitor as _, value};
 
 use crate::{
     judge::incident::dependencies::MAX_DEPENDENCIES,
-    model::{duration::Period, redact, share, spelling},
+    model::{closed_set, duration::Period, redact, share, spelling},
     probe::{
         http::StatusSet,
         kubernetes::{Action, HttpGet, Transport},
@@ -32,14 +32,15 @@ const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::f
 const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(60);
 const GRACES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3600);
 
-/// The kinds of objects that are probed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Pod,
-    Service,
-    Ingress,
-    HttpRoute,
-    GrpcRoute,
+closed_set! {
+    /// The kinds of objects that are probed.
+    pub(super) Kind {
+        Pod = "Pod",
+        Service = "Service",
+        Ingress = "Ingress",
+        HttpRoute = "HTTPRoute",
+        GrpcRoute = "GRPCRoute",
+    }
 }
 
 /// All keys, with the kinds they apply to.
@@ -122,18 +123,6 @@ pub(super) enum Family {
     Ipv4,
     Ipv6,
     Both,
-}
-
-impl Kind {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pod => "Pod",
-            Self::Service => "Service",
-            Self::Ingress => "Ingress",
-            Self::HttpRoute => "HTTPRoute",
-            Self::GrpcRoute => "GRPCRoute",
-        }
-    }
 }
 
 impl Annotations {

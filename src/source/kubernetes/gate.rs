@@ -4,26 +4,27 @@ use k8s_openapi::api::core::v1::{Pod, PodCondition};
 use kube::ResourceExt as _;
 
 use super::workload::{self, Workload};
-use crate::model::InstanceId;
+use crate::model::{InstanceId, closed_set};
 
 /// The type of the condition.
 pub(crate) const CONDITION: &str = "rollcall.dev/ready";
 
-/// The states of the condition, by its reason.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Condition {
-    /// No check is critical.
-    Passing,
-    /// The pod has no check.
-    NoChecks,
-    /// The pod works for kubelet, but the agent cannot reach it.
-    Unreachable,
-    /// A check is critical, and the agent is looking for another ready pod.
-    Withdrawing,
-    /// A check is critical, but the workload has no other ready pod.
-    LastReadyPod,
-    /// A check is critical. Only here is the condition false.
-    Critical,
+closed_set! {
+    /// The states of the condition, by its reason.
+    pub(crate) Condition {
+        /// No check is critical.
+        Passing = "Passing",
+        /// The pod has no check.
+        NoChecks = "NoChecks",
+        /// The pod works for kubelet, but the agent cannot reach it.
+        Unreachable = "Unreachable",
+        /// A check is critical, and the agent is looking for another ready pod.
+        Withdrawing = "Withdrawing",
+        /// A check is critical, but the workload has no other ready pod.
+        LastReadyPod = "LastReadyPod",
+        /// A check is critical. Only here is the condition false.
+        Critical = "Critical",
+    }
 }
 
 /// A pod that has the gate.
@@ -52,37 +53,17 @@ pub(crate) enum Checks {
 }
 
 impl Condition {
-    const ALL: [Self; 6] = [
-        Self::Passing,
-        Self::NoChecks,
-        Self::Unreachable,
-        Self::Withdrawing,
-        Self::LastReadyPod,
-        Self::Critical,
-    ];
-
     /// The condition of a pod. What somebody else has written counts by its status.
     pub(crate) fn of(pod: &Pod) -> Option<Self> {
         let found = condition(pod, CONDITION)?;
         let is_true = found.status == "True";
-        let mut all = Self::ALL.into_iter().filter(|known| known.is_true() == is_true);
-        let named = all.find(|known| found.reason.as_deref() == Some(known.reason()));
+        let mut all = Self::ALL.iter().copied().filter(|known| known.is_true() == is_true);
+        let named = all.find(|known| found.reason.as_deref() == Some(known.as_str()));
         Some(named.unwrap_or(if is_true { Self::Passing } else { Self::Critical }))
     }
 
     pub(crate) fn is_true(self) -> bool {
         self != Self::Critical
-    }
-
-    pub(crate) const fn reason(self) -> &'static str {
-        match self {
-            Self::Passing => "Passing",
-            Self::NoChecks => "NoChecks",
-            Self::Unreachable => "Unreachable",
-            Self::Withdrawing => "Withdrawing",
-            Self::LastReadyPod => "LastReadyPod",
-            Self::Critical => "Critical",
-        }
     }
 }
 

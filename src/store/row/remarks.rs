@@ -19,8 +19,8 @@ pub(crate) struct Remarks {
     pub(crate) stale: bool,
     /// The published status differs from the observed one.
     pub(crate) held: bool,
-    /// The check is published as passing, but warns that a valid certificate will expire. This adds no
-    /// text to the output, which is that warning.
+    /// The check only says that a valid certificate will expire; if it is published as passing, it is
+    /// observed as a warning. This adds no text to the output, which says so.
     pub(crate) forecast: bool,
 }
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::model::clock::Timestamp;
+use crate::model::{clock::Timestamp, closed_set};
 
 /// A reason, taken apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,27 +17,18 @@ pub(crate) struct Reason<'a> {
     pub(crate) text: &'a str,
 }
 
-/// Who has asked for maintenance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Requester {
-    Operator,
-    Window,
-    Annotation,
+closed_set! {
+    /// Who has asked for maintenance.
+    pub(crate) Requester {
+        Operator = "operator",
+        Window = "window",
+        Annotation = "annotation",
+    }
 }
 
 /// When maintenance ends: a whole second, displayed in RFC 3339.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct End(jiff::Timestamp);
-
-impl Requester {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Operator => "operator",
-            Self::Window => "window",
-            Self::Annotation => "annotation",
-        }
-    }
-}
 
 impl End {
     /// The first whole second that is not before this moment.

@@ -130,7 +130,11 @@ impl Window {
     /// What it mutes at this moment.
     pub(super) fn mutes(&self, now: Timestamp) -> Option<Selector> {
         let is_open = self.mute_only && self.occurrence(now)?.start <= now;
-        is_open.then(|| Selector { services: self.services.clone(), tags: self.tags.clone() })
+        is_open.then(|| Selector {
+            window: self.name.clone(),
+            services: self.services.clone(),
+            tags: self.tags.clone(),
+        })
     }
 
     /// The occurrence that is under way, or else the next. Those that touch or overlap are one.

@@ -226,7 +226,7 @@ fn publishing(case: &Case<'_>) -> Option<Holding> {
         return None;
     }
     let verdict = case.stats.verdict;
-    if verdict == Verdict::Warning && row.remarks().forecast {
+    if verdict == Verdict::Warning && row.status == Health::Passing && row.remarks().forecast {
         let text = "the certificate is still valid, so its warning is published as passing";
         return Some(Holding::new("forecast", text));
     }

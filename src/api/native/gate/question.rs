@@ -28,7 +28,7 @@ pub(super) struct Question {
     pub(super) tolerance: Tolerance,
     pub(super) expect: Option<super::Verdict>,
     /// What Flagger is releasing.
-    pub(super) revision: Option<super::Revision>,
+    pub(super) revision: Option<crate::api::revisions::Revision>,
 }
 
 /// Which results count.

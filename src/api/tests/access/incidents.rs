@@ -15,7 +15,7 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
     let web = ("web web-2 http http://10.0.0.1/", "vault,vault-new");
     guarded.rig.register_depending(&[web, ("vault vault-2 http http://10.0.0.2/", "")]).await;
     guarded.rig.view.check_table.remove(&"vault-1".parse().unwrap());
-    guarded.rig.derive_incidents();
+    guarded.rig.sample();
     let whole = guarded.get("admin", path).await.json();
     assert_eq!(whole["incidents"][0]["cause"][0]["text"], "vault went down; web depends on it");
     assert_eq!(whole["dependency_problems"][0]["kind"], "unknown");

@@ -7,13 +7,13 @@ use url::form_urlencoded;
 
 use crate::{
     api::web::{
-        Directory,
+        directory::Directory,
         format::{self, Moment},
         row::InstanceRow,
     },
     judge::incident::{Incident, Member},
     model::{Status, clock::Timestamp},
-    monitor::incidents::Present,
+    monitor::incidents::IncidentState,
     sink::messages,
 };
 
@@ -84,7 +84,7 @@ impl IncidentRow {
     /// The rows of incidents, as far as the caller may see them.
     pub(in crate::api::web) fn all(
         directory: &Directory,
-        present: &Present,
+        present: &IncidentState,
         incidents: &[&Incident],
         now: Timestamp,
     ) -> Vec<Self> {
@@ -102,7 +102,7 @@ impl IncidentRow {
     }
 
     /// Without its services.
-    pub(super) fn new(incident: &Incident, present: &Present, now: Timestamp) -> Self {
+    pub(super) fn new(incident: &Incident, present: &IncidentState, now: Timestamp) -> Self {
         let (began, ended) =
             (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
         let mut cause: Vec<_> = incident.cause().into_iter().map(|fact| fact.text).collect();

@@ -5,18 +5,17 @@ use std::{cmp::Reverse, sync::Arc};
 use super::super::format;
 use crate::{
     agent::upkeep::maintenance::Window,
-    api::{
-        status_page::{
-            Detail, StatusPage,
-            board::Present,
-            history::{Outage, SHOWN_FOR},
-            messages::{Kind, List, Message, Phase},
-        },
-        view::DaemonView,
+    api::view::DaemonView,
+    judge::{
+        incident::{Incident, Millis},
+        service::Condition,
     },
-    judge::incident::{Incident, Millis},
     model::{clock::Timestamp, pattern},
-    monitor::availability::Condition,
+    monitor::status_page::{
+        Detail, Page, StatusPage,
+        history::{Outage, SHOWN_FOR},
+        messages::{Kind, List, Message, Phase},
+    },
 };
 
 /// Most services that an event names, and most statements of a cause.
@@ -63,15 +62,15 @@ pub(super) struct Event {
 /// The events at one moment.
 pub(super) struct Events<'a> {
     view: &'a DaemonView,
-    present: &'a Present,
+    present: &'a Page,
     config: &'a StatusPage,
     messages: Arc<List>,
     now: Millis,
 }
 
 impl<'a> Events<'a> {
-    pub(super) fn new(view: &'a DaemonView, present: &'a Present, now: Timestamp) -> Self {
-        let messages = view.status_board.messages.list();
+    pub(super) fn new(view: &'a DaemonView, present: &'a Page, now: Timestamp) -> Self {
+        let messages = view.services.status_page.messages.list();
         Self { view, present, config: &present.config, messages, now: now.millis() }
     }
 

@@ -23,11 +23,12 @@ use crate::{
         Verdict,
         policy::Evidence,
         quorum::{self, Agreement, Vote},
+        service::State,
     },
     model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
     monitor::{checks::Check, cluster::CONFIRMATION, state::Stats},
     runtime::metrics::set_count,
-    store::{CheckRef, Tables},
+    store::{CheckRef, Tables, row::Health},
 };
 
 /// How long, beyond the timeout of the check, the vote of a daemon that has its lease is waited for.
@@ -52,6 +53,8 @@ pub(super) struct Case {
     inherited: Option<Instant>,
     /// Whether nothing is to do until its own verdict changes.
     is_calm: bool,
+    /// Whether neither the owner nor its voters have had a result for long; `None` until it has probed.
+    pub(super) is_silent: Option<bool>,
     pub(super) duty: Duty,
 }
 
@@ -121,6 +124,7 @@ impl Case {
             outdated_results: 0,
             inherited,
             is_calm: false,
+            is_silent: None,
             duty,
         };
         case.show();
@@ -346,14 +350,26 @@ impl Owner {
         }
         let needs_write = !case.agreement.is_stored()
             || row.is_some_and(|row| {
-                row.remarks().held || (agreed != Verdict::Unknown && row.judged != case.is_judged())
+                // A certificate that was about to expire may have done so, without a new verdict.
+                let is_outdated = row.status != Health::Passing
+                    && row.remarks().forecast != case.check.slot.is_forecast();
+                row.remarks().held
+                    || (agreed != Verdict::Unknown
+                        && (is_outdated || row.judged != case.is_judged()))
             });
+        let is_old =
+            matches!(case.check.slot.contribution(true), State::Stale | State::Inconclusive);
+        case.is_silent =
+            (own != Vote::Pending).then_some(own == Vote::Abstain && verdict.is_none() && is_old);
+        let needs_remark =
+            row.zip(case.is_silent).is_some_and(|(row, it)| row.remarks().stale != it);
         case.is_calm = !needs_write
+            && !needs_remark
             && case.call.is_none()
             && case.inherited.is_none()
             && own != Vote::Pending
             && case.duty != Duty::Returning;
-        needs_write && case.is_writable()
+        needs_remark || (needs_write && case.is_writable())
     }
 
     /// Opens, updates or closes the call for votes.

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     agent::{
+        output,
         publish::{
             self,
             holds::{Candidate, Report},
@@ -153,6 +154,13 @@ fn put(tables: &Tables, row: Row) -> Option<Edit> {
     (!is_same).then(|| Edit { key, seen: existing.map(|it| it.stamp().modify), row: Some(row) })
 }
 
+/// The edit that makes a row say whether any daemon has results for its check.
+fn silence(case: &Case, Sources { tables, subject, .. }: Sources<'_>) -> Option<Edit> {
+    let row = subject.status_row(tables, &case.check.public_id())?.unpack();
+    let new = output::with_silence(&row, &case.check.slot.read_numbers(), case.is_silent?)?;
+    put(tables, new.into())
+}
+
 fn delete(tables: &Tables, key: Key) -> Option<Edit> {
     Some(Edit { seen: Some(tables.row(&key)?.stamp().modify), key, row: None })
 }
@@ -192,8 +200,12 @@ impl Owner {
                 self.with_cases(&subject, |owner, cases| {
                     for case in cases {
                         owner.judge(case, sources);
-                        if batch.edits.len() < owner.batch_size && case.is_writable() {
+                        let planned = batch.edits.len();
+                        if planned < owner.batch_size && case.is_writable() {
                             owner.plan_status(case, sources, &mut batch, &mut reports);
+                        }
+                        if planned < owner.batch_size && batch.edits.len() == planned {
+                            batch.edits.extend(silence(case, sources));
                         }
                     }
                 });
@@ -218,7 +230,7 @@ impl Owner {
         let (check, verdict) = (Arc::clone(&case.check), case.agreement.agreed);
         let Some(found) = subject.row(tables, &check.public_id()) else { return };
         let (row, own) = (found.unpack(), check.slot.read());
-        // The row is not written again when only the age of a result changes.
+        // The owner's result may be old while its voters have new ones.
         let agreed = Stats { verdict, stale: false, ..own.clone() };
         let candidate = Candidate { check: &check, stats: &agreed, row: &row };
         let decision = self.context.holds.decide(tables, candidate, reports);

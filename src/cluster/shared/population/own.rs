@@ -11,11 +11,14 @@ use tokio::time::Instant;
 use super::location;
 use crate::{
     cluster::shared::{SharedChecks, subject},
-    judge::incident::{Millis, sample::Failure},
-    model::{Status, compact::Pairs},
+    judge::{
+        incident::{Millis, sample::Failure},
+        service::State,
+    },
+    model::compact::Pairs,
     monitor::{
         checks::{InstanceRef, NODE_INSTANCE},
-        incidents::{Held, population::Subject},
+        services::{Held, population::Subject},
     },
     store::{Tables, folded, row::Service},
 };
@@ -66,7 +69,7 @@ pub(super) struct Pass<'a> {
     shared: &'a SharedChecks,
     overlay: &'a mut Overlay,
     /// What the check table has given, and no row has been compared with yet.
-    shown: HashMap<String, Status>,
+    shown: HashMap<String, State>,
     differing: HashSet<String>,
 }
 
@@ -86,8 +89,8 @@ impl<'a> Pass<'a> {
                 let own = Own::new(instance, &shared.context.name, &tables);
                 if let Some(own) = own.filter(|own| overlay.covers(&own.id)) {
                     look(&own);
-                    let status = own.status();
-                    shown.insert(own.id, status);
+                    let state = own.state(true);
+                    shown.insert(own.id, state);
                 }
             });
         }
@@ -103,7 +106,7 @@ impl<'a> Pass<'a> {
         let shown = self.shown.remove(&id);
         let is_own = row.origin.is_local() && row.node == self.shared.context.name;
         let is_replaced = shown.is_some() || (is_own && self.overlay.covers(&id));
-        if is_replaced && shown != Some(listed.status()) {
+        if is_replaced && shown != Some(listed.state(true)) {
             self.differing.insert(id);
         }
         is_replaced
@@ -162,8 +165,13 @@ impl Subject for Own<'_> {
         self.held.tags()
     }
 
-    fn status(&self) -> Status {
-        self.held.status()
+    fn state(&self, for_operators: bool) -> State {
+        self.held.state(for_operators)
+    }
+
+    fn is_out_of_sight(&self) -> bool {
+        // Then the daemon has started without etcd, and knows no other instances.
+        self.tables.node(&self.node).is_none()
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {

@@ -100,18 +100,9 @@ fn not_run<'n>(
     kind: Option<Kind>,
 ) -> Option<(&'n Entry, &'static str)> {
     let (name, keys) = match kind {
-        Some(
-            Kind::Ttl
-            | Kind::Http
-            | Kind::Tcp
-            | Kind::Udp
-            | Kind::Grpc
-            | Kind::Script
-            | Kind::H2ping
-            | Kind::Alias,
-        ) => return None,
         Some(kind @ Kind::Docker) => ("Docker", kind.fields()),
         Some(kind @ Kind::OsService) => ("OS service", kind.fields()),
+        Some(_) => return None,
         None => (SHELL, [SHELL].as_slice()),
     };
     keys.iter().find_map(|key| Some((reader.find(node, key)?, name)))

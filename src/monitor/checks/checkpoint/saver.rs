@@ -9,7 +9,7 @@ use std::{
     error::Error,
     panic::resume_unwind,
     path::{Path, PathBuf},
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::log::Log;
-use crate::{monitor::checks::CheckTable, runtime::metrics};
+use crate::{model::sync, monitor::checks::CheckTable, runtime::metrics};
 
 /// How soon a status change is saved.
 const CHANGED: Duration = Duration::from_secs(5);
@@ -76,7 +76,7 @@ pub(crate) struct Saver {
     metrics: metrics::Daemon,
     /// Locked while saving, since there is only one file to write.
     saving: Arc<Mutex<()>>,
-    log: Arc<std::sync::Mutex<Log>>,
+    log: Arc<sync::Mutex<Log>>,
     /// Cancelled when the shutdown waits for the last save.
     last: CancellationToken,
 }
@@ -88,7 +88,7 @@ impl Saver {
         metrics: &metrics::Daemon,
     ) -> Result<Self, super::Error> {
         Ok(Self {
-            log: Arc::new(std::sync::Mutex::new(Log::open(directory)?)),
+            log: Arc::new(sync::Mutex::new(Log::open(directory)?)),
             directory: directory.to_owned(),
             check_table: Arc::clone(check_table),
             metrics: metrics.clone(),
@@ -109,7 +109,7 @@ impl Saver {
         let (check_table, directory) = (Arc::clone(&self.check_table), self.directory.clone());
         let (last, log) = (self.last.clone(), Arc::clone(&self.log));
         let saving = tokio::task::spawn_blocking(move || {
-            let old = lock(&log).end();
+            let old = log.lock().end();
             let mut since = Instant::now();
             check_table.save(&directory, || {
                 if !last.is_cancelled() {
@@ -117,7 +117,7 @@ impl Saver {
                 }
                 since = Instant::now();
             })?;
-            if let Err(error) = lock(&log).forget(old) {
+            if let Err(error) = log.lock().forget(old) {
                 warn!(error = &error as &dyn Error, "Cannot shorten the logs of results");
             }
             Ok(())
@@ -173,7 +173,7 @@ impl Saver {
             pause = pause_after(batch.results(), pause + began.elapsed());
             let (log, check_table) = (Arc::clone(&self.log), Arc::clone(&self.check_table));
             let writing =
-                tokio::task::spawn_blocking(move || lock(&log).append(&batch, &check_table));
+                tokio::task::spawn_blocking(move || log.lock().append(&batch, &check_table));
             let written =
                 writing.await.unwrap_or_else(|panicked| resume_unwind(panicked.into_panic()));
             recent.done();
@@ -191,10 +191,6 @@ impl Saver {
         }
         recent.end();
     }
-}
-
-fn lock(log: &std::sync::Mutex<Log>) -> std::sync::MutexGuard<'_, Log> {
-    log.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

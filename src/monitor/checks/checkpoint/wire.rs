@@ -234,7 +234,7 @@ impl<'a> Check<'a> {
     }
 
     fn into_stats(self) -> Option<Stats> {
-        let verdict = Verdict::ALL.iter().copied().find(|v| v.as_str() == self.verdict)?;
+        let verdict = Verdict::named(&self.verdict)?;
         let count = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let streak = Streak::new(match self.failures_in_a_row {
             0 => count(self.successes),
@@ -271,12 +271,11 @@ impl Outcome {
     }
 
     fn into_model(self) -> Option<model::Outcome> {
-        let named = |word: &str| Reason::ALL.iter().copied().find(|r| r.as_str() == word);
         match self {
             Self::Success => Some(model::Outcome::Success),
-            Self::Warning(reason) => named(&reason).map(model::Outcome::Warning),
-            Self::Failure(reason) => named(&reason).map(model::Outcome::Failure),
-            Self::Inconclusive(reason) => named(&reason).map(model::Outcome::Inconclusive),
+            Self::Warning(reason) => Reason::named(&reason).map(model::Outcome::Warning),
+            Self::Failure(reason) => Reason::named(&reason).map(model::Outcome::Failure),
+            Self::Inconclusive(reason) => Reason::named(&reason).map(model::Outcome::Inconclusive),
         }
     }
 }
@@ -291,11 +290,12 @@ impl Answer {
     }
 
     fn into_model(self) -> model::Answer {
-        let named = |word: &str| Serving::ALL.iter().copied().find(|s| s.as_str() == word);
         match self {
             Self::None => model::Answer::None,
             Self::Http(code) => model::Answer::Http(code),
-            Self::Grpc(word) => named(&word).map_or(model::Answer::None, model::Answer::Grpc),
+            Self::Grpc(word) => {
+                Serving::named(&word).map_or(model::Answer::None, model::Answer::Grpc)
+            }
         }
     }
 }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use tokio::time::timeout;
 
-use super::{super::view::Trouble, *};
+use super::{super::view::FailureKey, *};
 
 /// A daemon at which `web` has just gone down, and whose lease is five seconds.
 struct Member<'a> {
@@ -38,7 +38,7 @@ impl Member<'_> {
     async fn messages(&mut self, seconds: u32) -> Vec<Arc<Message>> {
         for _ in 0..seconds {
             self.incidents
-                .publish(Present { is_stale: self.is_stale, ..present(self.world.wait(1)) });
+                .publish(IncidentState { is_stale: self.is_stale, ..present(self.world.wait(1)) });
             timeout(Duration::from_secs(1), &mut self.tasks).await.unwrap_err();
         }
         std::mem::take(&mut *self.chat.accepted.lock().unwrap())
@@ -52,7 +52,7 @@ impl Member<'_> {
     fn hears(&self, services: &[&str]) {
         let [mut message, _] = Message::samples("former", None);
         message.memory.lead = services[0].into();
-        message.memory.troubles = services.iter().map(|name| Trouble::of(name, false)).collect();
+        message.memory.troubles = services.iter().map(|name| FailureKey::of(name, false)).collect();
         let open = json!({ "v": 1, "open": { "first": message.fallback_end("first") } });
         self.seat.1.lock().unwrap().leaders = Some(Arc::new(open));
     }

@@ -35,7 +35,7 @@ struct Release {
 
 /// The latest release of each canary.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Revisions(Mutex<HashMap<u64, Release>>);
+pub(super) struct Revisions(Mutex<HashMap<u64, Release>>);
 
 impl Revisions {
     /// The moment after which results are those of this revision; `None` if all are.

@@ -2,13 +2,15 @@
 //!
 //! Messages have a file of their own. Among the keys, whoever may write keys could address the public.
 
-use std::{io, path::PathBuf, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
 
-use super::file;
-use crate::{judge::incident::Millis, model::sync::Mutex};
+use super::Saved;
+use crate::{
+    judge::incident::Millis, model::closed_set, model::sync::Mutex, runtime::files::StateFile,
+};
 
 /// Most messages that are kept, and most of them that have not ended.
 const MAX_KEPT: usize = 200;
@@ -25,64 +27,67 @@ const MAX_TEXT: usize = 2000;
 /// How far from now a start or an end may be set.
 const MAX_DAYS: i64 = 365;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
-    /// A notice.
-    #[default]
-    Info,
-    /// Something does not work.
-    Incident,
-    /// Planned work. It needs an end.
-    Maintenance,
+closed_set! {
+    #[derive(Default, Serialize, Deserialize, clap::ValueEnum)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Kind {
+        /// A notice.
+        #[default]
+        Info = "info",
+        /// Something does not work.
+        Incident = "incident",
+        /// Planned work. It needs an end.
+        Maintenance = "maintenance",
+    }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Phase {
-    Planned,
-    Open,
-    Ended,
-    /// It was ended before its start.
-    Cancelled,
+closed_set! {
+    pub(crate) Phase {
+        Planned = "planned",
+        Open = "open",
+        Ended = "ended",
+        /// It was ended before its start.
+        Cancelled = "cancelled",
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct Message {
-    pub(in crate::api) id: u64,
-    pub(in crate::api) kind: Kind,
-    pub(in crate::api) title: String,
-    pub(in crate::api) services: Vec<String>,
-    pub(in crate::api) created: Millis,
-    pub(in crate::api) changed: Millis,
-    pub(in crate::api) start: Millis,
-    pub(in crate::api) end: Option<Millis>,
+pub(crate) struct Message {
+    pub(crate) id: u64,
+    pub(crate) kind: Kind,
+    pub(crate) title: String,
+    pub(crate) services: Vec<String>,
+    pub(crate) created: Millis,
+    pub(crate) changed: Millis,
+    pub(crate) start: Millis,
+    pub(crate) end: Option<Millis>,
     /// Oldest first.
-    pub(in crate::api) updates: Vec<Update>,
+    pub(crate) updates: Vec<Update>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::api) struct Update {
-    pub(in crate::api) at: Millis,
-    pub(in crate::api) text: String,
+pub(crate) struct Update {
+    pub(crate) at: Millis,
+    pub(crate) text: String,
 }
 
 /// What is to be different in a message.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Edit {
-    pub(in crate::api) kind: Option<Kind>,
-    pub(in crate::api) title: Option<String>,
+pub(crate) struct Edit {
+    pub(crate) kind: Option<Kind>,
+    pub(crate) title: Option<String>,
     /// Is added to those before.
-    pub(in crate::api) text: Option<String>,
-    pub(in crate::api) services: Option<Vec<String>>,
-    pub(in crate::api) start: Option<Millis>,
-    pub(in crate::api) end: Option<Millis>,
+    pub(crate) text: Option<String>,
+    pub(crate) services: Option<Vec<String>>,
+    pub(crate) start: Option<Millis>,
+    pub(crate) end: Option<Millis>,
     /// Whether it ends now, unless it has.
-    pub(in crate::api) resolves: bool,
+    pub(crate) resolves: bool,
 }
 
 /// Why nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::api) enum Error {
+pub(crate) enum Error {
     #[error("{0}")]
     Invalid(String),
     #[error("no such message")]
@@ -99,33 +104,14 @@ fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
     ensure(count <= most, format!("too many {what}: {count}; the limit is {most}"))
 }
 
-impl Kind {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Info => "info",
-            Self::Incident => "incident",
-            Self::Maintenance => "maintenance",
-        }
-    }
-}
-
 impl Phase {
-    pub(in crate::api) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Planned => "planned",
-            Self::Open => "open",
-            Self::Ended => "ended",
-            Self::Cancelled => "cancelled",
-        }
-    }
-
-    pub(in crate::api) const fn is_over(self) -> bool {
+    pub(crate) const fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Cancelled)
     }
 }
 
 impl Message {
-    pub(in crate::api) fn phase(&self, now: Millis) -> Phase {
+    pub(crate) fn phase(&self, now: Millis) -> Phase {
         match self.end {
             Some(end) if end < self.start => Phase::Cancelled,
             Some(end) if end <= now => Phase::Ended,
@@ -176,15 +162,15 @@ impl Message {
 
 /// All messages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct List {
+pub(crate) struct List {
     /// No id is used twice.
     last_id: u64,
     /// Oldest first.
-    pub(in crate::api) messages: Vec<Arc<Message>>,
+    pub(crate) messages: Vec<Arc<Message>>,
 }
 
 impl List {
-    pub(in crate::api) fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
+    pub(crate) fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
         self.last_id += 1;
         let id = self.last_id;
         self.messages.push(Message { id, created: now, start: now, ..Message::default() }.into());
@@ -197,12 +183,7 @@ impl List {
         Ok(message)
     }
 
-    pub(in crate::api) fn edit(
-        &mut self,
-        now: Millis,
-        id: u64,
-        edit: Edit,
-    ) -> Result<Arc<Message>, Error> {
+    pub(crate) fn edit(&mut self, now: Millis, id: u64, edit: Edit) -> Result<Arc<Message>, Error> {
         let at = self.position(id)?;
         Arc::make_mut(&mut self.messages[at]).apply(now, edit)?;
         if !self.messages[at].phase(now).is_over() {
@@ -212,7 +193,7 @@ impl List {
         Ok(Arc::clone(&self.messages[at]))
     }
 
-    pub(in crate::api) fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
+    pub(crate) fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
         Ok(self.messages.remove(self.position(id)?))
     }
 
@@ -223,34 +204,35 @@ impl List {
 
 /// The messages and their file.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Messages {
+pub(crate) struct Messages {
     list: ArcSwap<List>,
     /// Locked for the whole of a change. `None` if another program serves the API without a data
     /// directory.
-    path: Mutex<Option<PathBuf>>,
+    file: Mutex<Option<StateFile>>,
 }
 
 impl Messages {
-    /// Continues from this file. Blocks.
-    pub(super) fn load(&self, path: PathBuf) {
-        self.list.store(Arc::new(file::load(&path)));
-        *self.path.lock() = Some(path);
+    /// Continues from a data directory. Blocks.
+    pub(super) fn load(&self, directory: &Path) {
+        let file = StateFile::new(directory.join("status-messages.json"), 1);
+        self.list.store(file.load(|Saved { content }| Ok(content)).unwrap_or_default());
+        *self.file.lock() = Some(file);
     }
 
-    pub(in crate::api) fn list(&self) -> Arc<List> {
+    pub(crate) fn list(&self) -> Arc<List> {
         self.list.load_full()
     }
 
     /// Changes a copy of the list, which takes its place once it is on disk. Blocks.
-    pub(in crate::api) fn change<T>(
+    pub(crate) fn change<T>(
         &self,
         change: impl FnOnce(&mut List) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let path = self.path.lock();
+        let file = self.file.lock();
         let mut list = List::clone(&self.list());
         let result = change(&mut list)?;
-        if let Some(path) = &*path {
-            file::save(path, &list).map_err(Error::Write)?;
+        if let Some(file) = &*file {
+            file.save(Saved { content: &list }).map_err(Error::Write)?;
         }
         self.list.store(Arc::new(list));
         Ok(result)

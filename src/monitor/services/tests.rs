@@ -1,16 +1,21 @@
-//! The task and the file, with paused time.
+//! The task and the file of incidents, with paused time.
 
 use std::{
     fs,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
 };
 
-use arcstr::ArcStr;
-
 use super::{population::Subject, *};
 use crate::{
-    judge::incident::{Millis, sample::Failure},
-    model::{Status, compact::Pairs},
+    judge::{
+        incident::{History, Millis, dependencies::Problem, sample::Failure},
+        service::{Condition, State},
+    },
+    model::compact::Pairs,
+    monitor::{
+        incidents::IncidentState,
+        mutes::{Mutes, Selector},
+    },
     runtime::metrics::Daemon,
 };
 
@@ -68,8 +73,12 @@ impl Subject for Single {
         Vec::new()
     }
 
-    fn status(&self) -> Status {
-        if self.fails.load(SeqCst) { Status::Critical } else { Status::Passing }
+    fn state(&self, _: bool) -> State {
+        if self.fails.load(SeqCst) { State::Critical } else { State::Passing }
+    }
+
+    fn is_out_of_sight(&self) -> bool {
+        self.is_stale.load(SeqCst)
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
@@ -85,41 +94,70 @@ impl Subject for Single {
     }
 }
 
+async fn loaded(directory: &Path) -> Arc<History> {
+    let restarted = Incidents::default();
+    restarted.load(directory).await;
+    Arc::clone(&restarted.present().history)
+}
+
 #[tokio::test(start_paused = true)]
 async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     let (folder, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
     let (incidents, single) = (Incidents::default(), Arc::new(Single::default()));
     let (metrics, mut changes) = (Daemon::new().incidents, incidents.changes());
     let population: Arc<dyn Population> = Arc::<Single>::clone(&single);
+    let services = Arc::new(Services::default());
+    let reads = || services.public_verdict("web").condition;
     let script = async {
         // Between two ticks, because a sample is taken by another thread.
         sleep(Duration::from_secs(100) + TICK / 2).await;
         assert_eq!(single.looks.load(SeqCst), 4, "at rest");
-        assert_eq!(**changes.borrow_and_update(), Present::default());
-        assert!(!folder.path().join(file::NAME).exists());
+        assert_eq!(
+            **changes.borrow_and_update(),
+            IncidentState { is_sampled: true, ..IncidentState::default() }
+        );
+        assert!(!folder.path().join("incidents.json").exists());
         single.set(true);
         sleep(TICK * 2).await;
         assert!(changes.has_changed().unwrap() && changes.borrow_and_update().history.is_active());
         sleep(Duration::from_secs(100)).await;
         assert!(!changes.has_changed().unwrap(), "an outage that goes on is no change");
-        assert_eq!(file::load(folder.path()), *incidents.present().history);
+        assert_eq!(*loaded(folder.path()).await, *incidents.present().history);
         single.is_stale.store(true, SeqCst);
         single.set(false);
         sleep(TICK * 5).await;
         assert_eq!((incidents.present().is_stale, metrics.open.get()), (true, 0));
+        assert_eq!(reads(), Condition::Unknown, "it is out of sight");
         single.is_stale.store(false, SeqCst);
         sleep(TICK * 2).await;
         assert_eq!((incidents.present().is_stale, metrics.open.get()), (false, 0));
+        assert_eq!(reads(), Condition::Up);
         single.set(true);
         sleep(TICK * 2).await;
         stop.cancel();
     };
-    let following = stop.run_until_cancelled(incidents.follow(population, &metrics));
+    let following = stop.run_until_cancelled(services.follow(population, &incidents, &metrics));
     tokio::join!(incidents.save(folder.path(), &stop), following, script);
-    let restarted = Incidents::default();
-    restarted.load(folder.path()).await;
-    assert_eq!(restarted.present().history, incidents.present().history);
+    assert_eq!(loaded(folder.path()).await, incidents.present().history);
     assert_eq!((metrics.opened.get(), metrics.open.get()), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_window_that_opens_is_sampled_without_a_change_of_status() {
+    let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
+    let maintenance_windows = vec!["nightly".to_owned()];
+    services.configure(StatusPage { maintenance_windows, ..StatusPage::default() });
+    let script = async {
+        sleep(TICK * 5).await;
+        incidents.mutes.set(vec![Selector { window: "nightly".into(), ..Selector::default() }]);
+        sleep(TICK * 2).await;
+        assert_eq!(services.public_verdict("web").condition, Condition::Maintenance);
+    };
+    let metrics = Daemon::new().incidents;
+    tokio::select! {
+        () = services.follow(Arc::new(Single::default()), &incidents, &metrics) => {}
+        () = script => {}
+    }
 }
 
 #[test]
@@ -127,7 +165,7 @@ fn an_incident_goes_on_while_the_source_of_its_service_cannot_be_read() {
     let (incidents, single, metrics) =
         (Incidents::default(), Single::default(), Daemon::new().incidents);
     let open = || {
-        incidents.update(&single, false, &metrics);
+        Services::default().sample(&single, &incidents, false, &metrics);
         metrics.open.get()
     };
     single.set(true);
@@ -139,12 +177,12 @@ fn an_incident_goes_on_while_the_source_of_its_service_cannot_be_read() {
     assert_eq!(open(), 0);
 }
 
-#[test]
-fn a_file_that_cannot_be_used_is_set_aside() {
+#[tokio::test]
+async fn a_file_that_cannot_be_used_is_set_aside() {
     for text in ["{\"version\": 1, \"history\": {\"act", "{\"version\": 2}", ""] {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(file::NAME), text).unwrap();
-        assert_eq!(file::load(folder.path()), History::default());
+        fs::write(folder.path().join("incidents.json"), text).unwrap();
+        assert_eq!(*loaded(folder.path()).await, History::default());
         let aside = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
         assert!(aside.to_string_lossy().contains("incidents.json.damaged-"), "{aside:?}");
         assert_eq!(fs::read_to_string(aside).unwrap(), text);
@@ -160,7 +198,7 @@ fn an_unknown_dependency_is_no_problem_for_who_sees_only_some_services() {
     {
         let (incidents, metrics) =
             (Incidents::new(Mutes::default(), is_partial), Daemon::new().incidents);
-        incidents.update(&single, false, &metrics);
+        Services::default().sample(&single, &incidents, false, &metrics);
         let found: Vec<_> = incidents.present().problems.iter().map(Problem::kind).collect();
         assert_eq!((&found[..], metrics.unknown.get()), (kinds, unknown));
     }

@@ -1,4 +1,4 @@
-//! The instances of the check table, as incidents see them.
+//! The instances of the check table, as a population.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,10 @@ use tokio_util::task::TaskTracker;
 
 use super::population::{Population, Subject};
 use crate::{
-    judge::incident::{Millis, sample::Failure},
+    judge::{
+        incident::{Millis, sample::Failure},
+        service::State,
+    },
     model::{
         Outcome, Status,
         clock::{self, Timestamp},
@@ -76,8 +79,12 @@ impl Subject for Held<'_> {
         self.0.to_instance().tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
-    fn status(&self) -> Status {
-        self.0.current_status()
+    fn state(&self, for_operators: bool) -> State {
+        self.0.contribution(for_operators)
+    }
+
+    fn follows_node(&self) -> bool {
+        self.0.failing_node().is_some()
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
@@ -88,8 +95,9 @@ impl Subject for Held<'_> {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let all = self.0.checks().iter().filter_map(|check| failure(check));
-        all.reduce(Failure::with)
+        let of = |all: &[Arc<Check>]| all.iter().filter_map(|it| failure(it)).reduce(Failure::with);
+        let found = of(self.0.checks()).or_else(|| of(self.0.failing_node()?))?;
+        Some(Failure { instance: self.0.id().shared(), ..found })
     }
 
     fn last_passed(&self) -> Option<Millis> {
@@ -116,13 +124,7 @@ fn failure(check: &Check) -> Option<Failure> {
     let since = stats.changed.unwrap_or_else(clock::now).millis();
     let is_unconfirmed = !check.slot.is_shared()
         && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
-    let failure = Failure {
-        instance: check.instance.shared(),
-        since,
-        stamp: since,
-        is_unconfirmed,
-        ..Failure::default()
-    };
+    let failure = Failure { since, stamp: since, is_unconfirmed, ..Failure::default() };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {
         return Some(Failure { is_undescribed: true, ..failure });
     };

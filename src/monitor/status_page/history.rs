@@ -6,7 +6,8 @@
 //! - A failure within five minutes of an outage's end continues it. A service that is unknown for
 //!   five minutes, as after its removal, ends its outage.
 //! - History begins when a service is put on the page; one that has been up since shows no time.
-//! - A restart keeps it. What changed meanwhile counts from when the daemon sees it.
+//! - A restart keeps it. How long an outage was is taken from the availability, so the time without a
+//!   daemon or without a verdict is not part of it.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,31 +17,30 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{judge::incident::Millis, monitor::availability::Condition};
+use crate::judge::{
+    incident::{Millis, RELAPSE},
+    service::Condition,
+};
 
 /// For how long what has ended is shown.
-pub(in crate::api) const SHOWN_FOR: Millis = 30 * 86_400_000;
+pub(crate) const SHOWN_FOR: Millis = 30 * 86_400_000;
 
 /// Most outages that are kept after their end.
 const MAX_ENDED: usize = 1000;
 
-/// A failure so soon after an outage continues it.
-const RELAPSE: Millis = 300_000;
-
 /// For how long a service may be unknown, as it is after a restart, and then go on as before.
-const PATIENCE: Millis = 300_000;
+const MAX_UNKNOWN: Millis = 300_000;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::api) struct History {
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OutageHistory {
     services: BTreeMap<ArcStr, Record>,
     /// In the order in which they were closed.
     ended: VecDeque<Outage>,
 }
 
 /// The last known condition of a service.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
-    #[serde(with = "StoredCondition")]
     condition: Condition,
     /// `None` if it has been up for as long as the page knows.
     since: Option<Millis>,
@@ -50,72 +50,67 @@ struct Record {
     unknown_since: Option<Millis>,
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Condition", rename_all = "lowercase")]
-enum StoredCondition {
-    Down,
-    Degraded,
-    Unknown,
-    Maintenance,
-    Up,
-}
-
 /// A time in which a service was down or degraded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::api) struct Outage {
-    pub(in crate::api) service: ArcStr,
-    pub(in crate::api) began: Millis,
-    pub(in crate::api) ended: Option<Millis>,
+pub(crate) struct Outage {
+    pub(crate) service: ArcStr,
+    pub(crate) began: Millis,
+    pub(crate) ended: Option<Millis>,
     /// When the service last changed its condition, and to which if the outage goes on.
-    pub(in crate::api) changed: Millis,
-    #[serde(with = "StoredCondition")]
-    pub(in crate::api) condition: Condition,
+    pub(crate) changed: Millis,
+    pub(crate) condition: Condition,
     /// How long it was down, and how long degraded.
-    pub(in crate::api) down: Millis,
-    pub(in crate::api) degraded: Millis,
+    pub(crate) down: Millis,
+    pub(crate) degraded: Millis,
+    /// While it goes on: for how many seconds the service had been observed at `changed`. Release 0.2.0
+    /// did not store that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    observed: Option<u32>,
 }
 
 impl Outage {
     /// Counts the time since the last change.
-    fn advance(&mut self, now: Millis) {
+    fn advance(&mut self, now: Millis, observed: u32) {
+        let seen =
+            self.observed.take().map(|then| Millis::from(observed.saturating_sub(then)) * 1000);
+        let time = now.saturating_sub(self.changed).min(seen.unwrap_or(Millis::MAX));
         let is_down = self.condition == Condition::Down;
         let total = if is_down { &mut self.down } else { &mut self.degraded };
-        *total = total.saturating_add(now.saturating_sub(self.changed).max(1));
+        *total = total.saturating_add(time.max(1));
         self.changed = now.max(self.changed);
     }
 }
 
-impl History {
-    /// Takes these as the conditions from now on, and those of all other services as unknown. Returns
-    /// whether there is something new to save.
+impl OutageHistory {
+    /// Takes these as the conditions from now on, and those of all other services as unknown. `observed`
+    /// says for how many seconds a service has ever had a verdict.
     pub(super) fn observe(
         &mut self,
         now: Millis,
         conditions: impl Iterator<Item = (ArcStr, Condition)>,
-    ) -> bool {
-        let (mut before, mut has_changed) = (mem::take(&mut self.services), false);
+        observed: impl Fn(&str) -> u32,
+    ) {
+        let mut before = mem::take(&mut self.services);
+        for outage in before.values_mut().filter_map(|record| record.outage.as_mut()) {
+            // A crash sets the availability back by up to a minute.
+            outage.observed = outage.observed.min(Some(observed(&outage.service)));
+        }
         for (service, condition) in conditions.filter(|(_, it)| *it != Condition::Unknown) {
             let record = match before.remove(&service) {
                 Some(last) if last.condition == condition => Record { unknown_since: None, ..last },
-                last => {
-                    has_changed = true;
-                    self.enter(now, &service, last, condition)
-                }
+                last => self.enter(now, &service, last, (condition, observed(&service))),
             };
             self.services.insert(service, record);
         }
         for (service, mut record) in before {
             let unknown_since = *record.unknown_since.get_or_insert(now);
-            if now - unknown_since < PATIENCE {
+            if now - unknown_since < MAX_UNKNOWN {
                 self.services.insert(service, record);
             } else {
-                has_changed = true;
-                self.close(unknown_since, record.outage);
+                self.close(unknown_since, record.outage, observed(&service));
             }
         }
-        let count = self.ended.len();
         self.ended.retain(|outage| now.saturating_sub(outage.changed) < SHOWN_FOR);
-        has_changed || self.ended.len() < count
     }
 
     fn enter(
@@ -123,11 +118,11 @@ impl History {
         now: Millis,
         service: &ArcStr,
         last: Option<Record>,
-        condition: Condition,
+        (condition, observed): (Condition, u32),
     ) -> Record {
         let since = (last.is_some() || condition != Condition::Up).then_some(now);
         // One that goes on is taken up again below.
-        self.close(now, last.and_then(|last| last.outage));
+        self.close(now, last.and_then(|last| last.outage), observed);
         let outage = matches!(condition, Condition::Down | Condition::Degraded).then(|| {
             let recent = self.ended.iter().rposition(|outage| {
                 now.saturating_sub(outage.changed) < RELAPSE && outage.service == *service
@@ -135,15 +130,24 @@ impl History {
             let earlier = recent.and_then(|at| self.ended.remove(at));
             let (began, down, degraded) =
                 earlier.map_or((now, 0, 0), |it| (it.began, it.down, it.degraded));
-            let service = service.clone();
-            Outage { service, began, ended: None, changed: now, condition, down, degraded }
+            let (service, observed) = (service.clone(), Some(observed));
+            Outage {
+                service,
+                began,
+                ended: None,
+                changed: now,
+                condition,
+                down,
+                degraded,
+                observed,
+            }
         });
         Record { condition, since, outage, unknown_since: None }
     }
 
-    fn close(&mut self, at: Millis, outage: Option<Outage>) {
+    fn close(&mut self, at: Millis, outage: Option<Outage>, observed: u32) {
         let Some(mut outage) = outage else { return };
-        outage.advance(at);
+        outage.advance(at, observed);
         outage.ended = Some(outage.changed);
         self.ended.push_back(outage);
         if self.ended.len() > MAX_ENDED {
@@ -152,21 +156,21 @@ impl History {
     }
 
     /// Since when a service has had its present condition, if that is known.
-    pub(super) fn since(&self, service: &str) -> Option<Millis> {
+    pub(crate) fn since(&self, service: &str) -> Option<Millis> {
         self.services.get(service).filter(|record| record.unknown_since.is_none())?.since
     }
 
     /// The outage of a service that goes on.
-    pub(in crate::api) fn outage(&self, service: &str) -> Option<&Outage> {
+    pub(crate) fn outage(&self, service: &str) -> Option<&Outage> {
         self.services.get(service)?.outage.as_ref()
     }
 
-    pub(in crate::api) fn open(&self) -> impl Iterator<Item = &Outage> {
+    pub(crate) fn open(&self) -> impl Iterator<Item = &Outage> {
         self.services.values().filter_map(|record| record.outage.as_ref())
     }
 
     /// The latest first.
-    pub(in crate::api) fn ended(&self) -> impl Iterator<Item = &Outage> {
+    pub(crate) fn ended(&self) -> impl Iterator<Item = &Outage> {
         self.ended.iter().rev()
     }
 }
@@ -179,16 +183,17 @@ mod tests {
     };
 
     /// The conditions of `web`, each from a minute on.
-    fn play(steps: &[(i64, Condition)]) -> History {
-        let mut history = History::default();
+    fn play(steps: &[(i64, Condition)]) -> OutageHistory {
+        let mut history = OutageHistory::default();
         for (minute, condition) in steps {
-            history.observe(minute * 60_000, [("web".into(), *condition)].into_iter());
+            let observed = |_: &str| u32::try_from(minute * 60).unwrap();
+            history.observe(minute * 60_000, [("web".into(), *condition)].into_iter(), observed);
         }
         history
     }
 
     /// Begin, end, time down and time degraded, in minutes.
-    fn ended(history: &History) -> Vec<[i64; 4]> {
+    fn ended(history: &OutageHistory) -> Vec<[i64; 4]> {
         let minutes = |it: &Outage| [it.began, it.ended.unwrap(), it.down, it.degraded];
         history.ended().map(|outage| minutes(outage).map(|millis| millis / 60_000)).collect()
     }
@@ -212,6 +217,22 @@ mod tests {
         assert_eq!((back.since("web"), back.ended().count()), (Some(0), 0));
         let gone = play(&[&steps[..], &[(15, Unknown)]].concat());
         assert_eq!((ended(&gone), gone.services.len()), (vec![[0, 10, 10, 0]], 0));
+    }
+
+    #[test]
+    fn an_outage_lasts_as_long_as_it_was_observed_also_after_a_crash() {
+        // Each step has the minute, and the minutes for which the service has been observed.
+        for (steps, down) in [
+            ([(10, 10, Down), (70, 12, Down), (71, 13, Up)], 3),
+            ([(10, 10, Down), (70, 9, Down), (71, 10, Up)], 1),
+        ] {
+            let mut history = OutageHistory::default();
+            for (minute, seen, condition) in steps {
+                let web = [("web".into(), condition)].into_iter();
+                history.observe(minute * 60_000, web, |_| seen * 60);
+            }
+            assert_eq!(ended(&history), [[10, 71, down, 0]]);
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The section `status_page` of the configuration file, and the state behind the page.
+//! The section `status_page` of the configuration file.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -8,21 +8,14 @@ use std::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::logo::Logo;
 use crate::{
     model::{
         ServiceName, pattern,
         section::{Flaw, Section, flaws},
     },
-    monitor::availability::{Availability, Condition, Impaired},
+    monitor::availability::Availability,
 };
-
-pub(crate) mod board;
-mod file;
-pub(super) mod history;
-mod logo;
-pub(super) mod messages;
-
-use logo::Logo;
 
 const MAX_GROUPS: usize = 100;
 
@@ -90,7 +83,7 @@ pub(crate) enum Detail {
 /// A site, as a Content-Security-Policy names it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Origin(pub(super) String);
+pub(crate) struct Origin(pub(crate) String);
 
 impl TryFrom<String> for Origin {
     type Error = &'static str;
@@ -170,7 +163,7 @@ impl Section for StatusPage {
 }
 
 impl StatusPage {
-    pub(super) const fn is_enabled(&self) -> bool {
+    pub(crate) const fn is_enabled(&self) -> bool {
         !self.services.is_empty() || !self.groups.is_empty()
     }
 
@@ -180,29 +173,17 @@ impl StatusPage {
         grouped.chain(iter::once((None, &self.services[..])))
     }
 
-    pub(super) fn shows(&self, service: &str) -> bool {
+    pub(crate) fn shows(&self, service: &str) -> bool {
         self.lists().any(|(_, patterns)| pattern::any_matches(patterns, service))
     }
 
-    pub(super) fn display_name<'a>(&'a self, service: &'a str) -> &'a str {
+    pub(crate) fn display_name<'a>(&'a self, service: &'a str) -> &'a str {
         self.display_names.get(service).map_or(service, String::as_str)
-    }
-
-    /// The condition of a service as the public reads it.
-    pub(super) fn condition(
-        &self,
-        availability: &Availability,
-        impaired: &Impaired,
-        service: &ServiceName,
-    ) -> Condition {
-        let condition = availability.condition(service).unwrap_or_default();
-        let is_slight = impaired.get(service).copied().unwrap_or(0) < self.degraded_percent;
-        if condition == Condition::Degraded && is_slight { Condition::Up } else { condition }
     }
 
     /// The services with the indexes of their groups. One that is named in full is listed even if it has
     /// no instance.
-    fn list(&self, availability: &Availability) -> Vec<(Option<usize>, ServiceName)> {
+    pub(super) fn list(&self, availability: &Availability) -> Vec<(Option<usize>, ServiceName)> {
         let expand = |chosen: &String| -> Vec<ServiceName> {
             if !pattern::has_wildcard(chosen) {
                 return chosen.parse().into_iter().collect();

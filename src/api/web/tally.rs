@@ -1,0 +1,43 @@
+//! The numbers of instances on a page.
+
+use crate::{
+    api::view::DaemonView,
+    judge::service::{Condition, Counts},
+    model::{ServiceName, Status},
+    monitor::checks::InstanceRef,
+};
+
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    by_status: [usize; Status::COUNT],
+    counts: Counts,
+}
+
+impl Tally {
+    pub(super) const fn add(&mut self, status: Status) {
+        self.by_status[status.index()] += 1;
+    }
+
+    /// Adds an instance that this daemon observes. Returns its status.
+    pub(super) fn add_observed(&mut self, instance: InstanceRef<'_>) -> Status {
+        let status = instance.current_status();
+        self.add(status);
+        self.counts.count(instance.contribution(true));
+        status
+    }
+
+    pub(super) const fn of(&self, status: Status) -> usize {
+        self.by_status[status.index()]
+    }
+
+    pub(super) fn total(&self) -> usize {
+        self.by_status.iter().sum()
+    }
+
+    /// That of the service whose instances have been added. In a cluster, other daemons have more of them.
+    pub(super) fn condition(&self, view: &DaemonView, service: &ServiceName) -> Condition {
+        let sampled = view.cluster.as_ref().map(|_| view.services.sampled());
+        let whole = sampled.and_then(|all| Some(all.get(service.as_str())?.counts));
+        whole.unwrap_or(self.counts).verdict().condition
+    }
+}

@@ -1,0 +1,55 @@
+//! Starts the task that judges services, and derives incidents and availability from that.
+
+use std::{path::Path, sync::Arc};
+
+use futures_util::future::join3;
+use tokio_util::sync::CancellationToken;
+
+use super::core::Core;
+use crate::{
+    api::Readiness,
+    cluster::shared::Catalog,
+    monitor::{
+        incidents::suspects,
+        services::{Local, population::Population},
+    },
+    runtime::tasks::Tasks,
+};
+
+/// Call it before the API is served and the sinks start, so that neither misses what was saved.
+pub(super) async fn start(
+    core: &Core,
+    data_dir: &Path,
+    stop: &CancellationToken,
+    tasks: &mut Tasks,
+) {
+    let (services, incidents) = (Arc::clone(&core.services), core.incidents.clone());
+    tokio::join!(incidents.load(data_dir), services.load(data_dir));
+    let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
+        Arc::new(Catalog::new(Arc::clone(shared)))
+    } else {
+        Arc::new(Local::new(Arc::clone(&core.check_table)).awaiting(core.unread_sources.clone()))
+    };
+    let (check_table, metrics) = (Arc::clone(&core.check_table), core.metrics.incidents.clone());
+    let (mut readiness, mut events) = (core.readiness.subscribe(), core.events.follow(u64::MAX).1);
+    let (directory, stop) = (data_dir.to_owned(), stop.clone());
+    let is_early = |now: &Readiness| matches!(now, Readiness::Recalling | Readiness::Resuming);
+    tasks.spawn("services", async move {
+        let waking = async {
+            while events.next().await.is_some() {
+                services.wake();
+            }
+        };
+        let following = async {
+            // Availability counts time only from the first sample on.
+            let is_ready = async { readiness.wait_for(|now| !is_early(now)).await.is_ok() };
+            if stop.run_until_cancelled(is_ready).await == Some(true) {
+                let sampling = services.follow(population, &incidents, &metrics);
+                let all = join3(sampling, waking, suspects::probe(&incidents, &check_table));
+                tokio::join!(biased; services.keep(&directory, &stop), stop.run_until_cancelled(all));
+            }
+        };
+        // The savers are first, so that they know the state that was loaded.
+        tokio::join!(biased; incidents.save(&directory, &stop), following);
+    });
+}

@@ -1,0 +1,244 @@
+//! How a service is doing, from the numbers of its instances in each [`State`].
+//!
+//! Pages, badges, availability, incidents, messages and alerts all read this one [`Verdict`]. The shipped
+//! rule `RollcallCheckDown` repeats [`Counts::pages`] for Prometheus, and `docs/concepts.md` has the table.
+
+use std::ops::Add;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::{Status, closed_set};
+
+closed_set! {
+    /// What a check or an instance contributes to the verdict. An instance has the last of its checks' states.
+    #[derive(Default)]
+    pub(crate) State {
+        #[default]
+        Passing = "passing",
+        Warning = "warning",
+        /// Its first verdict is on its way. Failures show sooner than successes, so it may well serve.
+        Pending = "pending",
+        /// A pod that is starting, or has never been reached. That is no news, but it is not known to serve.
+        Starting = "starting",
+        /// It served, and results have stopped. That is more often the daemon's fault than its own.
+        Stale = "stale",
+        /// Its probes have never said anything. It must not keep an outage from paging for ever.
+        Inconclusive = "inconclusive",
+        /// One of its checks is critical, or a check of its node: clients are not given it either way.
+        Critical = "critical",
+        Maintenance = "maintenance",
+    }
+}
+
+impl State {
+    /// That of a check, which `is_silent` if it has long been without a result. A critical one stays so,
+    /// because no outage may end for lack of results.
+    pub(crate) const fn of(status: Status, is_silent: bool) -> Self {
+        match (status, is_silent) {
+            (Status::Passing, false) => Self::Passing,
+            (Status::Warning, false) => Self::Warning,
+            (Status::Passing | Status::Warning, true) => Self::Stale,
+            (Status::Unknown, false) => Self::Pending,
+            (Status::Unknown, true) => Self::Inconclusive,
+            (Status::Critical, _) => Self::Critical,
+            (Status::Maintenance, _) => Self::Maintenance,
+        }
+    }
+}
+
+closed_set! {
+    /// A service as a whole, most urgent first. The status page's history stores these names.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Condition {
+        Down = "down",
+        Degraded = "degraded",
+        #[default]
+        Unknown = "unknown",
+        Maintenance = "maintenance",
+        Up = "up",
+    }
+}
+
+impl Condition {
+    /// `None` if time in this condition counts neither as up nor as down.
+    pub(crate) const fn is_available(self) -> Option<bool> {
+        match self {
+            Self::Up | Self::Degraded => Some(true),
+            Self::Down => Some(false),
+            Self::Unknown | Self::Maintenance => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Verdict {
+    pub(crate) condition: Condition,
+    /// Whether somebody is to be woken. A service that is down always pages.
+    pub(crate) pages: bool,
+    /// The percentage of instances that should pass and do not, rounded down.
+    pub(crate) impaired: u8,
+}
+
+impl Verdict {
+    /// The condition for those who read "degraded" only from this percentage on.
+    pub(crate) fn condition_from(self, degraded_percent: u8) -> Condition {
+        let is_slight = self.condition == Condition::Degraded && self.impaired < degraded_percent;
+        if is_slight { Condition::Up } else { self.condition }
+    }
+}
+
+/// Numbers of instances by their state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Counts([u32; State::COUNT]);
+
+impl Counts {
+    /// Of `total` instances, those that are not `failing` pass.
+    pub(crate) fn failing_of(failing: usize, total: usize) -> Self {
+        let (mut counts, small) = (Self::default(), |n| u32::try_from(n).unwrap_or(u32::MAX));
+        counts.0[State::Critical as usize] = small(failing);
+        counts.0[State::Passing as usize] = small(total.saturating_sub(failing));
+        counts
+    }
+
+    pub(crate) const fn count(&mut self, state: State) {
+        self.0[state as usize] += 1;
+    }
+
+    /// The counts if all instances in these states turned out to be in another.
+    pub(crate) fn assuming(mut self, states: &[State], to: State) -> Self {
+        for state in states {
+            self.0[to as usize] += std::mem::take(&mut self.0[*state as usize]);
+        }
+        self
+    }
+
+    pub(crate) fn serving(&self) -> usize {
+        self.sum(&[State::Passing, State::Warning])
+    }
+
+    pub(crate) fn failing(&self) -> usize {
+        self.sum(&[State::Critical])
+    }
+
+    pub(crate) fn without_result(&self) -> usize {
+        self.sum(&[State::Pending, State::Starting, State::Stale, State::Inconclusive])
+    }
+
+    /// All but those in maintenance.
+    pub(crate) fn in_service(&self) -> usize {
+        self.serving() + self.failing() + self.without_result()
+    }
+
+    /// Whether more instances fail than serve or may serve.
+    pub(crate) fn pages(&self) -> bool {
+        self.failing() > self.serving() + self.sum(&[State::Pending, State::Stale])
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        let bad = self.sum(&[State::Warning, State::Stale, State::Inconclusive, State::Critical]);
+        let (serves, pages) = (self.serving() > 0, self.pages());
+        let condition = match (serves, pages) {
+            (true, _) if bad == 0 => Condition::Up,
+            (true, _) => Condition::Degraded,
+            (false, true) => Condition::Down,
+            _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
+                Condition::Maintenance
+            }
+            // Some may fail, but the public is not told of an outage that nobody is woken for.
+            (false, false) => Condition::Unknown,
+        };
+        let impaired = bad * 100 / (bad + self.sum(&[State::Passing])).max(1);
+        Verdict { condition, pages, impaired: u8::try_from(impaired).unwrap_or(100) }
+    }
+
+    /// The verdict for the public, who count the same instances as `public`. An announced window may hide
+    /// from them the instances that serve.
+    pub(crate) fn public_verdict(&self, public: &Self) -> Verdict {
+        let Verdict { condition, impaired, .. } = public.verdict();
+        let own = self.verdict();
+        let is_overstated = condition == Condition::Down && own.condition != Condition::Down;
+        if is_overstated { own } else { Verdict { condition, impaired, ..own } }
+    }
+
+    pub(crate) fn sum(&self, states: &[State]) -> usize {
+        states.iter().map(|state| self.0[*state as usize] as usize).sum()
+    }
+}
+
+impl Add for Counts {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self(std::array::from_fn(|at| self.0[at] + other.0[at]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::{
+        Condition::{Degraded, Down, Maintenance, Unknown, Up},
+        *,
+    };
+
+    /// Such as `passing critical critical`.
+    fn counts(states: &str) -> Counts {
+        let mut counts = Counts::default();
+        for word in states.split_whitespace() {
+            counts.count(State::named(word).unwrap());
+        }
+        counts
+    }
+
+    #[test]
+    fn every_row_of_the_table() {
+        for (states, condition, pages, impaired) in [
+            ("passing passing", Up, false, 0),
+            ("passing pending starting maintenance", Up, false, 0),
+            ("warning", Degraded, false, 100),
+            ("passing passing stale", Degraded, false, 33),
+            ("passing inconclusive", Degraded, false, 50),
+            ("passing critical", Degraded, false, 50),
+            ("passing critical critical pending", Degraded, false, 66),
+            ("warning critical critical", Degraded, true, 100),
+            ("passing critical critical maintenance", Degraded, true, 66),
+            ("critical", Down, true, 100),
+            ("critical maintenance maintenance", Down, true, 100),
+            ("critical critical pending", Down, true, 100),
+            ("critical critical stale", Down, true, 100),
+            ("critical starting starting", Down, true, 100),
+            ("critical inconclusive inconclusive", Down, true, 100),
+            ("critical pending", Unknown, false, 100),
+            ("critical stale stale", Unknown, false, 100),
+            ("stale inconclusive", Unknown, false, 100),
+            ("pending maintenance", Unknown, false, 0),
+            ("", Unknown, false, 0),
+            ("maintenance maintenance", Maintenance, false, 0),
+        ] {
+            assert_eq!(
+                counts(states).verdict(),
+                Verdict { condition, pages, impaired },
+                "{states}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_window_over_the_instances_that_serve_does_not_take_the_service_down() {
+        let public = counts("maintenance maintenance critical");
+        let reads = |states| counts(states).public_verdict(&public).condition;
+        assert_eq!(reads("passing passing critical"), Degraded);
+        assert_eq!(reads("critical critical critical"), Down);
+    }
+
+    proptest! {
+        #[test]
+        fn what_the_public_reads_as_down_pages(own: [u8; 8], public: [u8; 8]) {
+            let [own, public] = [own, public].map(|all| Counts(all.map(|n| u32::from(n % 3))));
+            let verdict = own.public_verdict(&public);
+            prop_assert!(verdict.condition != Down || own.verdict().pages);
+        }
+    }
+}

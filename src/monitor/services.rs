@@ -1,0 +1,172 @@
+//! The verdict on every service, and the task that keeps it up to date.
+//!
+//! It samples a [`Population`] after each change, and passes the result on to incidents, availability and
+//! the status page. Probes do no work for any of them.
+
+use std::{collections::HashMap, path::Path, sync::Arc, time::Duration};
+
+use arc_swap::ArcSwap;
+use arcstr::ArcStr;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+mod local;
+pub(crate) mod population;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::local::{Held, Local};
+use self::population::Population;
+use super::{
+    availability::Availability,
+    incidents::Incidents,
+    mutes::Windows,
+    status_page::{self, StatusPage},
+};
+use crate::{
+    judge::service::{Counts, Verdict},
+    model::{
+        ServiceName,
+        clock::{self, Timestamp},
+    },
+    runtime::{metrics::incidents::IncidentMetrics, tasks::blocking},
+};
+
+/// How often the population is asked whether it has changed.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The pause after a sample is this many times its duration, but one stall must not cause a long one.
+const SHARE: u32 = 20;
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
+
+/// How long sources, clients and probes have after a start to say what there is.
+const STARTUP: Duration = Duration::from_secs(60);
+
+/// The instances of a service at the last sample.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Service {
+    pub(crate) counts: Counts,
+    /// For the public, a certificate that is still valid passes, and an announced window is maintenance.
+    public: Counts,
+    /// Whether the daemon has lost sight of some of them, or cannot know that it has all.
+    pub(crate) is_out_of_sight: bool,
+}
+
+impl Service {
+    pub(crate) fn public_verdict(&self) -> Verdict {
+        let Self { counts, public, is_out_of_sight } = self;
+        if *is_out_of_sight { Verdict::default() } else { counts.public_verdict(public) }
+    }
+}
+
+/// All services that have an instance, by name.
+pub(crate) type Sampled = HashMap<ArcStr, Service, foldhash::fast::RandomState>;
+
+/// What the daemon knows about services as a whole.
+#[derive(Debug, Default)]
+pub(crate) struct Services {
+    sampled: ArcSwap<Sampled>,
+    pub(crate) availability: Availability,
+    pub(crate) status_page: status_page::State,
+    woken: Notify,
+}
+
+impl Services {
+    pub(crate) fn sampled(&self) -> Arc<Sampled> {
+        self.sampled.load_full()
+    }
+
+    /// The verdict for the public, which is unknown for a service without instances.
+    pub(crate) fn public_verdict(&self, service: &str) -> Verdict {
+        self.sampled.load().get(service).map(Service::public_verdict).unwrap_or_default()
+    }
+
+    /// Says that a status has changed, so that the next sample does not wait for a tick.
+    pub(crate) fn wake(&self) {
+        self.woken.notify_one();
+    }
+
+    pub(crate) fn configure(&self, status_page: StatusPage) {
+        self.status_page.update(Some(Arc::new(status_page)), self, clock::now());
+    }
+
+    /// Continues from the files in a data directory.
+    pub(crate) async fn load(self: &Arc<Self>, directory: &Path) {
+        let (own, directory) = (Arc::clone(self), directory.to_owned());
+        blocking(move || {
+            own.availability.load(&directory);
+            own.status_page.load(&directory);
+        })
+        .await;
+    }
+
+    /// Counts the running time, and saves the histories in a data directory, until `stop`.
+    pub(crate) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
+        let saving = self.status_page.save(directory, stop);
+        tokio::join!(biased; saving, self.availability.keep(directory, stop));
+    }
+
+    /// Samples a population again and again. Never returns.
+    pub(crate) async fn follow(
+        self: &Arc<Self>,
+        population: Arc<dyn Population>,
+        incidents: &Incidents,
+        metrics: &IncidentMetrics,
+    ) {
+        let (started, mut took_before) = (Instant::now(), Duration::ZERO);
+        loop {
+            let (began, windows) = (Instant::now(), self.windows(incidents));
+            let is_starting = started.elapsed() < STARTUP;
+            let (own, all) = (Arc::clone(self), Arc::clone(&population));
+            let (found, metrics) = (incidents.clone(), metrics.clone());
+            blocking(move || own.sample(&*all, &found, is_starting, &metrics)).await;
+            // One slow sample says more about the machine than about the population.
+            let took = std::mem::replace(&mut took_before, began.elapsed()).min(began.elapsed());
+            // The histories are written during the pause, so they delay no notification.
+            let (own, now) = (Arc::clone(self), clock::now());
+            let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
+            tokio::join!(pause, blocking(move || own.record(now)));
+            let present = incidents.present();
+            while !population.has_changed()
+                && population.is_stale() == present.is_stale
+                && self.windows(incidents) == windows
+                && began.elapsed() < present.valid_for()
+            {
+                drop(timeout(TICK, self.woken.notified()).await);
+            }
+        }
+    }
+
+    /// Takes one sample, and derives the verdicts and the incidents from it. Blocks.
+    pub(crate) fn sample(
+        &self,
+        population: &dyn Population,
+        incidents: &Incidents,
+        is_starting: bool,
+        metrics: &IncidentMetrics,
+    ) {
+        let is_stale = population.is_stale();
+        let (sampled, failures) = population::sample(population, &self.windows(incidents));
+        self.sampled.store(Arc::new(sampled));
+        incidents.update(failures, is_starting, is_stale, metrics);
+    }
+
+    /// Adds the last sample to the availability and to the status page. Blocks.
+    pub(crate) fn record(&self, now: Timestamp) {
+        let sampled = self.sampled();
+        let conditions = sampled.iter().filter_map(|(name, service)| {
+            Some((ServiceName::try_from(name.clone()).ok()?, service.public_verdict().condition))
+        });
+        self.availability.advance(now);
+        self.availability.record(now, conditions.collect());
+        self.status_page.update(None, self, now);
+    }
+
+    fn windows(&self, incidents: &Incidents) -> Windows {
+        incidents.mutes.open(&self.status_page.page().config.maintenance_windows)
+    }
+}
