@@ -13,6 +13,7 @@ mod cause;
 pub(crate) mod dependencies;
 mod grouping;
 mod history;
+mod outages;
 mod place;
 pub(crate) mod sample;
 mod standing;

@@ -299,6 +299,18 @@ TELLING = [
     ),
     *(
         scene(
+            "outage-long-after-a-dependency",
+            (redis, replace(assets, depends_on=("redis",))),
+            [kill("redis"), told(line % "redis"), silence_for(75), kill("assets"), told(line % "assets")],
+            modes,
+        )
+        for line, modes in (
+            ("chat: %s is down", (CHAT,)),
+            ("page: RollcallCheckDown %s from {sender}", (DIRECT, RULES)),
+        )
+    ),
+    *(
+        scene(
             "mute-only",
             # Too few fail for the guard to hold their statuses back.
             (assets, replace(images, hosts=(1,)), sessions),

@@ -241,6 +241,8 @@ impl Subject for Listed<'_> {
                 // A row that is held back has the time of the status before.
                 since: if remarks.held { self.now } else { stamp },
                 stamp,
+                // Too late by the time that detection took, which errs on the side of a page.
+                last_passed: (!remarks.held).then_some(stamp),
                 reason: self.reason(row),
                 components: reported_components(&row.kind, subject::without_tally(&detail)),
                 detail,

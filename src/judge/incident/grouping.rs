@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Incident, Member, Millis, Sample,
+    outages::Outages,
     place::{self, Place},
 };
 
@@ -15,16 +16,6 @@ pub(super) const TOGETHER: Millis = 60_000;
 
 /// How long a dependent may go on failing after its dependency has recovered.
 const GRACE: Millis = 30_000;
-
-/// After how long it has an incident of its own even without a further failed probe.
-pub(super) const MAX_GRACE: Millis = 120_000;
-
-/// A time in which no instance of a service passed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Outage {
-    pub(super) since: Millis,
-    pub(super) until: Option<Millis>,
-}
 
 /// The latest part of each service in an incident that is not closed, with the index of that.
 pub(super) type Memberships<'a> = HashMap<&'a ArcStr, (usize, &'a Member)>;
@@ -59,7 +50,7 @@ pub(super) struct Group {
 #[derive(Debug)]
 pub(super) struct Situation<'a> {
     pub(super) sample: &'a Sample,
-    pub(super) outages: &'a BTreeMap<ArcStr, Outage>,
+    pub(super) outages: &'a Outages,
     pub(super) memberships: &'a Memberships<'a>,
 }
 
@@ -107,7 +98,7 @@ impl<'a> Situation<'a> {
         let (since, last_failed) = (self.since(service), self.sample.failing[service].last_failed);
         let present = ongoing.and_then(|member| member.dependency.as_ref());
         let ranked = |name: &'a ArcStr| {
-            let outage = self.outages.get(name)?;
+            let outage = self.outages.get(name).filter(|it| !it.unaffected.contains(service))?;
             let is_in_grace = |until: Millis| {
                 since.max(last_failed.unwrap_or(since)) < until + GRACE
                     && self.memberships.contains_key(name)

@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::{
     Entry, FailingServices, Incident, Millis, PlaceEvidence, Sample, Step,
     dependencies::Problem,
-    grouping::{self, Group, MAX_GRACE, Outage, Situation},
+    grouping::{self, Group, Situation},
+    outages::Outages,
     standing,
 };
-use crate::{judge::service::Condition, model::hash};
+use crate::model::hash;
 
 /// For how long after its end a failure of the same service continues an incident.
 pub(crate) const RELAPSE: Millis = 5 * 60_000;
@@ -50,8 +51,7 @@ pub(crate) struct History {
     active: Vec<Incident>,
     /// In the order of their closing.
     closed: Vec<Arc<Incident>>,
-    /// The services that are down, or have been within [`MAX_GRACE`].
-    outages: BTreeMap<ArcStr, Outage>,
+    outages: Outages,
 }
 
 /// What a sample has shown besides the incidents.
@@ -102,8 +102,9 @@ impl History {
         self.rewind(now);
         self.close(now);
         self.end_recovered(&sample, now, is_starting);
-        self.track_outages(&sample, now, is_starting);
         let memberships = grouping::memberships(&self.active, now - RELAPSE);
+        let failing_before = |name: &ArcStr| memberships.get(name).map_or(0, |(_, it)| it.failing);
+        self.outages.follow(&sample, failing_before, now, is_starting);
         let situation =
             Situation { sample: &sample, outages: &self.outages, memberships: &memberships };
         let groups = situation.groups();
@@ -135,9 +136,7 @@ impl History {
                 .map(|member| &mut member.ended)
                 .chain([&mut incident.ended])
         });
-        for end in
-            self.outages.values_mut().map(|outage| &mut outage.until).chain(members).flatten()
-        {
+        for end in self.outages.ends_mut().chain(members).flatten() {
             *end = now.min(*end);
         }
     }
@@ -146,26 +145,9 @@ impl History {
         for incident in &mut self.active {
             let ongoing = incident.services.iter().filter(|(_, member)| member.ended.is_none());
             let ends = ongoing
-                .filter_map(|(name, _)| Some((name.clone(), end_of(sample, name, is_starting)?)));
+                .filter_map(|(name, _)| Some((name.clone(), sample.end_of(name, is_starting)?)));
             for (name, step) in ends.collect::<Vec<_>>() {
                 incident.end(&name, step, now);
-            }
-        }
-    }
-
-    fn track_outages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
-        for (name, outage) in &mut self.outages {
-            if sample.counts_of(name).serving() > 0 || end_of(sample, name, is_starting).is_some() {
-                outage.until.get_or_insert(now);
-            }
-        }
-        // Just after a start, dependents have not had the time to be probed.
-        let is_recent = |until| is_starting || now < until + MAX_GRACE;
-        self.outages.retain(|_, outage| outage.until.is_none_or(is_recent));
-        for (name, failing) in &sample.failing {
-            if sample.counts_of(name).verdict().condition == Condition::Down {
-                let new = Outage { since: failing.latest, until: None };
-                self.outages.entry(name.clone()).or_insert(new).until = None;
             }
         }
     }
@@ -406,19 +388,4 @@ fn forget_past_services(incident: &mut Incident, now: Millis) {
         incident.services.remove(name);
     }
     incident.omitted += surplus;
-}
-
-/// How the failure of a service has ended; `None` if it has not, or that is not known yet.
-fn end_of(sample: &Sample, service: &str, is_starting: bool) -> Option<Step> {
-    let Some(counts) = sample.services.get(service).map(|it| it.counts) else {
-        return (!is_starting && !sample.is_incomplete).then_some(Step::Removed);
-    };
-    match counts.verdict().condition {
-        _ if sample.failing.contains_key(service) => None,
-        // Just after a start, those without a result may be the ones that failed.
-        _ if is_starting && counts.without_result() > 0 => None,
-        Condition::Up | Condition::Degraded => Some(Step::Recovered),
-        Condition::Maintenance => Some(Step::Removed),
-        Condition::Down | Condition::Unknown => None,
-    }
 }

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Millis,
+    Millis, Step,
     dependencies::{self, Declared},
 };
 use crate::{
-    judge::service::{Counts, State},
+    judge::service::{Condition, Counts, State},
     model::Reason,
 };
 
@@ -41,6 +41,8 @@ pub(crate) struct Failure {
     pub(crate) stamp: Millis,
     /// When its last failed probe started, if that is known.
     pub(crate) last_failed: Option<Millis>,
+    /// When it was last seen to be well, if that is known.
+    pub(crate) last_passed: Option<Millis>,
     /// Whether its last result says nothing about the failure.
     pub(crate) is_undescribed: bool,
     /// Whether no probe has confirmed it since the daemon started.
@@ -87,6 +89,7 @@ pub(super) struct Failing {
     /// When the last began to fail.
     pub(super) latest: Millis,
     pub(super) last_failed: Option<Millis>,
+    pub(super) last_passed: Option<Millis>,
     pub(super) is_undescribed: bool,
     /// Whether any has responded, which shows that its host is up.
     pub(super) has_responded: bool,
@@ -124,6 +127,7 @@ impl Failure {
             since,
             stamp,
             last_failed,
+            last_passed: self.last_passed.min(other.last_passed),
             is_unconfirmed,
             ..if says(&other) > says(&self) { other } else { self }
         }
@@ -186,6 +190,21 @@ impl Sample {
     pub(super) fn last_pass_of(&self, service: &str) -> Option<Millis> {
         self.services.get(service)?.last_passed
     }
+
+    /// How the failure of a service has ended; `None` if it has not, or that is not known yet.
+    pub(super) fn end_of(&self, service: &str, is_starting: bool) -> Option<Step> {
+        let Some(counts) = self.services.get(service).map(|it| it.counts) else {
+            return (!is_starting && !self.is_incomplete).then_some(Step::Removed);
+        };
+        match counts.verdict().condition {
+            _ if self.failing.contains_key(service) => None,
+            // Just after a start, those without a result may be the ones that failed.
+            _ if is_starting && counts.without_result() > 0 => None,
+            Condition::Up | Condition::Degraded => Some(Step::Recovered),
+            Condition::Maintenance => Some(Step::Removed),
+            Condition::Down | Condition::Unknown => None,
+        }
+    }
 }
 
 impl Failing {
@@ -202,6 +221,7 @@ impl Failing {
         self.first = self.first.min((since, stamp));
         self.latest = self.latest.max(since);
         self.last_failed = self.last_failed.max(failure.last_failed);
+        self.last_passed = self.last_passed.max(failure.last_passed);
         self.is_undescribed |= failure.is_undescribed;
         self.has_responded |= !components.is_empty() || reason.is_some_and(is_response);
         self.reason = self.reason.filter(|_| self.reason == reason);

@@ -93,6 +93,49 @@ fn a_dependency_is_not_blamed_for_what_it_cannot_have_caused() {
 }
 
 #[test]
+fn a_dependent_that_has_passed_for_a_minute_without_its_dependency_is_news() {
+    let mut world = World::shop();
+    world.fail("redis").wait(59).fail("api").wait(1).fail("web").wait(1);
+    assert_eq!(world.shown(), ["api redis", "web"]);
+    world.history = serde_json::from_slice(&serde_json::to_vec(&world.history).unwrap()).unwrap();
+    world.heal("web").wait(5).fail("web").wait(1);
+    assert_eq!(world.shown(), ["api redis", "web"], "after a restart and a relapse");
+    world.heal("redis").wait(5).fail("redis").wait(1);
+    assert_eq!(world.shown(), ["api redis", "web"], "after a relapse of the dependency");
+}
+
+#[test]
+fn a_later_outage_follows_the_dependency_that_began_with_it() {
+    let mut world = World::of(&["site-1 needs=api", "api-1 needs=db,redis", "db-1", "redis-1"]);
+    world.fail("redis").wait(120).fail("api").wait(2).fail("db site").wait(1);
+    assert_eq!(world.shown(), ["redis", "api db site"]);
+    assert_eq!(standing(&world, "site").follows.as_deref(), Some("db"));
+}
+
+#[test]
+fn instances_that_fail_long_after_a_dependency_are_news_although_one_failed_with_it() {
+    let mut world = World::shop();
+    assert_eq!(world.fail("redis web-1").wait(120).shown(), ["redis web"]);
+    let late = Failure { last_passed: Some(world.now - 5000), ..Failure::default() };
+    assert_eq!(standing(world.fail_as("web-2", &late).wait(1), "web").follows, None);
+}
+
+#[test]
+fn a_dependent_that_has_not_been_seen_to_pass_for_a_minute_still_follows() {
+    let mut rarely_probed = World::shop();
+    rarely_probed.fail("redis").wait(5).probed = Some(rarely_probed.now);
+    assert_eq!(rarely_probed.wait(600).fail("web").wait(1).shown(), ["redis web"]);
+
+    let mut flapping = World::shop();
+    flapping.fail("redis web").wait(600).heal("web").wait(50).fail("web").wait(1);
+    assert_eq!(flapping.shown(), ["redis web"]);
+
+    let mut relapse = World::shop();
+    relapse.fail("redis web").wait(100).heal("redis web").wait(90).fail("redis").wait(5);
+    assert_eq!(relapse.fail("web").wait(1).shown(), ["redis web"]);
+}
+
+#[test]
 fn a_dependent_that_stays_down_gets_its_own_incident() {
     let mut world = World::shop();
     world.fail("redis api web").wait(100).heal("redis api").wait(29);

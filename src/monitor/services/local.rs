@@ -124,7 +124,9 @@ fn failure(check: &Check) -> Option<Failure> {
     let since = stats.changed.unwrap_or_else(clock::now).millis();
     let is_unconfirmed = !check.slot.is_shared()
         && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
-    let failure = Failure { since, stamp: since, is_unconfirmed, ..Failure::default() };
+    let last_passed = stats.last_success.map(Timestamp::millis);
+    let failure =
+        Failure { since, stamp: since, last_passed, is_unconfirmed, ..Failure::default() };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {
         return Some(Failure { is_undescribed: true, ..failure });
     };
