@@ -10,7 +10,7 @@ use crate::{
     api::Readiness,
     cluster::shared::Catalog,
     monitor::{
-        incidents::suspects,
+        incidents::rechecks,
         services::{Local, population::Population},
     },
     runtime::tasks::Tasks,
@@ -45,7 +45,7 @@ pub(super) async fn start(
             let is_ready = async { readiness.wait_for(|now| !is_early(now)).await.is_ok() };
             if stop.run_until_cancelled(is_ready).await == Some(true) {
                 let sampling = services.follow(population, &incidents, &metrics);
-                let all = join3(sampling, waking, suspects::probe(&incidents, &check_table));
+                let all = join3(sampling, waking, rechecks::run(&incidents, &check_table));
                 tokio::join!(biased; services.keep(&directory, &stop), stop.run_until_cancelled(all));
             }
         };

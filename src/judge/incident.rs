@@ -14,6 +14,7 @@ pub(crate) mod dependencies;
 mod grouping;
 mod history;
 mod outages;
+mod page;
 mod place;
 pub(crate) mod sample;
 mod standing;
@@ -26,6 +27,7 @@ use self::cause::Fact;
 pub(crate) use self::{
     cause::list,
     history::{History, RELAPSE},
+    page::Page,
     sample::Sample,
     standing::{FailingService, FailingServices},
 };
@@ -89,6 +91,8 @@ pub(crate) struct Member {
     /// The dependency that has recovered without it.
     outlasted: Option<ArcStr>,
     pub(crate) description: Description,
+    #[serde(default)]
+    page: Page,
 }
 
 /// A service at the worst moment of its latest failure.
@@ -163,7 +167,7 @@ impl Incident {
     /// Ends the part of a service.
     fn end(&mut self, service: &ArcStr, step: Step, now: Millis) {
         if let Some(member) = self.services.get_mut(service) {
-            (member.ended, member.failing) = (Some(now), 0);
+            (member.ended, member.failing, member.page) = (Some(now), 0, Page::NotDue);
             self.note(Entry { at: now, service: service.clone(), step });
         }
     }

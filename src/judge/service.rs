@@ -132,7 +132,13 @@ impl Counts {
 
     /// Whether more instances fail than serve or may serve.
     pub(crate) fn pages(&self) -> bool {
-        self.failing() > self.serving() + self.sum(&[State::Pending, State::Stale])
+        self.pages_without(0)
+    }
+
+    /// Whether it would page if so many of the failing instances served.
+    pub(crate) fn pages_without(&self, recovered: usize) -> bool {
+        let may_serve = self.serving() + self.sum(&[State::Pending, State::Stale]);
+        self.failing().saturating_sub(recovered) > may_serve + recovered
     }
 
     pub(crate) fn verdict(&self) -> Verdict {

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-pub(crate) mod suspects;
+pub(crate) mod rechecks;
 
 use crate::{
     judge::incident::{FailingServices, History, Sample, dependencies::Problem},

@@ -131,12 +131,14 @@ impl Services {
             let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
             tokio::join!(pause, blocking(move || own.record(now)));
             let present = incidents.present();
+            // Another daemon's finding may make a page wait for this daemon's probes.
+            let tick = if present.standings.is_empty() { TICK } else { MIN_PAUSE };
             while !population.has_changed()
                 && population.is_stale() == present.is_stale
                 && self.windows(incidents) == windows
                 && began.elapsed() < present.valid_for()
             {
-                drop(timeout(TICK, self.woken.notified()).await);
+                drop(timeout(tick, self.woken.notified()).await);
             }
         }
     }

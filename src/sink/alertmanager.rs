@@ -42,7 +42,7 @@ pub(crate) use self::rules::{Place, Rules};
 use self::{
     alert::{Alert, Labels, Timing, label},
     doubts::Doubts,
-    incident::Context,
+    incident::{Context, Withheld},
     ledger::Ledger,
     peer::Peer,
     receipts::Receipts,
@@ -219,7 +219,7 @@ impl Alerter {
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
         let mut triggers = Triggers::new(events, &self.incidents, self.resend_interval);
-        let (mut is_saved, mut withheld, mut doubts) = (true, BTreeSet::new(), Doubts::default());
+        let (mut is_saved, mut withheld, mut doubts) = (true, Withheld::new(), Doubts::default());
         loop {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
                 self.next_due(&mut triggers, stop).await;
@@ -230,7 +230,7 @@ impl Alerter {
             if is_review {
                 services.extend(doubts.settle(&self.observed.check_table).await);
                 services.extend(self.to_review(&ledger, &mut reviewed));
-                services.extend(withheld.iter().cloned());
+                services.extend(withheld.keys().cloned());
             }
             if is_resend {
                 let all = self.observed.check_table.services();
@@ -338,7 +338,7 @@ impl Alerter {
         ledger: &mut Ledger,
         services: BTreeSet<ServiceName>,
         (recovered, doubts): (&Recovered, &Doubts),
-        withheld: &mut BTreeSet<ServiceName>,
+        withheld: &mut Withheld,
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         for service in services {
@@ -352,7 +352,7 @@ impl Alerter {
             let (instances, shared) = (&instances[..], &shared[..]);
             let seen =
                 Service { instances, shared, snapshot: &snapshot, doubts, graces, paged: &paged };
-            let was_withheld = withheld.remove(&service);
+            let mut hold = None;
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = self.rules.evaluate(seen, recovered, now);
                 let context = Context {
@@ -361,13 +361,11 @@ impl Alerter {
                     incidents: &self.incidents,
                     ledger,
                     pages: self.rules.check_down,
-                    was_withheld,
+                    withheld,
                     is_for_ends: !recovered.is_empty(),
                     now,
                 };
-                if context.apply(&mut findings) {
-                    withheld.insert(service.clone());
-                }
+                hold = context.apply(&mut findings);
                 ledger.update(&service, findings, snapshot.is_complete, now)
             };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
@@ -377,6 +375,8 @@ impl Alerter {
             let latest: BTreeSet<_> = news.iter().map(|alert| Arc::clone(&alert.labels)).collect();
             changed.extend(earlier.into_iter().filter(|alert| !latest.contains(&alert.labels)));
             changed.extend(news);
+            withheld.remove(&service);
+            withheld.extend(hold.map(|hold| (service, hold)));
             yield_now().await;
         }
         changed

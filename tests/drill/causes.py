@@ -15,6 +15,7 @@ opens, page_names, shows_down = step(Shop.opens), step(Shop.page_names), step(Sh
 start, kill, send, fault = step(Shop.start), step(Shop.kill), step(Shop.send), step(Shop.fault)
 lose_hosts, has_just_probed = step(Shop.lose_hosts), step(Shop.has_just_probed)
 mute, silence_in_the_window = step(Shop.mute), step(Shop.silence_in_the_window)
+restart_in_turn = step(Shop.restart_in_turn)
 
 redis = Service("redis", REDIS, 6379, hosts=(9,))
 api = Service("api", SPRING, 8081, uses=redis, depends_on=("redis",))
@@ -276,6 +277,7 @@ REDIS_PAGE = [
 ]
 
 TELLING = [
+    scene("rolling-restart", (assets,), [restart_in_turn("assets"), sees("passing", 3), calm()], (DIRECT,)),
     scene(
         "dependency-pages-once",
         SHOP,

@@ -140,6 +140,12 @@ def run(*command, **options):
     subprocess.run(command, check=True, text=True, **options)
 
 
+def filter_input(*rules):
+    """Replaces the rules of the namespace's firewall."""
+    chain = f"chain in {{ type filter hook input priority 0; {''.join(f'{it}; ' for it in rules)}}}"
+    run("nft", "-f", "-", input=f"flush ruleset\ntable ip faults {{\n{chain}\n}}\n")
+
+
 class Shop(Lab):
     def __init__(self, *arguments):
         super().__init__(*arguments)
@@ -261,6 +267,14 @@ class Shop(Lab):
             for key in self.applications_of(name):
                 self.applications.pop(key).stop()
 
+    def restart_in_turn(self, service):
+        """Each instance refuses connections until it is critical, and is back when the next goes."""
+        for host in self.catalog[service].hosts:
+            filter_input(f"ip daddr {address(host)} tcp dport {self.catalog[service].port} reject with tcp reset")
+            labels = "rollcall_target_healthy", f'{service}-{host}"'
+            self.quietly(f"{service}-{host} is critical", lambda it=labels: not self.total(*it))
+        filter_input()
+
     def send(self, name, how):
         self.processes[name].send_signal(how)
 
@@ -271,9 +285,7 @@ class Shop(Lab):
 
     def lose_hosts(self, *hosts):
         """Packets to these hosts are dropped, and to no others."""
-        drops = "".join(f"ip daddr {address(host)} drop; " for host in hosts)
-        chain = f"chain in {{ type filter hook input priority 0; {drops}}}"
-        run("nft", "-f", "-", input=f"flush ruleset\ntable ip lost {{\n{chain}\n}}\n")
+        filter_input(*(f"ip daddr {address(host)} drop" for host in hosts))
         services = self.catalog.values()
         lost = [f"{it.name}-{host}" for it in services for host in it.hosts if host in hosts]
 

@@ -288,7 +288,9 @@ impl History {
             member.description.facts.clear();
         }
         member.dependency = dependency.cloned();
-        member.update(name, &sample.failing[name], sample.counts_of(name));
+        let (failing, counts) = (&sample.failing[name], sample.counts_of(name));
+        member.page = member.next_page(failing, counts, now);
+        member.update(name, failing, counts);
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
             incident.note(entry);

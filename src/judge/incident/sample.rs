@@ -34,6 +34,7 @@ pub(crate) type Attributes = [Option<ArcStr>; 4];
 
 /// A critical instance.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a failure")]
 pub(crate) struct Failure {
     pub(crate) instance: ArcStr,
     pub(crate) since: Millis,
@@ -47,6 +48,8 @@ pub(crate) struct Failure {
     pub(crate) is_undescribed: bool,
     /// Whether no probe has confirmed it since the daemon started.
     pub(crate) is_unconfirmed: bool,
+    /// Whether it has passed its last probe, but needs more to recover.
+    pub(crate) is_recovering: bool,
     /// Whether a window mutes it.
     pub(crate) is_muted: bool,
     pub(crate) reason: Option<Reason>,
@@ -82,8 +85,11 @@ pub(super) struct Service {
 #[derive(Debug, Default)]
 pub(super) struct Failing {
     pub(super) count: usize,
-    pub(super) muted: usize,
+    muted: usize,
     pub(super) unconfirmed: usize,
+    pub(super) recovering: usize,
+    /// Each has been seen to fail at this moment or later.
+    pub(super) oldest_evidence: Millis,
     /// When the first began to fail, and its stamp.
     pub(super) first: (Millis, Millis),
     /// When the last began to fail.
@@ -129,6 +135,7 @@ impl Failure {
             last_failed,
             last_passed: self.last_passed.min(other.last_passed),
             is_unconfirmed,
+            is_recovering: self.is_recovering && other.is_recovering,
             ..if says(&other) > says(&self) { other } else { self }
         }
     }
@@ -208,15 +215,22 @@ impl Sample {
 }
 
 impl Failing {
+    pub(super) const fn is_muted(&self) -> bool {
+        self.muted == self.count
+    }
+
     fn add(&mut self, failure: Failure) {
         let Failure { instance, since, stamp, reason, detail, components, .. } = failure;
+        let evidence = since.max(failure.last_failed.unwrap_or(since));
         if self.count == 0 {
-            (self.first, self.reason) = ((since, stamp), reason);
+            (self.first, self.reason, self.oldest_evidence) = ((since, stamp), reason, evidence);
             shorten(&detail).clone_into(&mut self.detail);
         }
         narrow(&mut self.common, &failure.attributes, self.count);
         self.count += 1;
         self.unconfirmed += usize::from(failure.is_unconfirmed);
+        self.recovering += usize::from(failure.is_recovering);
+        self.oldest_evidence = self.oldest_evidence.min(evidence);
         self.muted += usize::from(failure.is_muted);
         self.first = self.first.min((since, stamp));
         self.latest = self.latest.max(since);

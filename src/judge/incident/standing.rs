@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Incident, Member, Millis, Sample,
+    Incident, Member, Millis, Page, Sample,
     cause::Fact,
     sample::{Failing, PLACES},
 };
@@ -32,6 +32,7 @@ pub(crate) struct FailingService {
     pub(crate) incident: String,
     pub(crate) since: Millis,
     pub(crate) counts: Counts,
+    pub(crate) page: Page,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
     pub(crate) brief: String,
@@ -45,7 +46,7 @@ pub(crate) struct FailingService {
     pub(crate) awaited_dependencies: Vec<ArcStr>,
     /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
     pub(crate) awaited_dependents: Vec<ArcStr>,
-    /// Whether these, or instances of the same service or place, have yet to show whether they fail too.
+    /// Whether these, or instances of the same service or place, have yet to show whether they fail.
     pub(crate) is_unsettled: bool,
 }
 
@@ -78,17 +79,19 @@ pub(super) fn all(
                 incident: incident.id.clone(),
                 since: member.since,
                 counts,
+                page: member.page,
                 cause: joined(|fact| &fact.text),
                 brief: joined(Fact::brief),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
                 is_muted: is_muted(sample, name),
                 is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
-                is_unsettled: is_recent
-                    && (awaits_place
-                        || counts.without_result() > 0
-                        || !awaited_dependents.is_empty()
-                        || has_unprobed_peers(sample, failing)),
+                is_unsettled: member.page.is_verifying()
+                    || (is_recent
+                        && (awaits_place
+                            || counts.without_result() > 0
+                            || !awaited_dependents.is_empty()
+                            || has_unprobed_peers(sample, failing))),
                 awaited_dependents,
             };
             all.insert(name.clone(), standing);
@@ -116,7 +119,7 @@ fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
 }
 
 fn is_muted(sample: &Sample, service: &str) -> bool {
-    sample.failing.get(service).is_some_and(|it| it.muted == it.count)
+    sample.failing.get(service).is_some_and(Failing::is_muted)
 }
 
 /// The end of the chain that a service follows, which stops before one that is muted. `known` keeps

@@ -128,7 +128,9 @@ fn failure(check: &Check) -> Option<Failure> {
     let failure =
         Failure { since, stamp: since, last_passed, is_unconfirmed, ..Failure::default() };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {
-        return Some(Failure { is_undescribed: true, ..failure });
+        let is_recovering =
+            matches!(stats.last_outcome, Some(Outcome::Success | Outcome::Warning(_)));
+        return Some(Failure { is_undescribed: true, is_recovering, ..failure });
     };
     let detail = stats.detail.map(String::from).unwrap_or_default();
     let probe = &check.definition.probe;

@@ -1,7 +1,7 @@
 //! What the incident of a service does to its alerts: it gives them their cause, or keeps them from
 //! beginning. An alert that fires goes on.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     alert::{Alert, CAUSE, CHECK_DOWN, TARGET_DOWN, label},
@@ -9,7 +9,7 @@ use super::{
     ledger::Ledger,
 };
 use crate::{
-    judge::incident::dependencies,
+    judge::incident::{FailingService, FailingServices, Page, dependencies},
     model::{ServiceName, clock::Timestamp},
     monitor::{checks::InstanceView, incidents::Incidents, services},
     sink::messages::whole_seconds,
@@ -25,6 +25,15 @@ const CAUSE_WAIT: Duration = Duration::from_secs(5);
 /// one, and a ticket would then overtake the page that mutes it.
 const MAX_AGE: Duration = Duration::from_secs(15);
 
+/// The services of which an alert is withheld.
+pub(super) type Withheld = BTreeMap<ServiceName, Hold>;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Hold {
+    /// Since when its statuses call for a page, and the last sample does not.
+    ahead_of_sample: Option<Timestamp>,
+}
+
 /// What decides about the alerts of one service.
 #[derive(Debug)]
 pub(super) struct Context<'a> {
@@ -34,24 +43,25 @@ pub(super) struct Context<'a> {
     pub(super) ledger: &'a Ledger,
     /// Whether this daemon sends pages, and not only warnings.
     pub(super) pages: bool,
-    pub(super) was_withheld: bool,
+    pub(super) withheld: &'a Withheld,
     /// Whether the findings take recovered checks as critical, only so that their alerts can be ended.
     pub(super) is_for_ends: bool,
     pub(super) now: Timestamp,
 }
 
 impl Context<'_> {
-    /// Returns whether an alert is withheld.
-    pub(super) fn apply(&self, findings: &mut Findings) -> bool {
+    /// Returns a hold if an alert is withheld.
+    pub(super) fn apply(&self, findings: &mut Findings) -> Option<Hold> {
         let present = self.incidents.present();
         let standing = present.standings.get(self.service.as_str());
         let withholds = match standing {
-            // A dependency stands for it only with a page.
             Some(it) => {
-                let is_told = |root: &str| !(self.pages && self.ledger.only_warns_of(root));
                 it.is_muted
                     || !it.awaited_dependencies.is_empty()
-                    || it.follows.as_deref().is_some_and(is_told)
+                    || it
+                        .follows
+                        .as_deref()
+                        .is_some_and(|root| self.stands_in(root, &present.standings))
             }
             None => self.awaits_sample(findings),
         };
@@ -65,7 +75,10 @@ impl Context<'_> {
                     || (is_over && findings.unverified.contains(&it.labels))
             });
         }
-        if self.was_withheld {
+        let hold = standing
+            .filter(|_| present.is_sampled)
+            .and_then(|it| self.await_evidence(it, findings));
+        if self.withheld.contains_key(self.service) {
             for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
                 if self.now.since(Timestamp::from_millis(alert.since_ms)) > MAX_AGE {
                     alert.since_ms = self.now.millis();
@@ -82,7 +95,47 @@ impl Context<'_> {
                 alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
             }
         }
-        findings.firing.len() < before
+        hold.or_else(|| (findings.firing.len() < before).then(Hold::default))
+    }
+
+    /// Whether a dependency notifies in place of its dependents: it pages, or is about to.
+    fn stands_in(&self, dependency: &str, failing: &FailingServices) -> bool {
+        !(self.pages && self.ledger.only_warns_of(dependency))
+            || failing.get(dependency).is_some_and(|it| it.page.is_verifying())
+            || dependency.parse().is_ok_and(|name: ServiceName| self.withheld.contains_key(&name))
+    }
+
+    /// Keeps a page from being sent until the failures behind it have been probed again.
+    fn await_evidence(&self, sampled: &FailingService, findings: &mut Findings) -> Option<Hold> {
+        let ahead_of_sample = (!sampled.counts.pages()).then(|| {
+            self.withheld.get(self.service).and_then(|it| it.ahead_of_sample).unwrap_or(self.now)
+        });
+        // A sample that never agrees, as when etcd hangs, must not cost the page.
+        let is_overdue = ahead_of_sample.is_some_and(|at| !self.is_within(CAUSE_WAIT, at.millis()));
+        if sampled.page == Page::Due || is_overdue {
+            return None;
+        }
+        let mut hold = None;
+        findings.firing.retain(|Alert { labels, .. }| {
+            let is_known = self.ledger.knows(self.service, labels);
+            let is_sent = is_known && !self.ledger.is_suspended(labels);
+            if label(labels, "alertname") != CHECK_DOWN
+                || is_sent
+                || findings.unverified.contains(labels)
+            {
+                return true;
+            }
+            hold = Some(Hold { ahead_of_sample });
+            // One that another daemon may have sent stays in the ledger, so that it can be ended.
+            findings.unverified.insert(Arc::clone(labels));
+            is_known
+        });
+        hold
+    }
+
+    /// A clock that is set back must not prolong the wait.
+    fn is_within(&self, wait: Duration, since_ms: i64) -> bool {
+        u128::from(self.now.millis().abs_diff(since_ms)) < wait.as_millis()
     }
 
     /// Whether the service has only just failed, and the next sample will say more about it.
@@ -99,7 +152,7 @@ impl Context<'_> {
         };
         let first =
             findings.firing.iter().filter(|it| is_of_outage(it)).map(|it| it.since_ms).min();
-        first.is_some_and(|since| u128::from(self.now.millis().abs_diff(since)) < wait.as_millis())
+        first.is_some_and(|since| self.is_within(wait, since))
     }
 }
 

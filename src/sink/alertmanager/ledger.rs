@@ -148,6 +148,10 @@ impl Ledger {
             || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
     }
 
+    pub(super) fn is_suspended(&self, labels: &Labels) -> bool {
+        self.suspended.contains(labels)
+    }
+
     /// The checks that the pages of a service name.
     pub(super) fn paged_checks(&self, service: &ServiceName) -> Vec<String> {
         let all = self.firing.get(service).into_iter().flat_map(BTreeMap::keys);

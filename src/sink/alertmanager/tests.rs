@@ -22,6 +22,7 @@ use crate::{
     source::{SourceId, testing::discovered},
 };
 
+mod evidence;
 mod verdict;
 
 const ALONE: Place<'static> =

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::Severity;
 use crate::{
-    judge::incident::{FailingService, FailingServices, Incident, Member, Millis, Step},
+    judge::incident::{FailingService, FailingServices, Incident, Member, Millis, Page, Step},
     model::{hash, pattern},
     sink::links::Links,
 };
@@ -129,7 +129,7 @@ impl View<'_> {
     }
 
     fn severity(&self, standing: &FailingService) -> Severity {
-        if standing.counts.pages() && !self.audience.is_partial {
+        if standing.page == Page::Due && !self.audience.is_partial {
             Severity::Critical
         } else {
             Severity::Warning

@@ -1,0 +1,65 @@
+//! Makes the probes that the page of a service waits for: of its failing instances, and of its declared
+//! dependencies and dependents.
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use tokio::time::Instant;
+
+use super::Incidents;
+use crate::{
+    judge::incident::FailingServices,
+    model::Status,
+    monitor::checks::{Check, CheckTable},
+};
+
+/// The shortest time between two probes of a dependency or dependent, however many services fail.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Most checks of such a service that are probed.
+const MAX_HEALTHY: usize = 16;
+
+/// Most failing checks of a service that are probed. A verdict that has just tipped needs few recoveries
+/// to tip back.
+const MAX_FAILING: usize = 100;
+
+/// Never returns.
+pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
+    let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
+    let mut before = Arc::<FailingServices>::default();
+    while changes.changed().await.is_ok() {
+        probed.retain(|_, at| at.elapsed() < PAUSE);
+        let (services, mut due) = (Arc::clone(&incidents.present().standings), Vec::new());
+        for (name, failing) in services.iter() {
+            if failing.page.is_verifying()
+                && before.get(name).is_none_or(|it| it.page != failing.page)
+            {
+                let mut critical = checks_with(check_table, name, &[Status::Critical]);
+                critical.sort_by_cached_key(|check| check.slot.last_started());
+                due.extend(critical.into_iter().take(MAX_FAILING));
+            }
+            for related in failing.awaited_dependencies.iter().chain(&failing.awaited_dependents) {
+                if let Entry::Vacant(entry) = probed.entry(related.clone()) {
+                    entry.insert(Instant::now());
+                    let healthy = &[Status::Passing, Status::Warning];
+                    due.extend(
+                        checks_with(check_table, related, healthy).into_iter().take(MAX_HEALTHY),
+                    );
+                }
+            }
+        }
+        before = services;
+        for check in due {
+            check_table.recheck(&check.key()).await;
+        }
+    }
+}
+
+fn checks_with(check_table: &CheckTable, service: &str, statuses: &[Status]) -> Vec<Arc<Check>> {
+    let checks = check_table.service(service).into_iter().flat_map(|view| view.checks);
+    checks.filter(|check| statuses.contains(&check.slot.status())).collect()
+}

@@ -1,0 +1,84 @@
+//! A page waits until the failures behind it have been probed again.
+
+use super::*;
+use crate::{
+    monitor::services::{Local, Services},
+    runtime::metrics::Daemon,
+};
+
+impl Rig {
+    fn sample(&self) {
+        let all = Local::new(Arc::clone(&self.world.observed.check_table));
+        Services::default().sample(&all, &self.alerter.incidents, false, &Daemon::new().incidents);
+    }
+
+    /// What is sent within a second of a result and its sample.
+    async fn sent_after(&self, id: &str, outcome: Outcome) -> String {
+        let check = self.world.check(id);
+        self.observe(id, outcome);
+        if check.slot.is_shared() {
+            self.agree_on(id, outcome);
+        }
+        sleep(Duration::from_millis(100)).await;
+        self.sample();
+        self.sent_within(900).await
+    }
+
+    /// Does what the owner of a shared check does after a vote.
+    fn agree_on(&self, id: &str, outcome: Outcome) {
+        let (check, at) = (self.world.check(id), clock::now());
+        let (from, to) = (
+            check.slot.status(),
+            if outcome == FAILS { Status::Critical } else { Status::Passing },
+        );
+        check.slot.agree(to);
+        if from != to {
+            check.slot.changed(at);
+            let observation = Observation::new(at, Duration::ZERO, outcome).into();
+            let (service, cause) =
+                (check.service.clone(), Cause::Probe { observation, consecutive: 1 });
+            self.world.events.push(Transition { service, key: check.key(), from, to, at, cause });
+        }
+    }
+}
+
+/// Plays a script to three instances, of which `a` has failed.
+async fn after_one_failure(is_shared: bool, script: impl AsyncFnOnce(&Rig)) {
+    let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
+    let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+    for id in ["a", "b", "c"] {
+        rig.observe(id, Outcome::Success);
+        if is_shared {
+            rig.agree_on(id, Outcome::Success);
+        }
+    }
+    rig.sample();
+    rig.run(async {
+        assert_eq!(rig.sent_after("a", FAILS).await, "+a");
+        script(&rig).await;
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_restart_pages_only_when_an_instance_does_not_come_back() {
+    for is_shared in [false, true] {
+        after_one_failure(is_shared, async |rig| {
+            assert_eq!(rig.sent_after("b", FAILS).await, "+b");
+            assert_eq!(rig.sent_after("a", Outcome::Success).await, "-a");
+            assert_eq!(rig.sent_after("c", FAILS).await, "+c");
+            assert_eq!(rig.sent_after("b", FAILS).await, "+*");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_is_sent_after_five_seconds_if_no_sample_shows_its_failures() {
+    after_one_failure(false, async |rig| {
+        rig.observe("b", FAILS);
+        assert_eq!(rig.sent_within(4900).await, "+b");
+        assert_eq!(rig.sent_within(1200).await, "+*");
+    })
+    .await;
+}
