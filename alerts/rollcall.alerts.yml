@@ -459,6 +459,9 @@ groups:
             {{ if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
             {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
           # The last evaluation comes after the recovery, and its texts are those of the resolved page.
+          closed_by: >-
+            {{ if printf "rollcall_targets{job=%q, service_name=%q, state" $labels.job $labels.service_name
+            | printf "%[1]s='maintenance'} > 0 unless on () %[1]s!='maintenance'} > 0" | query }}maintenance{{ end }}
           cause: >-
             {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
             $labels.job $labels.service_name

@@ -47,7 +47,8 @@ messages, refusals = inbox.messages, inbox.refusals
 
 def pagerduty(body: bytes) -> Message:
     message = receivers.pagerduty(body)
-    require((message.level == "resolve") == message.title.startswith("[resolved]"), "event_action")
+    is_end = message.title.startswith(("[resolved]", "[maintenance]"))
+    require((message.level == "resolve") == is_end, "event_action")
     message.text = json.loads(body)["payload"]["custom_details"]["firing"]
     require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
     return message
@@ -172,6 +173,12 @@ def page() -> None:
     post([ended(alert, 303.2)])
     got = expect("[resolved] web was down for 5m3s (check http)", f"From {SINCE} to", "Was: 3 of")
     require(got["slack"].level == "good", "colour of the end")
+
+    post([direct("wiki")])
+    expect("[critical] wiki is down")
+    post([ended(direct("wiki", closed_by="maintenance"), 60)])
+    got = expect("[maintenance] wiki was down for 1m0s")
+    require(got["slack"].level == "warning", "maintenance has the colour of a recovery")
 
 
 def cause() -> None:

@@ -55,6 +55,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              closed_by: ""
               description: Only 0% of the targets of http check http of service redis are healthy.
               cause: redis went down; web depends on it
               since: "2026-11-20T14:00:03Z"
@@ -135,6 +136,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              closed_by: ""
               description: 100% of the targets of http check http of service redis are healthy.
               cause: redis went down
               since: "2026-11-20T14:00:03Z"

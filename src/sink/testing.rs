@@ -89,6 +89,13 @@ impl World {
         check.slot.judged(&machine);
     }
 
+    pub(super) fn begin_maintenance(&self, id: &str) {
+        let check = self.check(id);
+        let stats = check.slot.read();
+        let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
+        self.monitor.maintain(&check, &mut machine, Maintenance::On, "upgrade".into());
+    }
+
     pub(super) fn observe(&self, id: &str, outcome: Outcome) {
         let check = self.check(id);
         let stats = check.slot.read();

@@ -144,7 +144,7 @@ CAUSES = [
                     ),
                     wrong=("redis: DOWN", "went down", "api", "db", *NO_PATTERN),
                 ),
-                f"Resolved after *: {REDIS_WAS_DOWN}",
+                f"Closed after * without full recovery: {REDIS_WAS_DOWN}",
             ),
             fault("web", None),
             *resolved("web was down"),

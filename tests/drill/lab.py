@@ -131,7 +131,7 @@ class Lab:
             line = self.receiver.lines[self.heard]
             self.heard += 1
             alert = line.split()[1]
-            if line.endswith(" resolved"):
+            if line.endswith((" resolved", " closed by maintenance")):
                 self.open.discard(alert)
             elif alert in self.open and alert in self.setup.may_update:
                 continue

@@ -98,7 +98,14 @@ SCENES = [
     ),
     Scene(
         "maintenance-in-an-outage",
-        [fail(*WEB), told(PAGE), maintenance(True, *WEB), told(PAGE_ENDS), LONG_ENOUGH, calm()],
+        [
+            fail(*WEB),
+            told(PAGE),
+            maintenance(True, *WEB),
+            told("page: RollcallCheckDown closed by maintenance"),
+            LONG_ENOUGH,
+            calm(),
+        ],
     ),
     # Recoveries
     Scene(

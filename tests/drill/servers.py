@@ -126,7 +126,8 @@ def describe(notification):
     """The alert's name, and `resolved` or what it is about according to whom."""
     name, parts = notification["groupLabels"]["alertname"], []
     if notification["status"] == "resolved":
-        return f"{name} resolved"
+        closed_by = notification["commonAnnotations"].get("closed_by")
+        return f"{name} closed by {closed_by}" if closed_by else f"{name} resolved"
     for alert in notification["alerts"]:
         labels = alert["labels"]
         keys = ("target", "service_name", "instance", "job")

@@ -24,6 +24,9 @@ pub(super) const DAEMON: &str = "daemon";
 /// The annotation with the evidence of the incident.
 pub(super) const CAUSE: &str = "cause";
 
+/// The annotation that says why an alert has ended, if not by a recovery.
+pub(super) const CLOSED_BY: &str = "closed_by";
+
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
 

@@ -23,6 +23,8 @@ pub(super) struct Findings {
     pub(super) verified: BTreeSet<Labels>,
     /// Pages whose condition is over, although some of their targets are still critical.
     pub(super) recovering: BTreeSet<Labels>,
+    /// Alerts that are over because of maintenance, which is no recovery.
+    pub(super) in_maintenance: BTreeSet<Labels>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
     pub(super) elsewhere: Elsewhere,

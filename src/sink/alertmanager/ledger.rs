@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    alert::{Alert, CHECK_DOWN, DAEMON, Labels, TARGET_DOWN, label},
+    alert::{Alert, CHECK_DOWN, CLOSED_BY, DAEMON, Labels, TARGET_DOWN, label},
     findings::{Elsewhere, Findings, Outcome},
 };
 use crate::{
@@ -178,8 +178,9 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, unverified, verified, recovering, exists, elsewhere } =
-            findings;
+        let Findings {
+            firing, undecided, unverified, verified, recovering, exists, elsewhere, ..
+        } = findings;
         let recovering = self.follow_recovery(service, recovering, now);
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
@@ -203,7 +204,7 @@ impl Ledger {
             moved.values().filter(|(alert, _)| elsewhere.outcome(alert) == Outcome::NotStored);
         let not_stored: BTreeSet<_> =
             not_stored.map(|(alert, _)| label(&alert.labels, "check")).collect();
-        for (labels, alert) in before {
+        for (labels, mut alert) in before {
             // The catalog counts these targets as healthy, so it says nothing about their page.
             let is_awaited = label(&labels, "alertname") == CHECK_DOWN
                 && not_stored.contains(label(&labels, "check"));
@@ -223,6 +224,11 @@ impl Ledger {
                 }
                 after.insert(labels, alert);
             } else {
+                if findings.in_maintenance.contains(&labels) {
+                    Arc::make_mut(&mut alert)
+                        .annotations
+                        .insert(CLOSED_BY.to_owned(), "maintenance".to_owned());
+                }
                 changed.push(self.end(&alert, now));
             }
         }

@@ -16,7 +16,7 @@ use super::{
     template::Template,
 };
 use crate::{
-    judge::service::State,
+    judge::service::{self, State},
     model::{CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::{
         checks::{Check, InstanceView, NODE_INSTANCE, grace::Graces},
@@ -67,6 +67,7 @@ struct Targets<'a> {
     tally: Tally,
     critical: Vec<&'a Check>,
     unknown: Vec<&'a Check>,
+    in_maintenance: Vec<&'a Check>,
     /// Whether a present result of this daemon shows a failure.
     has_evidence: bool,
     is_shared: bool,
@@ -103,7 +104,10 @@ impl<'a> Targets<'a> {
             }
             // For a page, a warning or a stale success counts like any success.
             Status::Passing | Status::Warning => State::Passing,
-            Status::Maintenance => State::Maintenance,
+            Status::Maintenance => {
+                self.in_maintenance.push(check);
+                State::Maintenance
+            }
         };
         self.tally.count(state, is_unconfirmed);
         (state, is_unconfirmed)
@@ -199,9 +203,9 @@ impl Rules {
             (None, _) => {}
         }
         findings.firing.extend(critical.iter().map(|check| self.template.target_down(check, now)));
-        findings
-            .undecided
-            .extend(unknown.iter().map(|check| self.template.labels(TARGET_DOWN, check)));
+        let labels = |check: &&Check| self.template.labels(TARGET_DOWN, check);
+        findings.undecided.extend(unknown.iter().map(labels));
+        findings.in_maintenance.extend(targets.in_maintenance.iter().map(labels));
     }
 
     /// Adds what follows from the verdict on the `whole` service for the page of each check.
@@ -285,7 +289,11 @@ impl Rules {
                 // Each owner counts the time of a recovery from another moment, so one may have ended it.
                 *is_shared || is_outdated
             }
-            Stage::Over => false,
+            Stage::Over => {
+                let is_out = whole.counts().verdict().condition == service::Condition::Maintenance;
+                findings.in_maintenance.extend(is_out.then(labels));
+                false
+            }
         };
         findings.unverified.extend(is_unverified.then(labels));
     }

@@ -67,6 +67,7 @@ impl Format {
 impl Message {
     const fn tone(&self) -> Tone {
         match self.severity {
+            _ if self.is_unresolved => Tone::Middling,
             _ if self.event.is_last() => Tone::Good,
             Severity::Warning => Tone::Middling,
             Severity::Critical => Tone::Bad,

@@ -70,6 +70,9 @@ pub(crate) struct Message {
     pub(super) node: String,
     /// Whether it is a sample, and about no real incident.
     pub(super) is_test: bool,
+    /// Whether it is the last message, although a service is not known to have recovered.
+    #[serde(default)]
+    pub(super) is_unresolved: bool,
     pub(super) memory: Memory,
 }
 
@@ -118,10 +121,15 @@ impl Message {
         let (services, ended) = (services(incident, view.standings), incident.last_end());
         let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
         let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
+        let unrecovered = unrecovered(view);
+        let is_resolved = ended.is_some() && unrecovered.is_empty();
         let prefix = match event {
             Event::Opened | Event::Merged => String::new(),
             Event::Updated => "Update: ".to_owned(),
-            Event::Ended if ended.is_some() => format!("Resolved after {duration}: "),
+            Event::Ended if is_resolved => format!("Resolved after {duration}: "),
+            Event::Ended if ended.is_some() => {
+                format!("Closed after {duration} without full recovery: ")
+            }
             Event::Improved | Event::Ended => format!("Improved after {duration}: "),
         };
         let place =
@@ -129,7 +137,7 @@ impl Message {
         let facts = incident.cause().into_iter().map(|fact| fact.text);
         let cause: Vec<_> = match event {
             Event::Opened | Event::Updated => facts.collect(),
-            Event::Ended if ended.is_some() => facts.take(1).chain(unrecovered(view)).collect(),
+            Event::Ended if ended.is_some() => facts.take(1).chain(unrecovered).collect(),
             // The evidence is that of the worst moment.
             Event::Improved | Event::Ended | Event::Merged => Vec::new(),
         };
@@ -154,6 +162,7 @@ impl Message {
             },
             node: audience.node.clone(),
             is_test: false,
+            is_unresolved: event.is_last() && !is_resolved,
             memory: Memory {
                 at: now,
                 lead,
@@ -174,7 +183,7 @@ impl Message {
         let how =
             if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
         let title = inert(&format!("{how}: {}", headline(&self.services, true)));
-        Self { event, title, cause: Vec::new(), ..self.clone() }
+        Self { event, title, cause: Vec::new(), is_unresolved: true, ..self.clone() }
     }
 
     /// A short end under `key`, for a daemon that takes over and does not know the incident.
@@ -217,6 +226,7 @@ impl Message {
             link,
             node: node.to_owned(),
             is_test: true,
+            is_unresolved: false,
             memory: Memory::default(),
         };
         let title = "Test: resolved after 0s".to_owned();
@@ -331,18 +341,18 @@ fn headline(services: &[Service], is_past: bool) -> String {
     if dependent.is_empty() { own } else { format!("{own}, and with it {}", names(dependent)) }
 }
 
-/// Says which services have left an incident without recovering.
-fn unrecovered(view: &View<'_>) -> impl Iterator<Item = String> {
-    let endings = [
-        (Step::Moved, "still failing, in another incident"),
-        (Step::Removed, "not recovered, but removed or in maintenance"),
+/// Says which services of an incident that has ended are not well.
+fn unrecovered(view: &View<'_>) -> Vec<String> {
+    let names = view.incident.services.keys().cloned();
+    let (failing, mut removed): (Vec<_>, Vec<_>) =
+        names.partition(|name| view.standings.contains_key(name));
+    removed.retain(|name| view.last_step(name) == Some(Step::Removed));
+    let both = [
+        (failing, "still failing, in another incident"),
+        (removed, "not recovered, but removed or in maintenance"),
     ];
-    endings.into_iter().filter_map(move |(step, how)| {
-        let names = view.incident.services.keys();
-        let names: Vec<_> =
-            names.filter(|name| view.last_step(name) == Some(step)).cloned().collect();
-        (!names.is_empty()).then(|| format!("{how}: {}", list(&names, MAX_NAMED)))
-    })
+    let found = both.into_iter().filter(|(names, _)| !names.is_empty());
+    found.map(|(names, how)| format!("{how}: {}", list(&names, MAX_NAMED))).collect()
 }
 
 /// A text of somebody else's on one line. A zero-width space keeps `@here` and `<!channel>` from

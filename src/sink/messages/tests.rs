@@ -53,6 +53,11 @@ impl Rig {
         assert_eq!(self.within(seconds), [""; 0]);
     }
 
+    fn ends_green(&self) -> bool {
+        assert_eq!(self.last().event, Event::Ended);
+        Format::Slack.render(self.last()).contains('🟢')
+    }
+
     fn last(&self) -> &Message {
         self.all.last().unwrap()
     }
@@ -94,10 +99,31 @@ fn a_dependent_that_stays_down_is_told_by_itself() {
     rig.world.heal("redis");
     assert_eq!(
         rig.within(60),
-        ["web is down", "Resolved after 1m31s: redis was down, and with it web"]
+        [
+            "web is down",
+            "Closed after 1m31s without full recovery: redis was down, and with it web"
+        ]
     );
     assert_eq!(rig.all[1].cause[0], "web still fails although redis has recovered");
     assert_eq!(rig.last().cause[1], "still failing, in another incident: web");
+    assert!(!rig.ends_green());
+}
+
+#[test]
+fn only_a_recovery_is_green() {
+    for (healed, removed, title) in [
+        ("web", false, "Resolved after 6s: web was down"),
+        ("web-1", false, "Improved after 2m6s: 1 of 2 instances of web fails"),
+        ("none", true, "Closed after 6s without full recovery: web was down"),
+    ] {
+        let mut rig = Rig::new(World::of(&["web-1", "web-2"]));
+        rig.audience.min_severity = Severity::Critical;
+        rig.world.fail("web");
+        rig.within(5);
+        rig.world.heal(healed).instances.retain(|_, _| !removed);
+        assert_eq!(rig.within(200), [title]);
+        assert_eq!(rig.ends_green(), title.starts_with("Resolved"), "{title}");
+    }
 }
 
 #[test]
@@ -262,6 +288,7 @@ fn a_restart_tells_nothing_again_and_ends_what_is_forgotten() {
     rig.is_silent_for(60);
     rig.world.is_starting = false;
     assert_eq!(rig.within(1), ["No longer followed: web was down"]);
+    assert!(!rig.ends_green());
 }
 
 #[test]

@@ -110,3 +110,25 @@ fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first_at_a_liv
         assert_eq!(firing.iter().filter(|it| it.severity() == "critical").count(), pages);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn alerts_that_maintenance_ends_say_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &["a"]);
+    rig.run(async {
+        for closed_by in [None, Some("maintenance")] {
+            rig.observe("a", FAILS);
+            assert_eq!(rig.sent_within(5).await, "+* +a");
+            match closed_by {
+                Some(_) => rig.world.begin_maintenance("a"),
+                None => rig.observe("a", Outcome::Success),
+            }
+            sleep(Duration::from_millis(5)).await;
+            for alert in rig.sent.borrow().iter() {
+                assert_eq!(alert.annotations.get("closed_by").map(String::as_str), closed_by);
+            }
+            assert_eq!(rig.sent_within(0).await, "-* -a");
+        }
+    })
+    .await;
+}
