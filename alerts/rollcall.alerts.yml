@@ -4,8 +4,8 @@
 # severity: critical = wake somebody, warning = open a ticket, info = context only,
 # none = heartbeat. Every alert has a runbook in docs/runbooks/.
 #
-# The scrape job is assumed to be called "rollcall"; the name occurs in the two `up`
-# selectors and the `job` label of RollcallDown and RollcallInstanceUnreachable.
+# The scrape job is assumed to be called "rollcall"; the name occurs in the `up`
+# selectors and in the `job` label of RollcallDown.
 #
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
@@ -304,6 +304,20 @@ groups:
             )
           )
 
+      # The checks that were critical when their daemon was last scraped, and that no other daemon has.
+      # Their alerts go on, since lack of news is no recovery. A daemon that is taken out of the job
+      # takes its alerts with it, but the last one only once RollcallDown has fired.
+      - record: instance_check:rollcall_critical_unobserved:group
+        expr: |
+          group by (job, instance, check, service_name) (
+            last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+            or
+            instance_check:rollcall_critical_unobserved:group
+          )
+          and on (job, instance)
+          (up{job="rollcall"} == 0 or (last_over_time(up{job="rollcall"}[10m]) unless on () up{job="rollcall"}))
+          unless on (job, check, service_name) rollcall_targets
+
       # It begins while a page is due for the service: for each check that is critical at most of
       # its targets, or else for the chosen one.
       #
@@ -439,6 +453,12 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state!="unknown"}
               )
+              # while its daemon is away;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              )
+              and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
               # and until the tickets of targets that have recovered have ended.
               or
               group by (job, target_namespace, check, service_name, protocol) (
@@ -523,7 +543,12 @@ groups:
               )
             ) == 0
             and on (job, target_namespace, target_node, check, service_name, protocol, target)
-            ALERTS{alertname="RollcallTargetDown", alertstate="firing"},
+            ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+            or
+            0 * group by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+            )
+            and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group,
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1m
         labels:

@@ -42,8 +42,8 @@ pub(crate) struct AlertingConfig {
     /// in a cluster those in the catalog, for all of their service. Default: true, unless `kubernetes.enabled` is.
     pub(crate) check_down: Option<bool>,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
-    /// heard of for four such intervals; one about a shared check lasts longer if a takeover needs
-    /// that.
+    /// heard of for four such intervals, or [later](alerts.md#when-a-daemon-dies) if
+    /// that would hide its daemon's death.
     pub(crate) resend_interval: Period,
     /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts and messages
     /// then link to its page. Default: no link.

@@ -164,11 +164,21 @@ SCENES = [
         "alertmanager-restarts",
         [fail(*WEB), told(PAGE), silence_for(5), restart("alertmanager"), LONG_ENOUGH, *RECOVERY],
     ),
+    Scene(
+        "rollcall-dies",
+        [
+            fail(*WEB),
+            told(PAGE),
+            stop("d1", SIGKILL),
+            silence_for(240),
+            told("page: RollcallDown rollcall from the rule"),
+        ],
+    ),
     # Delivery
     Scene(
-        "clock-five-minutes-behind",
+        "clock-ten-minutes-behind",
         [fail(*WEB), told(PAGE), LONG_ENOUGH, *RECOVERY],
-        Setup(clock="-5m"),
+        Setup(clock="-10m"),
         modes=(DIRECT,),
     ),
     Scene(

@@ -95,8 +95,13 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         .map(|rule| rule["name"].as_str().unwrap())
         .collect();
     assert!(!recorded.is_empty());
-    // Nothing here is muted, has a dependency or fails different checks; the drill and `verdicts` have that.
-    let absent = ["service:rollcall_withheld:group", "check:rollcall_chosen_to_page:group"];
+    // Nothing here is muted, has a dependency, fails different checks or loses its daemon; the drill and
+    // `verdicts` have that.
+    let absent = [
+        "service:rollcall_withheld:group",
+        "check:rollcall_chosen_to_page:group",
+        "instance_check:rollcall_critical_unobserved:group",
+    ];
     for name in recorded.iter().filter(|name| !absent.contains(name)) {
         wait_for(&format!("{name} has data"), SOON, || {
             let series = stage.monitoring.query(name);

@@ -30,6 +30,10 @@ pub(super) const CLOSED_BY: &str = "closed_by";
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
 
+/// How long the shipped rules may take to report a dead daemon: their five minutes, a scrape and an
+/// evaluation a minute apart each, and the route's wait.
+const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
+
 /// What an alert is about: all its labels but [`DAEMON`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
@@ -90,11 +94,19 @@ impl Alert {
         Arc::new(Self { ended_ms: Some(at.millis()), ..self.clone() })
     }
 
-    /// For how long Alertmanager is to believe it. One about a shared check must last until a new
-    /// owner has confirmed it, also if the former one was about to repeat it.
+    /// For how long Alertmanager is to believe it. An expiry reads as a recovery, so it must last until
+    /// somebody else speaks, also if this daemon dies just before a repetition: the new owner of a shared
+    /// check, or else the rule that says that the daemon is gone.
     pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
-        let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
-        resend_interval + takeover.max(resend_interval * 3)
+        let silence = if self.is_shared {
+            lease + CONFIRMATION * 2
+        } else if self.daemon.is_some() || self.severity() == "critical" {
+            ABSENCE_REPORTED
+        } else {
+            // A ticket about a target in Kubernetes, which an agent's successor continues.
+            Duration::ZERO
+        };
+        resend_interval + silence.max(resend_interval * 3)
     }
 
     /// The alert as it is posted to an Alertmanager whose clock is `skew_ms` ahead. If it fires, that

@@ -350,13 +350,13 @@ fn a_former_owner_leaves_the_new_one_time_to_find_a_failure_that_was_never_store
 }
 
 #[test]
-fn an_alert_about_a_shared_check_outlasts_a_takeover_whatever_the_settings() {
+fn an_alert_outlasts_a_takeover_or_the_report_of_its_dead_daemon_whatever_the_settings() {
     let rig = Rig::new("".as_ref(), &["a"]);
     rig.observe("a", FAILS);
     let own = evaluate(&rig.alerter.rules, &rig.instances(), &[], clock::now()).firing.remove(0);
     let shared = Alert { is_shared: true, ..own.clone() };
     for (resend_interval, lease, expected) in
-        [(60, 5, [240, 240]), (5, 5, [20, 130]), (60, 300, [240, 480])]
+        [(60, 5, [540, 240]), (5, 5, [485, 130]), (60, 300, [540, 480]), (600, 5, [2400, 2400])]
     {
         let [resend_interval, lease] = [resend_interval, lease].map(Duration::from_secs);
         let seconds = |alert: &Alert| alert.valid_for(Timing { resend_interval, lease }).as_secs();
@@ -466,10 +466,10 @@ async fn an_alert_keeps_its_labels_when_the_daemon_is_renamed() {
     }
 }
 
-/// An Alertmanager whose clock is five minutes ahead, and which refuses what is about `b`.
+/// An Alertmanager whose clock is ten minutes ahead, and which refuses what is about `b`.
 #[tokio::test]
 async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
-    let (ahead, ends) = (Duration::from_secs(300), Arc::new(Mutex::new(Vec::new())));
+    let (ahead, ends) = (Duration::from_secs(600), Arc::new(Mutex::new(Vec::new())));
     let seen = Arc::clone(&ends);
     let take = move |Json(alerts): Json<Vec<Value>>| async move {
         let now = clock::now().after(ahead);

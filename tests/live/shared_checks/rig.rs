@@ -193,7 +193,7 @@ webhooks: [{{ url: 'http://127.0.0.1:{hook}/changes', {format} }}]
         let (mut firing, mut lines) = (BTreeSet::new(), Vec::new());
         for alert in self.sink.posts("alerts").iter().flat_map(|body| body.as_array().unwrap()) {
             let end = alert["endsAt"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap();
-            // One that fires is valid for four minutes, which no test lasts.
+            // One that fires is valid for four minutes or more, which no test lasts.
             let fires = end > jiff::Timestamp::now();
             let (labels, target) = (alert["labels"].to_string(), short(&alert["labels"]["target"]));
             if fires && firing.insert(labels.clone()) {

@@ -1,0 +1,114 @@
+# What becomes of a page and its ticket when their daemon can no longer be scraped.
+
+rule_files:
+  - ../rollcall.rules.yml
+  - ../rollcall.alerts.yml
+
+evaluation_interval: 1m
+
+group_eval_order:
+  - rollcall-checks.rules
+  - rollcall-checks.alerts
+
+tests:
+  - name: they go on until the daemon is back and has seen the recovery
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x3 0x25 1x5
+      - series: up{job="rollcall", instance="b:8500"}
+        values: 1x35
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 1x3 stale _x25 0x5
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x3 stale _x25 1x5
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0x3 stale _x25 1x5
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 29m
+        exp_samples: [{ labels: '{}', value: 2 }]
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 32m
+        exp_samples: []
+
+  - name: the page goes on without series of targets
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x3 0x10
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 1x3 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x3 stale
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{}', value: 1 }]
+
+  - name: they end when another daemon finds the target well
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x3 0x12
+      - series: up{job="rollcall", instance="b:8500"}
+        values: 1x15
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 1x3 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x3 stale
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0x3 stale
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: _x10 0x5
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: _x10 1x5
+      - series: rollcall_target_healthy{job="rollcall", instance="b:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: _x10 1x5
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{}', value: 2 }]
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+
+  - name: they end with a daemon that is taken out of the job
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x3 stale
+      - series: up{job="rollcall", instance="b:8500"}
+        values: 1x10
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 1x3 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x3 stale
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0x3 stale
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{ labels: '{}', value: 2 }]
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+
+  - name: they outlast the wait of RollcallDown if that was the last daemon
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x3 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 1x3 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 0x3 stale
+      - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0x3 stale
+    promql_expr_test:
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{}', value: 2 }]
+      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: []
