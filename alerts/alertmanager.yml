@@ -34,9 +34,12 @@ route:
       group_interval: 1m
       repeat_interval: 50s
     # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
+    # A service is one page, whichever of its checks fail.
     - matchers:
+        - alertname="RollcallCheckDown"
         - severity="critical"
       receiver: page
+      group_by: [alertname, namespace, service_name]
       group_wait: 2s
       # In Kubernetes, an alert about a target has the target's namespace. Add one such route
       # for each team. Alerts about nodes and agents have none.
@@ -44,6 +47,11 @@ route:
         - matchers:
             - namespace="shop"
           receiver: team-shop
+    - matchers:
+        - severity="critical"
+      receiver: page
+      group_wait: 2s
+      routes: *teams
     # The first target of a total outage may be seen a probe or a scrape before the others. Its
     # ticket waits for the page that mutes it. The wait is no multiple of the evaluation interval,
     # so that tickets do not go out while Prometheus is sending the page and the targets' alerts.
@@ -96,7 +104,7 @@ inhibit_rules:
       - check=~".+"
     equal: [service_name, check]
 
-  # Nor do its single targets: all of them, or those of the daemon that has sent the page.
+  # Nor do the targets of its service: all of them, or those of the daemon that has sent the page.
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
@@ -104,14 +112,14 @@ inhibit_rules:
     target_matchers:
       - alertname="RollcallTargetDown"
       - check=~".+"
-    equal: [service_name, check]
+    equal: [service_name]
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
     target_matchers:
       - alertname=~"RollcallTargetDown|RollcallCheckUnknown"
       - check=~".+"
-    equal: [service_name, check, daemon]
+    equal: [service_name, daemon]
 
   # A rule has stepped in for a daemon that could not deliver. When the daemon gets through
   # after all, its alert is no news.

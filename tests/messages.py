@@ -208,6 +208,21 @@ def cause() -> None:
         expect(f"[critical] {service} is down", f"Since {SINCE}\n", why, links=[links[0], PAGE])
 
 
+def checks() -> None:
+    """A service that fails two checks is one page, which mutes the tickets of a third."""
+    alerts = [direct("git"), direct("git"), direct("git", "git-1"), direct("svn", "svn-1")]
+    for alert, check in zip(alerts, ("http", "ssh", "disk", "disk"), strict=True):
+        alert["labels"]["check"] = check
+        # Alertmanager skips `group_wait` for an old alert.
+        del alert["startsAt"]
+    post(alerts[:3])
+    expect("[critical] git is down", "git (check http)", "git (check ssh)")
+    post(alerts[3:])
+    expect("[warning] svn-1 of svn is down")
+    titles = [it.title for it in messages if it.service == "slack" and "git" in it.title]
+    require(titles == ["[critical] git is down"], f"not one page: {titles}")
+
+
 def tickets() -> None:
     first, second = direct("db", "db-1"), direct("db", "db-2", reason="timeout", detail="silent")
     first["startsAt"] = (START + timedelta(seconds=30)).isoformat()
@@ -329,7 +344,7 @@ def main() -> int:
         try:
             wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
             require(alertmanager.poll() is None, "Alertmanager does not start")
-            for scene in (page, cause, tickets, rules, sparse, markup, longest, thousands):
+            for scene in (page, cause, checks, tickets, rules, sparse, markup, longest, thousands):
                 scene()
             require(not refusals, "\n".join(refusals[:3]))
         except AssertionError as error:

@@ -240,6 +240,11 @@ impl Rules {
         // Nodes are not instances of one service: each that fails takes its own instances with it.
         let is_of_nodes =
             instances.first().is_some_and(|it| it.instance.service.as_str() == NODE_INSTANCE);
+        // The page of a check that has been renamed stays until the new name has one.
+        let has_page = checks.keys().any(|(id, _)| paged.iter().any(|it| it == id));
+        if !has_page && whole.stage() >= Stage::Undecided {
+            findings.elsewhere.kept.extend(paged.iter().map(Into::into));
+        }
         let stages = page::stages(whole, &candidates);
         let rest = candidates.iter().map(|it| &it.targets).zip(stages);
         for (((id, _), here), (targets, stage)) in checks.iter().zip(rest) {

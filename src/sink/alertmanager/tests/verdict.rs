@@ -132,3 +132,18 @@ async fn alerts_that_maintenance_ends_say_so() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_page_of_a_renamed_check_stays_until_the_new_one_has_a_verdict() {
+    for (outcome, expected) in [(FAILS, "+new -tcp"), (Outcome::Success, "-tcp")] {
+        let folder = tempfile::tempdir().unwrap();
+        let rig = Rig::new(folder.path(), &["1"]);
+        rig.run(async {
+            assert_eq!(rig.pages_after(&["1"], FAILS).await, "+tcp");
+            rig.world.register_with("1", &["new"]);
+            assert_eq!(rig.pages_after(&[], FAILS).await, "");
+            assert_eq!(rig.pages_after(&["1:new"], outcome).await, expected);
+        })
+        .await;
+    }
+}
