@@ -34,10 +34,11 @@ route:
       group_interval: 1m
       repeat_interval: 50s
     # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
-    # A service is one page, whichever of its checks fail.
+    # A service is one page, whichever of its checks fail. The checks of nodes are no service.
     - matchers:
         - alertname="RollcallCheckDown"
         - severity="critical"
+        - service_name!="_node"
       receiver: page
       group_by: [alertname, namespace, service_name]
       group_wait: 2s
@@ -104,7 +105,7 @@ inhibit_rules:
       - check=~".+"
     equal: [service_name, check]
 
-  # Nor do the targets of its service: all of them, or those of the daemon that has sent the page.
+  # Nor do its single targets: all of them, or those of the daemon that has sent the page.
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
@@ -112,14 +113,14 @@ inhibit_rules:
     target_matchers:
       - alertname="RollcallTargetDown"
       - check=~".+"
-    equal: [service_name]
+    equal: [service_name, check]
   - source_matchers:
       - alertname="RollcallCheckDown"
       - check=~".+"
     target_matchers:
       - alertname=~"RollcallTargetDown|RollcallCheckUnknown"
       - check=~".+"
-    equal: [service_name, daemon]
+    equal: [service_name, check, daemon]
 
   # A rule has stepped in for a daemon that could not deliver. When the daemon gets through
   # after all, its alert is no news.

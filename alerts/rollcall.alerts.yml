@@ -304,19 +304,25 @@ groups:
             )
           )
 
-      # The checks that were critical when their daemon was last scraped, and that no other daemon has.
-      # Their alerts go on, since lack of news is no recovery. A daemon that is taken out of the job
-      # takes its alerts with it, but the last one only once RollcallDown has fired.
+      # The checks that were critical when their daemon was last scraped, and of which no daemon has a
+      # status now. Their alerts go on, since lack of news is no recovery. A daemon that returns has
+      # 150 s to probe. One that is taken out of the job takes its alerts with it, unless it was the
+      # last: RollcallDown would mute their end, and a pager would never hear of it.
       - record: instance_check:rollcall_critical_unobserved:group
         expr: |
           group by (job, instance, check, service_name) (
-            last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+            (last_over_time(rollcall_targets{state="critical"}[150s]) > 0 or instance_check:rollcall_critical_unobserved:group)
+            and on (job, instance) min_over_time(up{job="rollcall"}[150s]) == 0
             or
-            instance_check:rollcall_critical_unobserved:group
+            (
+              last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+              and on (job, instance) last_over_time(up{job="rollcall"}[150s])
+              or
+              instance_check:rollcall_critical_unobserved:group
+            )
+            unless on () up{job="rollcall"} == 1
           )
-          and on (job, instance)
-          (up{job="rollcall"} == 0 or (last_over_time(up{job="rollcall"}[10m]) unless on () up{job="rollcall"}))
-          unless on (job, check, service_name) rollcall_targets
+          unless on (job, check, service_name) rollcall_targets{state!="unknown"} > 0
 
       # It begins while a page is due for the service: for each check that is critical at most of
       # its targets, or else for the chosen one.

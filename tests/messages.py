@@ -209,18 +209,16 @@ def cause() -> None:
 
 
 def checks() -> None:
-    """A service that fails two checks is one page, which mutes the tickets of a third."""
-    alerts = [direct("git"), direct("git"), direct("git", "git-1"), direct("svn", "svn-1")]
-    for alert, check in zip(alerts, ("http", "ssh", "disk", "disk"), strict=True):
+    """A service that fails two checks is one page, but two checks of nodes are two."""
+    alerts = [direct(service) for service in ("git", "git", "_node", "_node")]
+    for alert, check in zip(alerts, ("http", "ssh", "disk", "memory"), strict=True):
         alert["labels"]["check"] = check
         # Alertmanager skips `group_wait` for an old alert.
         del alert["startsAt"]
-    post(alerts[:3])
+    post(alerts)
     expect("[critical] git is down", "git (check http)", "git (check ssh)")
-    post(alerts[3:])
-    expect("[warning] svn-1 of svn is down")
-    titles = [it.title for it in messages if it.service == "slack" and "git" in it.title]
-    require(titles == ["[critical] git is down"], f"not one page: {titles}")
+    for check in ("disk", "memory"):
+        expect(f"[critical] _node is down (check {check})")
 
 
 def tickets() -> None:

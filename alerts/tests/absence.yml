@@ -19,17 +19,17 @@ tests:
       - series: up{job="rollcall", instance="b:8500"}
         values: 1x35
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
-        values: 1x3 stale _x25 0x5
+        values: 1x3 stale _x26 0x5
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
-        values: 0x3 stale _x25 1x5
+        values: 0x3 stale _x26 1x5
       - series: rollcall_target_healthy{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", target="web-1"}
-        values: 0x3 stale _x25 1x5
+        values: 0x3 stale _x26 1x5
     promql_expr_test:
       - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
-        eval_time: 29m
+        eval_time: 30m
         exp_samples: [{ labels: '{}', value: 2 }]
       - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
-        eval_time: 32m
+        eval_time: 33m
         exp_samples: []
 
   - name: the page goes on without series of targets
@@ -94,7 +94,7 @@ tests:
         eval_time: 9m
         exp_samples: []
 
-  - name: they outlast the wait of RollcallDown if that was the last daemon
+  - name: they go on if that was the last daemon
     interval: 1m
     input_series:
       - series: up{job="rollcall", instance="a:8500"}
@@ -107,8 +107,5 @@ tests:
         values: 0x3 stale
     promql_expr_test:
       - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
-        eval_time: 12m
+        eval_time: 20m
         exp_samples: [{ labels: '{}', value: 2 }]
-      - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
-        eval_time: 16m
-        exp_samples: []

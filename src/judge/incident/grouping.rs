@@ -98,7 +98,10 @@ impl<'a> Situation<'a> {
         let (since, last_failed) = (self.since(service), self.sample.failing[service].last_failed);
         let present = ongoing.and_then(|member| member.dependency.as_ref());
         let ranked = |name: &'a ArcStr| {
-            let outage = self.outages.get(name).filter(|it| !it.unaffected.contains(service))?;
+            // A few instances that have failed with a dependency are no news because the others pass.
+            let stays = present == Some(name) && !self.sample.counts_of(service).pages();
+            let outage =
+                self.outages.get(name).filter(|it| stays || !it.unaffected.contains(service))?;
             let is_in_grace = |until: Millis| {
                 since.max(last_failed.unwrap_or(since)) < until + GRACE
                     && self.memberships.contains_key(name)

@@ -103,8 +103,7 @@ impl History {
         self.close(now);
         self.end_recovered(&sample, now, is_starting);
         let memberships = grouping::memberships(&self.active, now - RELAPSE);
-        let failing_before = |name: &ArcStr| memberships.get(name).map_or(0, |(_, it)| it.failing);
-        self.outages.follow(&sample, failing_before, now, is_starting);
+        self.outages.follow(&sample, |name| Some(memberships.get(name)?.1), now, is_starting);
         let situation =
             Situation { sample: &sample, outages: &self.outages, memberships: &memberships };
         let groups = situation.groups();

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Millis, Sample};
-use crate::judge::service::Condition;
+use super::{Member, Millis, Sample};
+use crate::judge::service::{Condition, Counts};
 
 /// After how long a dependent that still fails has an incident of its own, even without a further probe.
 const MAX_GRACE: Millis = 120_000;
@@ -19,12 +19,19 @@ const UNAFFECTED_AFTER: Millis = 60_000;
 pub(super) struct Outage {
     pub(super) since: Millis,
     pub(super) until: Option<Millis>,
-    /// When the latest relapse began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    relapsed: Option<Millis>,
+    relapse: Option<Relapse>,
     /// The dependents whose failures it does not explain.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) unaffected: BTreeSet<ArcStr>,
+}
+
+/// The latest relapse of an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Relapse {
+    since: Millis,
+    /// For how long the service had been down by then, in all.
+    down_before: Millis,
 }
 
 /// The services that are down, or have been within [`MAX_GRACE`].
@@ -47,11 +54,11 @@ impl Outages {
         self.0.values_mut().map(|outage| &mut outage.until)
     }
 
-    /// Applies a sample. `failing_before` says how many instances of a service failed in the last one.
-    pub(super) fn follow(
+    /// Applies a sample. `member` gives the latest part of a service in an incident, as it was before.
+    pub(super) fn follow<'a>(
         &mut self,
         sample: &Sample,
-        failing_before: impl Fn(&ArcStr) -> usize,
+        member: impl Fn(&ArcStr) -> Option<&'a Member>,
         now: Millis,
         is_starting: bool,
     ) {
@@ -64,8 +71,9 @@ impl Outages {
         let is_recent = |until| is_starting || now < until + MAX_GRACE;
         self.0.retain(|_, outage| outage.until.is_none_or(is_recent));
         // Asked before the outages of this sample begin, which may be those of the dependents.
-        let served = |name| Some((name, self.served(sample, name, failing_before(name))?));
-        let dependents: Vec<_> = sample.declared.keys().filter_map(served).collect();
+        let dependents: Vec<_> = (sample.declared.keys())
+            .filter_map(|name| Some((name, self.served(sample, name, member(name))?)))
+            .collect();
         self.begin(sample);
         for (name, served) in dependents {
             for dependency in &sample.declared[name] {
@@ -86,28 +94,40 @@ impl Outages {
             if sample.counts_of(name).verdict().condition == Condition::Down {
                 let new = Outage { since: failing.latest, ..Outage::default() };
                 let outage = self.0.entry(name.clone()).or_insert(new);
-                if outage.until.take().is_some() {
-                    outage.relapsed = Some(failing.latest);
+                if let Some(until) = outage.until.take() {
+                    let down_before = outage.down_between(outage.since, until);
+                    outage.relapse = Some(Relapse { since: failing.latest, down_before });
                 }
             }
         }
     }
 
-    /// The time from the end of a service's own last outage to its last success.
-    fn served(&self, sample: &Sample, service: &str, failing_before: usize) -> Option<Served> {
-        let until = match sample.failing.get(service) {
-            None => sample.last_pass_of(service)?,
-            // The instances that have failed with a dependency are no news because others pass.
-            Some(failing) => failing.last_passed.filter(|_| failing.count > failing_before)?,
+    /// The time from a service's own last recovery to its last success.
+    fn served(&self, sample: &Sample, service: &str, before: Option<&Member>) -> Option<Served> {
+        let worst = before.filter(|it| it.ended.is_none()).map(|it| &it.description);
+        let has_paged = worst.is_some_and(|it| Counts::failing_of(it.failing, it.total).pages());
+        let until = if has_paged || sample.counts_of(service).pages() {
+            // Most of it may have failed with a dependency. Then only a further failure is news.
+            let failing = sample.failing.get(service)?;
+            failing.last_passed.filter(|_| failing.count > before.map_or(0, |it| it.failing))?
+        } else {
+            sample.last_pass_of(service)?
         };
-        let since = self.get(service).map_or(Some(Millis::MIN), |own| own.until)?;
-        Some(Served { since, until })
+        let up = self.get(service).map_or(Some(Millis::MIN), |own| own.until)?;
+        Some(Served { since: up.max(before.and_then(|it| it.ended).unwrap_or(up)), until })
     }
 }
 
 impl Outage {
     fn spares(&self, dependent: Served) -> bool {
-        let since = dependent.since.max(self.relapsed.unwrap_or(self.since));
-        since + UNAFFECTED_AFTER <= dependent.until.min(self.until.unwrap_or(Millis::MAX))
+        self.down_between(dependent.since, dependent.until) >= UNAFFECTED_AFTER
+    }
+
+    /// For how long the service was down between two moments, at least.
+    fn down_between(&self, from: Millis, to: Millis) -> Millis {
+        let Relapse { since, down_before } =
+            self.relapse.unwrap_or(Relapse { since: self.since, down_before: 0 });
+        let latest = to.min(self.until.unwrap_or(to)).saturating_sub(from.max(since)).max(0);
+        if from <= self.since && to >= since { down_before + latest } else { latest }
     }
 }

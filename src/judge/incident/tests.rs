@@ -116,8 +116,26 @@ fn a_later_outage_follows_the_dependency_that_began_with_it() {
 fn instances_that_fail_long_after_a_dependency_are_news_although_one_failed_with_it() {
     let mut world = World::shop();
     assert_eq!(world.fail("redis web-1").wait(120).shown(), ["redis web"]);
-    let late = Failure { last_passed: Some(world.now - 5000), ..Failure::default() };
-    assert_eq!(standing(world.fail_as("web-2", &late).wait(1), "web").follows, None);
+    assert_eq!(standing(world.clone().fail("web-2").wait(1), "web").follows, None);
+    world.instances.remove("web-2");
+    assert_eq!(standing(world.wait(1), "web").follows, None);
+}
+
+#[test]
+fn a_success_between_two_samples_counts_against_a_dependency() {
+    let mut world = World::shop();
+    world.fail("redis").wait(59).now += 2000;
+    let late = Failure { last_passed: Some(world.now - 500), ..Failure::default() };
+    assert_eq!(world.fail_as("web", &late).wait(1).shown(), ["redis", "web"]);
+}
+
+#[test]
+fn a_dependency_in_a_crash_loop_explains_only_those_that_crash_with_it() {
+    let mut world = World::shop();
+    for _ in 0..10 {
+        world.fail("redis").wait(9).fail("api").wait(31).heal("redis api").wait(5);
+    }
+    assert_eq!(world.fail("redis api web").wait(1).shown(), ["api redis", "web"]);
 }
 
 #[test]
@@ -129,6 +147,10 @@ fn a_dependent_that_has_not_been_seen_to_pass_for_a_minute_still_follows() {
     let mut flapping = World::shop();
     flapping.fail("redis web").wait(600).heal("web").wait(50).fail("web").wait(1);
     assert_eq!(flapping.shown(), ["redis web"]);
+
+    let mut most = World::of(&["web-1 needs=redis", "web-2", "web-3", "redis-1"]);
+    most.fail("redis web-1 web-2").wait(600).heal("redis web-1").wait(5).heal("web").wait(5);
+    assert_eq!(most.fail("redis web").wait(1).shown(), ["redis web"]);
 
     let mut relapse = World::shop();
     relapse.fail("redis web").wait(100).heal("redis web").wait(90).fail("redis").wait(5);

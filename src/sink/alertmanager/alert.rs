@@ -98,15 +98,11 @@ impl Alert {
     /// somebody else speaks, also if this daemon dies just before a repetition: the new owner of a shared
     /// check, or else the rule that says that the daemon is gone.
     pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
-        let silence = if self.is_shared {
-            lease + CONFIRMATION * 2
-        } else if self.daemon.is_some() || self.severity() == "critical" {
-            ABSENCE_REPORTED
-        } else {
-            // A ticket about a target in Kubernetes, which an agent's successor continues.
-            Duration::ZERO
-        };
-        resend_interval + silence.max(resend_interval * 3)
+        let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
+        // A ticket that any daemon may continue is not worth the longer wait for its expiry.
+        let is_lasting = self.daemon.is_some() || self.severity() == "critical";
+        let absence = if is_lasting { ABSENCE_REPORTED } else { Duration::ZERO };
+        resend_interval + takeover.max(absence).max(resend_interval * 3)
     }
 
     /// The alert as it is posted to an Alertmanager whose clock is `skew_ms` ahead. If it fires, that

@@ -354,7 +354,7 @@ fn an_alert_outlasts_a_takeover_or_the_report_of_its_dead_daemon_whatever_the_se
     let rig = Rig::new("".as_ref(), &["a"]);
     rig.observe("a", FAILS);
     let own = evaluate(&rig.alerter.rules, &rig.instances(), &[], clock::now()).firing.remove(0);
-    let shared = Alert { is_shared: true, ..own.clone() };
+    let shared = Alert { is_shared: true, daemon: None, ..own.clone() };
     for (resend_interval, lease, expected) in
         [(60, 5, [540, 240]), (5, 5, [485, 130]), (60, 300, [540, 480]), (600, 5, [2400, 2400])]
     {

@@ -1,7 +1,13 @@
 //! A message about an incident, in words and as data. Its fields are those of templates and of the
 //! outbox's file: a new one needs a default.
 
-use std::{cmp::Reverse, collections::HashSet, fmt, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashSet},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 use schemars::JsonSchema;
@@ -121,7 +127,7 @@ impl Message {
         let (services, ended) = (services(incident, view.standings), incident.last_end());
         let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
         let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
-        let unrecovered = unrecovered(view);
+        let unrecovered = if ended.is_some() { unrecovered(view) } else { Vec::new() };
         let is_resolved = ended.is_some() && unrecovered.is_empty();
         let prefix = match event {
             Event::Opened | Event::Merged => String::new(),
@@ -343,16 +349,17 @@ fn headline(services: &[Service], is_past: bool) -> String {
 
 /// Says which services of an incident that has ended are not well.
 fn unrecovered(view: &View<'_>) -> Vec<String> {
-    let names = view.incident.services.keys().cloned();
-    let (failing, mut removed): (Vec<_>, Vec<_>) =
-        names.partition(|name| view.standings.contains_key(name));
-    removed.retain(|name| view.last_step(name) == Some(Step::Removed));
-    let both = [
-        (failing, "still failing, in another incident"),
-        (removed, "not recovered, but removed or in maintenance"),
-    ];
-    let found = both.into_iter().filter(|(names, _)| !names.is_empty());
-    found.map(|(names, how)| format!("{how}: {}", list(&names, MAX_NAMED))).collect()
+    let mut found = BTreeMap::<&str, Vec<ArcStr>>::new();
+    for name in view.incident.services.keys() {
+        let how = match view.last_step(name) {
+            _ if view.standings.contains_key(name) => "still failing, in another incident",
+            Some(Step::Moved) => "went on failing, in another incident",
+            Some(Step::Removed) => "not recovered, but removed or in maintenance",
+            Some(Step::Failed | Step::Recovered) | None => continue,
+        };
+        found.entry(how).or_default().push(name.clone());
+    }
+    found.iter().map(|(how, names)| format!("{how}: {}", list(names, MAX_NAMED))).collect()
 }
 
 /// A text of somebody else's on one line. A zero-width space keeps `@here` and `<!channel>` from
