@@ -264,9 +264,9 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
     let api = "api".parse().unwrap();
     let rig = outage().await;
     tokio::join!(run(&rig), async {
-        pass(89).await;
+        pass(90).await;
         rig.fail("api-1");
-        pass(11).await;
+        pass(10).await;
         rig.stop.cancel();
     });
     pass(500).await;

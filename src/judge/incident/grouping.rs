@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use arcstr::ArcStr;
-use serde::{Deserialize, Serialize};
 
 use super::{
     Incident, Member, Millis, Sample,

@@ -72,6 +72,8 @@ impl Outages {
         self.0.retain(|_, outage| outage.until.is_none_or(is_recent));
         // Asked before the outages of this sample begin, which may be those of the dependents.
         let dependents: Vec<_> = (sample.declared.keys())
+            // Just after a start, one may pass because its dependency has recovered unseen.
+            .filter(|name| !is_starting || sample.failing.contains_key(*name))
             .filter_map(|name| Some((name, self.served(sample, name, member(name))?)))
             .collect();
         self.begin(sample);
