@@ -67,6 +67,10 @@ impl Member {
     /// Takes in how the service fails now. While it recovers, the description stays.
     pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Counts) {
         self.failing = failing.count;
+        // Some of them may be back, and this would stay on record as its worst moment.
+        if self.page.is_verifying() && self.description.failing > 0 {
+            return;
+        }
         self.peak = self.peak.max(failing.count);
         let old = &self.description;
         if failing.count < old.failing || (failing.count == old.failing && failing.is_undescribed) {

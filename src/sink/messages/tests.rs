@@ -153,6 +153,8 @@ fn a_rolling_restart_stays_a_warning() {
         rig.world.heal(back);
         rig.is_silent_for(5);
     }
+    rig.world.heal("web");
+    assert_eq!(rig.within(20), ["Resolved after 20s: 1 of 3 instances of web failed"]);
 }
 
 #[test]
