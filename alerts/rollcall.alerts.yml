@@ -23,6 +23,9 @@ groups:
   # exceed factor * (1 - objective); the short one makes the alert end soon after the
   # trouble does. One rule serves all checks: each exports its own objective.
   #
+  # Only an objective that the user has set pages. Older daemons do not say which those are, but any
+  # other than the default of 0.99 is one.
+  #
   # The windows lag behind a recovery, so they alone do not start a page:
   # - The check must be failing at this moment, and have been so three to five minutes ago. `for`
   #   cannot say that: it would start again at each success of a target that fails now and then.
@@ -54,6 +57,8 @@ groups:
               or
               ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
             )
+            and on (job, target_namespace, check, service_name)
+            (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
             unless on (job, check, service_name) max_over_time(check:rollcall_down:group[10m]),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 0m
@@ -104,6 +109,8 @@ groups:
                 check:rollcall_probe_failures_per_probes:ratio_rate5m > 0
               )
             )
+            and on (job, target_namespace, check, service_name)
+            (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
             unless on (job, check, service_name) max_over_time(check:rollcall_down:group[30m]),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 0m
@@ -206,7 +213,28 @@ groups:
             and on (job, instance) rollcall_service_instances{state="critical"}
           )
 
-      # The services about which no outage alert begins: a window mutes them, or they fail with a
+      # The services that page for errors now and then, or for a crash loop, which a scrape may not see
+      # as critical targets. An agent sees only its own pods, so the targets of the daemons that say so
+      # must outnumber those of the others. The value is by how many. An agent that is cut off (see
+      # below) has a say for its pods only.
+      - record: service:rollcall_intermittent_majority:sum
+        expr: |
+          sum by (job, service_name) (
+            rollcall_targets{service_name!="rollcall-peers", state!="maintenance"}
+            and on (job, instance, service_name) rollcall_service_intermittent
+            unless on (job, instance, target_node)
+            (
+              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance)
+              rollcall_target_healthy{service_name="rollcall-peers"} == 1
+            )
+            or
+            -rollcall_targets{state!="maintenance"}
+            unless on (job, instance, service_name) rollcall_service_intermittent
+          ) > 0
+
+      # The services about which no outage alert begins: a window mutes them, `notify_after` has not
+      # passed, their only critical targets are of instances that are starting, or they fail with a
       # declared dependency. That must not be one that only warns, as it is to an agent that sees one
       # pod of many.
       - record: service:rollcall_withheld:group
@@ -214,13 +242,22 @@ groups:
           group by (job, instance, service_name) (
             rollcall_service_muted
             or
+            rollcall_service_delayed
+            or
+            rollcall_service_instances{state="starting"} > 0
+            and on (job, instance, service_name) rollcall_targets{state="critical"} > 0
+            unless on (job, instance, service_name)
+            (rollcall_service_instances{state="critical"} > 0 or rollcall_service_intermittent)
+            or
             rollcall_service_follows
             unless on (job, dependency)
             label_replace(
-              sum by (job, service_name) (rollcall_targets{state="critical"} > 0)
+              sum by (job, service_name) (rollcall_targets{state="critical"} > 0 or rollcall_service_intermittent)
               unless on (job, service_name)
               (
                 service:rollcall_paging:bool == 1
+                or
+                service:rollcall_intermittent_majority:sum
                 or
                 sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"} > 0)
                   >
@@ -247,9 +284,17 @@ groups:
 
       # The verdict without the failures that are withheld or not believed: whether a page may begin.
       # A daemon of a cluster that withholds is left out on both sides, for the others count the same
-      # instances.
+      # instances. The majority for intermittent errors must hold without the daemons that withhold.
       - record: service:rollcall_page_due:bool
         expr: |
+          group by (job, service_name) (rollcall_service_intermittent)
+          and service:rollcall_intermittent_majority:sum
+          unless service:rollcall_intermittent_majority:sum <= sum by (job, service_name) (
+            rollcall_targets{state!="maintenance"}
+            and on (job, instance, service_name) rollcall_service_intermittent
+            and on (job, instance, service_name) service:rollcall_withheld:group
+          )
+          or
           (sum by (job, service_name) (
             rollcall_service_instances{state="critical"}
             unless on (job, instance, service_name) service:rollcall_withheld:group
@@ -271,9 +316,12 @@ groups:
           unless on (job, service_name) service:rollcall_withheld:group
 
       # The check under which a service pages if none is critical at most of its targets: the one
-      # with the most critical targets. A pending alert keeps its place, because topk breaks ties
-      # anew each time, and each change would start `for` again. None is chosen once the service
-      # has a page, from the rule or from a daemon, which may have chosen another check.
+      # with the most critical targets. A service that fails intermittently always pages under one
+      # check, that with the most failed probes.
+      #
+      # A pending alert keeps its place, because topk breaks ties anew each time, and each change
+      # would start `for` again. None is chosen once the service has a page, from the rule or from a
+      # daemon, which may have chosen another check.
       - record: check:rollcall_chosen_to_page:group
         expr: |
           group by (job, target_namespace, check, service_name, protocol) (
@@ -281,6 +329,12 @@ groups:
               Inf * group by (job, target_namespace, check, service_name, protocol) (
                 ALERTS{alertname="RollcallCheckDown", alertstate="pending"}
               )
+              or
+              sum by (job, target_namespace, check, service_name, protocol) (
+                check_reason:rollcall_probe_failures_by_reason:rate5m or 0 * rollcall_targets{state="passing"}
+              )
+              and on (job, service_name) service:rollcall_intermittent_majority:sum
+              and on (job, check, service_name, protocol) rollcall_targets{state!~"maintenance|stale"} > 0
               or
               sum by (job, target_namespace, check, service_name, protocol) (
                 instance_check:rollcall_targets_believed_critical:sum
@@ -297,6 +351,7 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state=~"passing|warning|stale"}
               )
+              unless on (job, service_name) service:rollcall_intermittent_majority:sum
               or
               ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
               or
@@ -304,18 +359,31 @@ groups:
             )
           )
 
-      # The checks that were critical when their daemon was last scraped, and of which no daemon has a
-      # status now. Their alerts go on, since lack of news is no recovery. A daemon that returns has
-      # 150 s to probe. One that is taken out of the job takes its alerts with it, unless it was the
-      # last: RollcallDown would mute their end, and a pager would never hear of it.
+      # The checks that were critical, or whose service failed intermittently, when their daemon was
+      # last scraped, and of which no daemon has a status now. Their alerts go on, since lack of news is
+      # no recovery. A daemon that returns has 150 s to probe. One that is taken out of the job takes its
+      # alerts with it, unless it was the last: RollcallDown would mute their end, and a pager would
+      # never hear of it.
       - record: instance_check:rollcall_critical_unobserved:group
         expr: |
           group by (job, instance, check, service_name) (
-            (last_over_time(rollcall_targets{state="critical"}[150s]) > 0 or instance_check:rollcall_critical_unobserved:group)
+            (
+              last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+              or
+              last_over_time(rollcall_targets{state="passing"}[150s])
+              and on (job, instance, service_name) last_over_time(rollcall_service_intermittent[150s])
+              or
+              instance_check:rollcall_critical_unobserved:group
+            )
             and on (job, instance) min_over_time(up{job="rollcall"}[150s]) == 0
             or
             (
-              last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+              (
+                last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+                or
+                last_over_time(rollcall_targets{state="passing"}[150s])
+                and on (job, instance, service_name) last_over_time(rollcall_service_intermittent[150s])
+              )
               and on (job, instance) last_over_time(up{job="rollcall"}[150s])
               or
               instance_check:rollcall_critical_unobserved:group
@@ -325,7 +393,8 @@ groups:
           unless on (job, check, service_name) rollcall_targets{state!="unknown"} > 0
 
       # It begins while a page is due for the service: for each check that is critical at most of
-      # its targets, or else for the chosen one.
+      # its targets, or else for the chosen one. While the service fails intermittently, it begins
+      # only for the chosen one, and does not end.
       #
       # Targets without a verdict or with a stale one are not known to be down. So the critical
       # ones must outnumber those that were healthy when last probed. The recorded ratio may be an
@@ -377,6 +446,7 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state=~"passing|warning|stale"}
               )
+              unless on (job, service_name) service:rollcall_intermittent_majority:sum
               # or for the chosen one.
               or
               check:rollcall_chosen_to_page:group
@@ -459,6 +529,12 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state!="unknown"}
               )
+              # while the service fails intermittently;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              )
+              and on (job, service_name) service:rollcall_intermittent_majority:sum
               # while its daemon is away;
               or
               group by (job, target_namespace, check, service_name, protocol) (
@@ -482,8 +558,13 @@ groups:
         annotations:
           summary: Most instances of a service are failing.
           description: >-
-            {{ if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
+            {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}Service {{ $labels.service_name }} fails intermittently.
+            At the moment, {{ else if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
             {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+          condition: >-
+            {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}intermittent{{ end }}
           # The last evaluation comes after the recovery, and its texts are those of the resolved page.
           closed_by: >-
             {{ if printf "rollcall_targets{job=%q, service_name=%q, state" $labels.job $labels.service_name
@@ -502,6 +583,21 @@ groups:
             $labels.job $labels.service_name
             | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # The tickets that maintenance ends. They go on for this one evaluation, whose annotations are
+      # those of the resolved alert.
+      - record: target:rollcall_closed_by_maintenance:group
+        expr: |
+          group by (job, target_namespace, target_node, check, service_name, protocol, target) (
+            ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+          )
+          and on (job, check, service_name, target)
+          (
+            last_over_time(rollcall_target_healthy[150s]) == 0
+            and on (job, instance, check, service_name) rollcall_targets{state="maintenance"} > 0
+          )
+          unless on (job, check, service_name, target)
+          (rollcall_target_healthy or target:rollcall_closed_by_maintenance:group)
 
       # One daemon that sees the target down is enough here, unless it is cut off (see above).
       # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
@@ -554,7 +650,10 @@ groups:
             0 * group by (job, target_namespace, target_node, check, service_name, protocol, target) (
               ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
             )
-            and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group,
+            and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
+            or
+            0 * target:rollcall_closed_by_maintenance:group
+            and on (job, check, service_name, target) ALERTS{alertname="RollcallTargetDown", alertstate="firing"},
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 1m
         labels:
@@ -564,6 +663,9 @@ groups:
           description: >-
             Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
+          closed_by: >-
+            {{ if printf "target:rollcall_closed_by_maintenance:group{job=%q, service_name=%q, check=%q, target=%q}"
+            $labels.job $labels.service_name $labels.check $labels.target | query }}maintenance{{ end }}
           cause: >-
             {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
             $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}

@@ -241,6 +241,9 @@ groups:
       #
       # An agent that was cut off (see RollcallCheckDown) is not believed for ten minutes. Nor is a
       # daemon that was outvoted on all its targets of a shared check.
+      #
+      # A burn page begins only with this series. So it is absent while outage alerts are withheld
+      # (see service:rollcall_withheld:group, which may be an evaluation behind).
       - record: check:rollcall_failing:group
         expr: |
           group by (job, target_namespace, check, service_name) (
@@ -271,14 +274,21 @@ groups:
                 >=
               sum by (job, instance, check, service_name) (rollcall_targets{state!="critical"})
             )[10m:1m])
+            unless on (job, instance, service_name)
+            (
+              rollcall_service_instances{state="starting"} > 0
+              and on (job, instance, service_name) rollcall_targets{state="critical"} > 0
+              unless on (job, instance, service_name) rollcall_service_instances{state="critical"} > 0
+            )
           )
+          unless on (job, service_name) (rollcall_service_muted or rollcall_service_delayed or rollcall_service_follows)
 
       # 1 while RollcallCheckDown pages for a check, otherwise absent: at once if a daemon sends it,
       # and after its `for` if the rule does. ALERTS alone could come an evaluation after a burn alert.
       # Outages that are too short for the rule are left to the burn alerts. Also 1 while a window
       # or a dependency keeps the page from beginning.
       #
-      # The last two terms keep the burn alerts to the verdict of the service, which
+      # The last three terms keep the burn alerts to the verdict of the service, which
       # rollcall.alerts.yml records. Its page stands for all its failing checks. And a check that is
       # critical at most of its targets does not page through them for a service that does not.
       - record: check:rollcall_down:group
@@ -311,6 +321,9 @@ groups:
               rollcall_targets{state=~"passing|warning|stale"}
             )
             and on (job, instance) rollcall_alerts_direct{alert="RollcallCheckDown"} == 1
+            or
+            check:rollcall_failing:group
+            and on (job, service_name) service:rollcall_intermittent_majority:sum
             or
             check:rollcall_failing:group
             and on (job, service_name) service:rollcall_paging:bool

@@ -58,6 +58,7 @@ tests:
             exp_annotations:
               summary: Most instances of a service are failing.
               closed_by: ""
+              condition: ""
               description: "Only 40% of the targets of http check http of service web are healthy."
               cause: ""
               since: ""
@@ -94,6 +95,7 @@ tests:
             exp_annotations: &web_1_down
               summary: A target is failing its health check.
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
+              closed_by: ""
               cause: ""
               since: ""
               link: ""

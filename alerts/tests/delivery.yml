@@ -157,7 +157,7 @@ tests:
         eval_time: 12m
         exp_samples: []
 
-  - name: maintenance from minute 3 on ends the ticket at once, and then the page
+  - name: maintenance from minute 3 on ends the ticket after the evaluation that says so, and then the page
     interval: 1m
     input_series:
       - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
@@ -174,18 +174,18 @@ tests:
         exp_samples:
           - { labels: '{service_name="web"}', value: 1 }
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
-        eval_time: 3m
+        eval_time: 3m15s
         exp_samples:
           - { labels: '{service_name="web"}', value: 1 }
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
-        eval_time: 3m15s
+        eval_time: 3m30s
         exp_samples: []
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
-        eval_time: 2m45s
+        eval_time: 3m
         exp_samples:
           - { labels: '{target="web-1"}', value: 1 }
       - expr: count by (target) (ALERTS{alertname="RollcallTargetDown", alertstate="firing"})
-        eval_time: 3m
+        eval_time: 3m15s
         exp_samples: []
 
   - name: the majority is back at minute 3; the page waits for the last target, but not for ever

@@ -56,6 +56,7 @@ tests:
             exp_annotations:
               summary: Most instances of a service are failing.
               closed_by: ""
+              condition: ""
               description: Only 0% of the targets of http check http of service redis are healthy.
               cause: redis went down; web depends on it
               since: "2026-11-20T14:00:03Z"
@@ -137,6 +138,7 @@ tests:
             exp_annotations:
               summary: Most instances of a service are failing.
               closed_by: ""
+              condition: ""
               description: 100% of the targets of http check http of service redis are healthy.
               cause: redis went down
               since: "2026-11-20T14:00:03Z"

@@ -66,6 +66,8 @@ tests:
         values: 0+12x14
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", source_node="n1"}
         values: 0.99x14
+      - series: rollcall_check_slo_configured{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", source_node="n1"}
+        values: 1x14
       - series: rollcall_target_state_changes_total{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", source_node="n1", protocol="http", target="n3.peer"}
         values: 0+1x14
       - series: rollcall_target_last_probe_timestamp_seconds{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="peer", service_name="rollcall-peers", source_node="n1", protocol="http", target="n3.peer"}
@@ -135,6 +137,8 @@ tests:
         values: 0 0 6+6x19 120x40
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="http", service_name="web.shop.svc", target_namespace="shop"}
         values: 0.99x62
+      - series: rollcall_check_slo_configured{job="rollcall", instance="n3:9850", node="n3", namespace="rollcall", pod="rollcall-n3", container="rollcall", check="http", service_name="web.shop.svc", target_namespace="shop"}
+        values: 1x62
     promql_expr_test:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 60m

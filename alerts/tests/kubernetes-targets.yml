@@ -109,6 +109,8 @@ tests:
         values: 0x92
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n2"}
         values: 0.99x92
+      - series: rollcall_check_slo_configured{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n2"}
+        values: 1x92
     promql_expr_test:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 23m
@@ -144,6 +146,8 @@ tests:
         values: 0x23
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n2"}
         values: 0.99x23
+      - series: rollcall_check_slo_configured{job="rollcall", instance="n2:9850", node="n2", namespace="rollcall", pod="rollcall-n2", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n2"}
+        values: 1x23
     promql_expr_test:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 23m
@@ -182,6 +186,8 @@ tests:
         values: 0+3x20
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n1"}
         values: 0.99x20
+      - series: rollcall_check_slo_configured{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="web", service_name="web.shop", target_namespace="shop", target_node="n1"}
+        values: 1x20
       - series: rollcall_target_state_changes_total{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n1", target="web-1.shop"}
         values: 0+1x20
       - series: rollcall_target_cert_expiry_timestamp_seconds{job="rollcall", instance="n1:9850", node="n1", namespace="rollcall", pod="rollcall-n1", container="rollcall", check="web", service_name="web.shop", protocol="http", target_namespace="shop", target_node="n1", target="web-1.shop"}

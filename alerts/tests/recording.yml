@@ -88,8 +88,12 @@ tests:
       # Both daemons export the objective; it must not add up.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="web"}
         values: 0.99x20
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="web"}
+        values: 1x20
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="b:8500", check="http", service_name="web"}
         values: 0.99x20
+      - series: rollcall_check_slo_configured{job="rollcall", instance="b:8500", check="http", service_name="web"}
+        values: 1x20
     promql_expr_test:
       - expr: check:rollcall_probes:rate5m
         eval_time: 10m

@@ -141,12 +141,16 @@ tests:
         values: 0x79 1x80
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="once"}
         values: 0.99x160
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="once"}
+        values: 1x160
       - series: rollcall_probes_total{job="rollcall", instance="a:8500", check="http", service_name="thrice", protocol="http", target="thrice-1"}
         values: 0x39 1x39 2x15 3x15 4x48
       - series: rollcall_probe_failures_total{job="rollcall", instance="a:8500", check="http", service_name="thrice", protocol="http", target="thrice-1"}
         values: 0x79 1x15 2x15 3x48
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="thrice"}
         values: 0.99x160
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="thrice"}
+        values: 1x160
     promql_expr_test:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 40m

@@ -120,6 +120,7 @@ tests:
             exp_annotations:
               summary: Most instances of a service are failing.
               closed_by: ""
+              condition: ""
               description: Only 50% of the targets of http check http of service shop/web are healthy.
               cause: ""
               since: ""

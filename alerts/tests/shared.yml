@@ -94,6 +94,8 @@ tests:
         values: 0x5 6+6x35
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="d1:8500", check="tcp", service_name="db"}
         values: 0.99x40
+      - series: rollcall_check_slo_configured{job="rollcall", instance="d1:8500", check="tcp", service_name="db"}
+        values: 1x40
       - series: rollcall_targets{job="rollcall", instance="d1:8500", check="tcp", service_name="db", protocol="tcp", state="passing"}
         values: 1x40
       - series: rollcall_quorum_dissenting{job="rollcall", instance="d1:8500", check="tcp", service_name="db", daemon="d1", daemon_zone="a", role="owner"}

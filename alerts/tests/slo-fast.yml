@@ -27,6 +27,8 @@ tests:
         values: 0x180 60+60x13 840x105
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x300
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="lax", service_name="web"}
+        values: 1x300
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
         values: 0+60x300
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
@@ -110,6 +112,8 @@ tests:
         values: 0+60x10
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x10
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="lax", service_name="web"}
+        values: 1x10
     alert_rule_test:
       - eval_time: 3m
         alertname: RollcallErrorBudgetBurn

@@ -66,6 +66,8 @@ tests:
       # One is down from 120 to 145, just too short to page, and fails for a minute at 155.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="recovered"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="recovered"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="recovered", protocol="http"}
         values: 0+45x720
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="recovered", protocol="http"}
@@ -77,6 +79,8 @@ tests:
       # It goes into maintenance at 145, so that its share of the hour goes on rising.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="maintained"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="maintained"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="maintained", protocol="http"}
         values: 0+45x580 26130+30x139
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="maintained", protocol="http"}
@@ -90,6 +94,8 @@ tests:
       # It is removed at 145.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="removed"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="removed"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="removed", protocol="http"}
         values: 0+45x580 26130+30x139
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="removed", protocol="http"}
@@ -101,6 +107,8 @@ tests:
       # It is down until 165: one page, which ends within five minutes.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="partial"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="partial"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="partial", protocol="http"}
         values: 0+45x720
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="partial", protocol="http"}
@@ -112,6 +120,8 @@ tests:
       # The others follow from 150 to 160: the page ends before the daemon resolves its own.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="b:8500", check="http", service_name="worse"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="b:8500", check="http", service_name="worse"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="b:8500", check="http", service_name="worse", protocol="http"}
         values: 0+45x720
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="b:8500", check="http", service_name="worse", protocol="http"}
@@ -123,6 +133,8 @@ tests:
       # One of ten is down from 0 to 150: the slower page, which also ends within five minutes.
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="http", service_name="slow"}
         values: 0.99x720
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="http", service_name="slow"}
+        values: 1x720
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="slow", protocol="http"}
         values: 0+150x720
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="http", service_name="slow", protocol="http"}

@@ -24,18 +24,24 @@ tests:
         values: 0+174x40
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web"}
         values: 0.99x40
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web"}
+        values: 1x40
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="burn-6-2", service_name="web", protocol="http"}
         values: 0+3000x40
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="burn-6-2", service_name="web", protocol="http"}
         values: 0+186x40
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-6-2", service_name="web"}
         values: 0.99x40
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-6-2", service_name="web"}
+        values: 1x40
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="burn-14", service_name="web", protocol="http"}
         values: 0+3000x40
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="burn-14", service_name="web", protocol="http"}
         values: 0+420x40
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-14", service_name="web"}
         values: 0.99x40
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-14", service_name="web"}
+        values: 1x40
     alert_rule_test:
       - eval_time: 15m
         alertname: RollcallErrorBudgetBurn
@@ -75,18 +81,24 @@ tests:
         values: 0+87x100
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-2-9", service_name="web"}
         values: 0.99x100
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-2-9", service_name="web"}
+        values: 1x100
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="burn-3-1", service_name="web", protocol="http"}
         values: 0+3000x100
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="burn-3-1", service_name="web", protocol="http"}
         values: 0+93x100
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-3-1", service_name="web"}
         values: 0.99x100
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-3-1", service_name="web"}
+        values: 1x100
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web", protocol="http"}
         values: 0+3000x100
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web", protocol="http"}
         values: 0+174x100
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web"}
         values: 0.99x100
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="burn-5-8", service_name="web"}
+        values: 1x100
     alert_rule_test:
       - eval_time: 60m
         alertname: RollcallErrorBudgetBurn
@@ -126,6 +138,8 @@ tests:
         values: 0+90x250
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x250
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="lax", service_name="web"}
+        values: 1x250
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
         values: 0+6000x250
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="strict", service_name="web", protocol="http"}
@@ -171,12 +185,16 @@ tests:
         values: 0+57x250
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="lax", service_name="web"}
         values: 0.99x250
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="lax", service_name="web"}
+        values: 1x250
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="idle", service_name="web", protocol="http"}
         values: 0x250
       - series: rollcall_check_failing_seconds_total{job="rollcall", instance="a:8500", check="idle", service_name="web", protocol="http"}
         values: 0x250
       - series: rollcall_check_slo_objective_ratio{job="rollcall", instance="a:8500", check="idle", service_name="web"}
         values: 0.99x250
+      - series: rollcall_check_slo_configured{job="rollcall", instance="a:8500", check="idle", service_name="web"}
+        values: 1x250
       # Same id as the first check, another service, no objective: it must not borrow one.
       - series: rollcall_check_observed_seconds_total{job="rollcall", instance="a:8500", check="lax", service_name="shop", protocol="http"}
         values: 0+60x250

@@ -26,6 +26,8 @@ class Span:
     told: dict
     # The seconds between scrapes and between evaluations. 15 costs four times as much.
     steps: tuple = (60,)
+    # Whether the user has set the objective. It is 99 % either way.
+    has_objective: bool = True
 
 
 SPANS = [
@@ -46,6 +48,12 @@ SPANS = [
         "hours-of-partial-outage",
         [(60, WELL), (120, ONE_DOWN), (45, WELL)],
         {"RollcallTargetDown": 1, "RollcallErrorBudgetBurn": 1},
+    ),
+    Span(
+        "hours-of-partial-outage-by-default",
+        [(60, WELL), (120, ONE_DOWN), (45, WELL)],
+        {"RollcallTargetDown": 1},
+        has_objective=False,
     ),
     Span("hours-of-maintenance", [(30, WELL), (120, (MAINTENANCE,) * 3), (45, WELL)], {}),
     Span(
@@ -69,7 +77,7 @@ AUDIBLE = """group by (alertname) (
 )"""
 
 
-def series_of(scrapes, step, is_direct):
+def series_of(scrapes, step, is_direct, has_objective):
     """What the daemon exports, given the states of the targets at each scrape."""
     check = {"job": "rollcall", "instance": "d1", "service_name": "web", "check": "http"}
 
@@ -88,6 +96,8 @@ def series_of(scrapes, step, is_direct):
 
     yield series("up", [1] * len(scrapes), service_name="", check="", protocol="")
     yield series("rollcall_check_slo_objective_ratio", [0.99] * len(scrapes), protocol="")
+    if has_objective:
+        yield series("rollcall_check_slo_configured", [1] * len(scrapes), protocol="")
     yield series("rollcall_check_observed_seconds_total", seconds_in(PASSING, CRITICAL))
     yield series("rollcall_check_failing_seconds_total", seconds_in(CRITICAL))
     for state in (PASSING, CRITICAL, MAINTENANCE, STALE):
@@ -121,7 +131,7 @@ def test_of(span, step, is_direct):
     }
     return {
         "interval": f"{step}s",
-        "input_series": list(series_of(scrapes, step, is_direct)),
+        "input_series": list(series_of(scrapes, step, is_direct, span.has_objective)),
         "promql_expr_test": [question],
     }
 

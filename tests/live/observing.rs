@@ -95,12 +95,14 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         .map(|rule| rule["name"].as_str().unwrap())
         .collect();
     assert!(!recorded.is_empty());
-    // Nothing here is muted, has a dependency, fails different checks or loses its daemon; the drill and
-    // `verdicts` have that.
+    // Nothing here is muted, has a dependency, fails intermittently or different checks, loses its daemon or
+    // goes into maintenance while down; the drill, `verdicts` and alerts/tests have that.
     let absent = [
+        "service:rollcall_intermittent_majority:sum",
         "service:rollcall_withheld:group",
         "check:rollcall_chosen_to_page:group",
         "instance_check:rollcall_critical_unobserved:group",
+        "target:rollcall_closed_by_maintenance:group",
     ];
     for name in recorded.iter().filter(|name| !absent.contains(name)) {
         wait_for(&format!("{name} has data"), SOON, || {
