@@ -34,13 +34,14 @@ route:
       group_interval: 1m
       repeat_interval: 50s
     # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
-    # A service is one page, whichever of its checks fail. The checks of nodes are no service.
+    # Services that fail for a common cause, such as a dead host, have the same `incident`, and
+    # are one page.
     - matchers:
         - alertname="RollcallCheckDown"
         - severity="critical"
-        - service_name!="_node"
+        - incident=~".+"
       receiver: page
-      group_by: [alertname, namespace, service_name]
+      group_by: [alertname, namespace, incident]
       group_wait: 2s
       # In Kubernetes, an alert about a target has the target's namespace. Add one such route
       # for each team. Alerts about nodes and agents have none.
@@ -48,6 +49,15 @@ route:
         - matchers:
             - namespace="shop"
           receiver: team-shop
+    # Any other service is one page, whichever of its checks fail. The checks of nodes are no service.
+    - matchers:
+        - alertname="RollcallCheckDown"
+        - severity="critical"
+        - service_name!="_node"
+      receiver: page
+      group_by: [alertname, namespace, service_name]
+      group_wait: 2s
+      routes: *teams
     - matchers:
         - severity="critical"
       receiver: page

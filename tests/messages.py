@@ -221,6 +221,61 @@ def checks() -> None:
         expect(f"[critical] _node is down (check {check})")
 
 
+def of_incident(incident: str, service: str, check: str = "http", **annotations: str) -> Json:
+    alert = direct(service, **annotations)
+    alert["labels"] |= {"incident": incident, "check": check}
+    # Alertmanager skips `group_wait` for an old alert.
+    alert["startsAt"] = datetime.now(UTC).isoformat()
+    return alert
+
+
+def ended_now(alert: Json) -> Json:
+    return alert | {"endsAt": datetime.now(UTC).isoformat()}
+
+
+def incidents() -> None:
+    """A dead host is one page. A team gets its own part, and another incident its own page."""
+    why = "host 10.0.0.1 does not answer"
+    names = [("auth", "http"), ("auth", "tcp"), ("auth2", "http"), ("mail", "smtp")]
+    host = [of_incident("a1", *name, cause=f"{why}; {name[0]} is down") for name in names]
+    team = of_incident("a1", "cart", cause=why)
+    team["labels"]["namespace"] = "shop"
+    others = [of_incident("b2", service) for service in ("dns", "ntp")]
+    before = len(messages)
+    post([*host, team, *others])
+    listed = [f"{service} (check {check})" for service, check in names]
+    got = expect("[critical] 3 services are down", f"Why: {why}", *listed)
+    require(got["slack"].title == "[critical] 3 services are down", "more in the title")
+    require(why in got["pagerduty"].title, "no cause in PagerDuty's summary")
+    expect("[critical] shop/cart is down (check http)", f"Why: {why}")
+    expect("[critical] 2 services are down", "dns", "ntp")
+    require(len(messages) - before == 9, "not three pages to each service")
+
+    post([ended_now(alert) for alert in host[2:]])
+    expect("[critical] auth is down", "auth (check tcp)", "Resolved since the last message: 2")
+    post([ended_now(alert) for alert in others])
+    expect("[resolved] 2 services were down for ", "dns", "ntp")
+
+    post([of_incident("c3", f"zone-{n:04}") for n in range(1000)])
+    expect("[critical] 1,000 services are down", "and 990 more")
+    post([of_incident("c3", "zone-0000", "tcp")])
+    expect("[critical] 1,001 checks are down", "and 991 more")
+
+
+def intermittent() -> None:
+    why = "about 30 % of the requests to api fail with 500"
+    alert = direct("api", condition="intermittent", cause=why)
+    post([alert])
+    expect("[critical] api fails intermittently (check http)", f"Why: {why}")
+    post([ended(alert, 303)])
+    expect("[resolved] api failed intermittently for 5m3s (check http)", f"Was: {why}")
+
+    post([of_incident("d4", service, condition="intermittent") for service in ("pay", "ship")])
+    expect("[critical] 2 services fail intermittently")
+    post([of_incident("d4", "stock")])
+    expect("[critical] 3 services are failing")
+
+
 def tickets() -> None:
     first, second = direct("db", "db-1"), direct("db", "db-2", reason="timeout", detail="silent")
     first["startsAt"] = (START + timedelta(seconds=30)).isoformat()
@@ -342,7 +397,8 @@ def main() -> int:
         try:
             wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
             require(alertmanager.poll() is None, "Alertmanager does not start")
-            for scene in (page, cause, checks, tickets, rules, sparse, markup, longest, thousands):
+            pages = (page, cause, checks, incidents, intermittent)
+            for scene in (*pages, tickets, rules, sparse, markup, longest, thousands):
                 scene()
             require(not refusals, "\n".join(refusals[:3]))
         except AssertionError as error:
