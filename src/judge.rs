@@ -31,6 +31,7 @@ use crate::model::{Outcome, Status, closed_set};
 
 mod ahead;
 pub(crate) mod canary_analysis;
+pub(crate) mod error_rate;
 pub(crate) mod incident;
 pub mod policy;
 pub(crate) mod quorum;
@@ -48,6 +49,9 @@ pub struct Thresholds {
     failures_before_warning: NonZeroU32,
     failures_before_critical: NonZeroU32,
     counting: Counting,
+    /// Whether the check's objective is the user's, and so a threshold for a page too. It is kept here because
+    /// the released `Definition` cannot gain a field.
+    has_objective: bool,
 }
 
 /// Whose rules apply where rollcall's differ from Consul's.
@@ -83,6 +87,7 @@ impl Thresholds {
             failures_before_warning: warning,
             failures_before_critical: critical,
             counting: Counting::Strict,
+            has_objective: false,
         })
     }
 
@@ -98,6 +103,15 @@ impl Thresholds {
     #[must_use]
     pub const fn as_in_consul(self) -> Self {
         Self { counting: Counting::Consul, ..self }
+    }
+
+    #[must_use]
+    pub(crate) const fn with_objective(self, has_objective: bool) -> Self {
+        Self { has_objective, ..self }
+    }
+
+    pub(crate) const fn has_objective(&self) -> bool {
+        self.has_objective
     }
 
     /// Number of successes in a row before the status is passing.

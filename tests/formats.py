@@ -41,7 +41,8 @@ NTFY, TARGETS, RECEIVERS, DAEMONS = 2586, 8080, 9100, 8500
 TOKEN = "Bearer tk_0123456789"
 FORMATS = ("slack", "teams", "discord", "ntfy", "pagerduty", "template")
 EXTERNAL_URL = "https://rollcall.example.org"
-PATIENCE = 120
+# A pager's end alone takes 90 s.
+PATIENCE = 210
 
 MENTIONS = "<!channel> <@U1> <@&2> @everyone <at>all</at>"
 MARKUP = """[x](http://e.vil) `*_~ "a" \\ {{ 1 }} &amp;"""

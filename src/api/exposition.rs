@@ -98,6 +98,7 @@ const SECTIONS: &[Section] = &[
     Section::Class(&catalogue::CHECK_INTERVAL, class::interval),
     Section::Class(&catalogue::CHECK_TIMEOUT, class::timeout),
     Section::Class(&catalogue::CHECK_SLO, class::slo),
+    Section::Class(&catalogue::CHECK_SLO_CONFIGURED, class::slo_configured),
     Section::Failures(&catalogue::TARGET_FAILING, Failures::targets),
     Section::Failures(&catalogue::INCIDENT_START, Failures::incidents),
     Section::Tail,

@@ -47,6 +47,10 @@ services:
   #       interval: 5s
   #       warning_latency: 500ms
 
+## An outage that is over sooner, such as a restart, is told to nobody. A service can set its own.
+alerting:
+  notify_after: 30s
+
 ## A message in a chat when an outage begins, with its cause, and when it ends. The formats are slack, teams,
 ## discord, ntfy, pagerduty and template. Try it with `rollcall notify test --config FILE`.
 # webhooks:

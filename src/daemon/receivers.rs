@@ -222,10 +222,13 @@ impl Receivers {
     fn announcer(&self, (hook, nth): (&Hook, usize), links: Links, sees_all: bool) -> Announcer {
         let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
         let usual = if is_pager && sees_all { Severity::Critical } else { Severity::Warning };
+        let min_severity = hook.config.min_severity.unwrap_or(usual);
+        let keeps_state = hook.format.as_ref().is_some_and(Format::keeps_state);
         let audience = Audience {
             services: hook.config.services.clone(),
             exempt: kubernetes::PEERS,
-            min_severity: hook.config.min_severity.unwrap_or(usual),
+            min_severity,
+            is_pager: is_pager || (keeps_state && min_severity == Severity::Critical),
             links,
             node: self.node_name.clone(),
             is_partial: !sees_all,

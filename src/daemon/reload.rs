@@ -212,6 +212,7 @@ impl Reloader {
     fn pass_on(&self, config: &Settings) {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.links.store(Arc::new(config.alerting.links()));
+        self.services.set_notify_after(config.alerting.notify_after.get());
         self.services.configure(config.status_page.clone());
     }
 

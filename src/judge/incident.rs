@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 mod cause;
 pub(crate) mod dependencies;
+mod downtime;
 mod grouping;
 mod history;
 mod outages;
@@ -22,15 +23,18 @@ mod standing;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod unsteady;
 
-use self::cause::Fact;
+use self::{cause::Fact, downtime::Downtime};
 pub(crate) use self::{
     cause::list,
     history::{History, RELAPSE},
     page::Page,
     sample::Sample,
     standing::{FailingService, FailingServices},
+    unsteady::Unsteady,
 };
+use super::{error_rate::Errors, service::Counts};
 use crate::model::closed_set;
 
 /// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
@@ -93,6 +97,14 @@ pub(crate) struct Member {
     pub(crate) description: Description,
     #[serde(default)]
     page: Page,
+    #[serde(default)]
+    downtime: Downtime,
+    /// How long it must fail before people are told.
+    #[serde(default)]
+    delay: Millis,
+    /// Its intermittent errors as they were found, so that they go on after a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    errors: Option<Errors>,
 }
 
 /// A service at the worst moment of its latest failure.
@@ -105,7 +117,16 @@ pub(crate) struct Description {
     pub(crate) instances: Vec<ArcStr>,
     /// What one of their probes found.
     pub(crate) detail: String,
+    /// The percentage of intermittent errors, if these were the worst.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) errors: Option<u8>,
     facts: Vec<Fact>,
+}
+
+impl Description {
+    pub(crate) fn counts(&self) -> Counts {
+        Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0))
+    }
 }
 
 /// Something that happened to a service.
@@ -167,7 +188,9 @@ impl Incident {
     /// Ends the part of a service.
     fn end(&mut self, service: &ArcStr, step: Step, now: Millis) {
         if let Some(member) = self.services.get_mut(service) {
-            (member.ended, member.failing, member.page) = (Some(now), 0, Page::NotDue);
+            (member.ended, member.failing, member.errors) = (Some(now), 0, None);
+            member.downtime.follow(false, now);
+            member.set_page(Page::NotDue, now);
             self.note(Entry { at: now, service: service.clone(), step });
         }
     }

@@ -76,7 +76,7 @@ pub(crate) struct Verdict {
     pub(crate) condition: Condition,
     /// Whether somebody is to be woken. A service that is down always pages.
     pub(crate) pages: bool,
-    /// The percentage of instances that should pass and do not, rounded down.
+    /// The percentage of instances that should pass and do not, rounded down, or that of intermittent errors.
     pub(crate) impaired: u8,
 }
 
@@ -90,31 +90,49 @@ impl Verdict {
 
 /// Numbers of instances by their state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Counts([u32; State::COUNT]);
+pub(crate) struct Counts {
+    states: [u32; State::COUNT],
+    /// The percentage of intermittent errors at those that serve; zero unless `error_rate` has found them.
+    errors: u8,
+}
 
 impl Counts {
     /// Of `total` instances, those that are not `failing` pass.
     pub(crate) fn failing_of(failing: usize, total: usize) -> Self {
         let (mut counts, small) = (Self::default(), |n| u32::try_from(n).unwrap_or(u32::MAX));
-        counts.0[State::Critical as usize] = small(failing);
-        counts.0[State::Passing as usize] = small(total.saturating_sub(failing));
+        counts.states[State::Critical as usize] = small(failing);
+        counts.states[State::Passing as usize] = small(total.saturating_sub(failing));
         counts
     }
 
     pub(crate) const fn count(&mut self, state: State) {
-        self.0[state as usize] += 1;
+        self.states[state as usize] += 1;
+    }
+
+    pub(crate) const fn with_errors(self, percent: u8) -> Self {
+        Self { errors: percent, ..self }
+    }
+
+    /// The percentage of intermittent errors, if it pages only for them.
+    pub(crate) fn errors(&self) -> Option<u8> {
+        (self.errors > 0 && !self.with_errors(0).pages()).then_some(self.errors)
     }
 
     /// The counts if all instances in these states turned out to be in another.
     pub(crate) fn assuming(mut self, states: &[State], to: State) -> Self {
         for state in states {
-            self.0[to as usize] += std::mem::take(&mut self.0[*state as usize]);
+            self.states[to as usize] += std::mem::take(&mut self.states[*state as usize]);
         }
         self
     }
 
     pub(crate) fn serving(&self) -> usize {
         self.sum(&[State::Passing, State::Warning])
+    }
+
+    /// Those that serve, and those of which that is likely.
+    pub(crate) fn may_serve(&self) -> usize {
+        self.serving() + self.sum(&[State::Pending, State::Stale])
     }
 
     pub(crate) fn failing(&self) -> usize {
@@ -130,22 +148,21 @@ impl Counts {
         self.serving() + self.failing() + self.without_result()
     }
 
-    /// Whether more instances fail than serve or may serve.
+    /// Whether more instances fail than serve or may serve, or there are intermittent errors.
     pub(crate) fn pages(&self) -> bool {
         self.pages_without(0)
     }
 
     /// Whether it would page if so many of the failing instances served.
     pub(crate) fn pages_without(&self, recovered: usize) -> bool {
-        let may_serve = self.serving() + self.sum(&[State::Pending, State::Stale]);
-        self.failing().saturating_sub(recovered) > may_serve + recovered
+        self.errors > 0 || self.failing().saturating_sub(recovered) > self.may_serve() + recovered
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
         let bad = self.sum(&[State::Warning, State::Stale, State::Inconclusive, State::Critical]);
         let (serves, pages) = (self.serving() > 0, self.pages());
         let condition = match (serves, pages) {
-            (true, _) if bad == 0 => Condition::Up,
+            (true, false) if bad == 0 => Condition::Up,
             (true, _) => Condition::Degraded,
             (false, true) => Condition::Down,
             _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
@@ -155,7 +172,8 @@ impl Counts {
             (false, false) => Condition::Unknown,
         };
         let impaired = bad * 100 / (bad + self.sum(&[State::Passing])).max(1);
-        Verdict { condition, pages, impaired: u8::try_from(impaired).unwrap_or(100) }
+        let impaired = u8::try_from(impaired).unwrap_or(100).max(self.errors);
+        Verdict { condition, pages, impaired }
     }
 
     /// The verdict for the public, who count the same instances as `public`. An announced window may hide
@@ -168,7 +186,7 @@ impl Counts {
     }
 
     pub(crate) fn sum(&self, states: &[State]) -> usize {
-        states.iter().map(|state| self.0[*state as usize] as usize).sum()
+        states.iter().map(|state| self.states[*state as usize] as usize).sum()
     }
 }
 
@@ -176,7 +194,8 @@ impl Add for Counts {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self(std::array::from_fn(|at| self.0[at] + other.0[at]))
+        let states = std::array::from_fn(|at| self.states[at] + other.states[at]);
+        Self { states, errors: self.errors.max(other.errors) }
     }
 }
 
@@ -232,6 +251,14 @@ mod tests {
     }
 
     #[test]
+    fn intermittent_errors_page_and_are_no_downtime() {
+        let erring = counts("passing passing passing").with_errors(30);
+        assert_eq!(erring.verdict(), Verdict { condition: Degraded, pages: true, impaired: 30 });
+        assert_eq!(erring.errors(), Some(30));
+        assert_eq!(counts("passing critical critical").with_errors(30).errors(), None);
+    }
+
+    #[test]
     fn a_window_over_the_instances_that_serve_does_not_take_the_service_down() {
         let public = counts("maintenance maintenance critical");
         let reads = |states| counts(states).public_verdict(&public).condition;
@@ -242,7 +269,7 @@ mod tests {
     proptest! {
         #[test]
         fn what_the_public_reads_as_down_pages(own: [u8; 8], public: [u8; 8]) {
-            let [own, public] = [own, public].map(|all| Counts(all.map(|n| u32::from(n % 3))));
+            let [own, public] = [own, public].map(|all| Counts { states: all.map(|n| u32::from(n % 3)), errors: 0 });
             let verdict = own.public_verdict(&public);
             prop_assert!(verdict.condition != Down || own.verdict().pages);
         }

@@ -16,6 +16,7 @@ pub mod checkpoint;
 mod command;
 mod dirty;
 pub(crate) mod discovered;
+mod errors;
 pub(crate) mod grace;
 mod instances;
 mod merge;

@@ -20,7 +20,7 @@ use tracing::warn;
 pub(crate) mod rechecks;
 
 use crate::{
-    judge::incident::{FailingServices, History, Sample, dependencies::Problem},
+    judge::incident::{FailingServices, History, Sample, Unsteady, dependencies::Problem},
     model::clock,
     monitor::mutes::Mutes,
     runtime::{
@@ -30,8 +30,9 @@ use crate::{
     },
 };
 
-/// How often services are sampled without a change, with and without incidents. Incidents also change with
-/// time, and results grow stale.
+/// How often services are sampled without a change. Delays end and incidents change with time, and results
+/// grow stale.
+const WHILE_DELAYED: Duration = Duration::from_secs(1);
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
 
@@ -49,9 +50,11 @@ fn file(directory: &Path) -> StateFile {
 
 /// The incidents at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a sample")]
 pub(crate) struct IncidentState {
     pub(crate) history: Arc<History>,
     pub(crate) standings: Arc<FailingServices>,
+    pub(crate) unsteady: Arc<Unsteady>,
     pub(crate) problems: Vec<Problem>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
     pub(crate) is_starting: bool,
@@ -59,6 +62,8 @@ pub(crate) struct IncidentState {
     pub(crate) is_stale: bool,
     /// Whether it comes from a sample, so that a new failure is going to show in a moment.
     pub(crate) is_sampled: bool,
+    /// Whether outages must last a while before people are told, unless their services say otherwise.
+    pub(crate) has_delay: bool,
 }
 
 impl IncidentState {
@@ -68,7 +73,9 @@ impl IncidentState {
         if self.standings.values().any(|it| it.is_unsettled || !it.awaited_dependencies.is_empty())
         {
             Duration::ZERO
-        } else if self.history.is_active() {
+        } else if self.standings.values().any(|it| it.is_delayed) {
+            WHILE_DELAYED
+        } else if self.history.is_active() || !self.unsteady.starting.is_empty() {
             WHILE_ACTIVE
         } else {
             AT_REST
@@ -121,7 +128,7 @@ impl Incidents {
         is_stale: bool,
         metrics: &IncidentMetrics,
     ) {
-        let last = self.present();
+        let (last, has_delay) = (self.present(), sample.delay > 0);
         let mut history = History::clone(&last.history);
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
@@ -144,10 +151,12 @@ impl Incidents {
         self.publish(IncidentState {
             history,
             standings: findings.standings.into(),
+            unsteady: findings.unsteady.into(),
             problems,
             is_starting,
             is_stale,
             is_sampled: true,
+            has_delay,
         });
     }
 

@@ -14,12 +14,20 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 mod local;
+mod newcomers;
 pub(crate) mod population;
+mod sampler;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::local::{Held, Local};
-use self::population::Population;
+pub(crate) use self::{
+    local::{Held, Local},
+    sampler::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
+};
+use self::{
+    population::Population,
+    sampler::{Sampler, Setting},
+};
 use super::{
     availability::Availability,
     incidents::Incidents,
@@ -31,6 +39,7 @@ use crate::{
     model::{
         ServiceName,
         clock::{self, Timestamp},
+        sync::Mutex,
     },
     runtime::{metrics::incidents::IncidentMetrics, tasks::blocking},
 };
@@ -72,6 +81,8 @@ pub(crate) struct Services {
     sampled: ArcSwap<Sampled>,
     pub(crate) availability: Availability,
     pub(crate) status_page: status_page::State,
+    sampler: Mutex<Sampler>,
+    notify_after: Mutex<Duration>,
     woken: Notify,
 }
 
@@ -92,6 +103,11 @@ impl Services {
 
     pub(crate) fn configure(&self, status_page: StatusPage) {
         self.status_page.update(Some(Arc::new(status_page)), self, clock::now());
+    }
+
+    /// Sets how long an outage must last before people are told, unless its service says otherwise.
+    pub(crate) fn set_notify_after(&self, delay: Duration) {
+        *self.notify_after.lock() = delay;
     }
 
     /// Continues from the files in a data directory.
@@ -152,7 +168,13 @@ impl Services {
         metrics: &IncidentMetrics,
     ) {
         let is_stale = population.is_stale();
-        let (sampled, failures) = population::sample(population, &self.windows(incidents));
+        let setting = Setting {
+            windows: &self.windows(incidents),
+            history: &incidents.present().history,
+            notify_after: *self.notify_after.lock(),
+            now: clock::now().millis(),
+        };
+        let (sampled, failures) = self.sampler.lock().take(population, setting);
         self.sampled.store(Arc::new(sampled));
         incidents.update(failures, is_starting, is_stale, metrics);
     }

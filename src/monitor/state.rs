@@ -20,6 +20,7 @@ use crate::{
 
 mod attempts;
 mod class;
+mod errors;
 mod lifetimes;
 mod sample;
 #[cfg(test)]

@@ -50,7 +50,6 @@ use self::{
 };
 use super::observed::{Observed, Snapshot};
 use crate::{
-    judge::incident::FailingServices,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
@@ -112,7 +111,7 @@ struct Triggers {
     review: Interval,
     incidents: watch::Receiver<Arc<IncidentState>>,
     /// As they were at the last change.
-    standings: Arc<FailingServices>,
+    seen: Arc<IncidentState>,
 }
 
 impl Triggers {
@@ -122,15 +121,19 @@ impl Triggers {
         for ticks in [&mut resend, &mut review] {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         }
-        Self { events, resend, review, incidents: incidents.changes(), standings: Arc::default() }
+        Self { events, resend, review, incidents: incidents.changes(), seen: Arc::default() }
     }
 
-    /// The failing services that stand otherwise than at the last call.
+    /// The services that stand otherwise than at the last call.
     fn changed_standings(&mut self) -> Vec<ServiceName> {
-        let now = Arc::clone(&self.incidents.borrow_and_update().standings);
-        let before = std::mem::replace(&mut self.standings, now);
-        let changed = self.standings.iter().filter(|(name, now)| before.get(*name) != Some(now));
-        changed.filter_map(|(name, _)| name.parse().ok()).collect()
+        let now = Arc::clone(&self.incidents.borrow_and_update());
+        let before = std::mem::replace(&mut self.seen, Arc::clone(&now));
+        let changed =
+            now.standings.iter().filter(|(name, it)| before.standings.get(*name) != Some(it));
+        let ended = before.standings.keys().filter(|name| !now.standings.contains_key(*name));
+        let released = before.unsteady.paged.difference(&now.unsteady.paged);
+        let all = changed.map(|(name, _)| name).chain(ended).chain(released);
+        all.filter_map(|name| name.parse().ok()).collect()
     }
 }
 
@@ -350,8 +353,11 @@ impl Alerter {
             let (paged, graces) =
                 (ledger.paged_checks(&service), self.observed.check_table.graces());
             let (instances, shared) = (&instances[..], &shared[..]);
-            let seen =
-                Service { instances, shared, snapshot: &snapshot, doubts, graces, paged: &paged };
+            let present = self.incidents.present();
+            let standing = present.standings.get(service.as_str());
+            let errors = standing.and_then(|it| it.erring_check.as_deref().zip(it.counts.errors()));
+            let (snapshot, paged) = (&snapshot, &paged[..]);
+            let seen = Service { instances, shared, snapshot, doubts, graces, paged, errors };
             let mut hold = None;
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = self.rules.evaluate(seen, recovered, now);

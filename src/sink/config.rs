@@ -20,6 +20,7 @@ use crate::{
         error::with_causes,
         section::{Flaw, Section},
     },
+    monitor::services::MAX_NOTIFY_AFTER,
     outbound::http::{
         Destination,
         headers::{self, Headers},
@@ -30,7 +31,7 @@ use crate::{
     },
 };
 
-/// How alerts are sent to `alertmanagers`. See [Alerts](alerts.md).
+/// When people are told, and how alerts are sent to `alertmanagers`. See [Alerts](alerts.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Alerting")]
@@ -41,6 +42,9 @@ pub(crate) struct AlertingConfig {
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, unless `kubernetes.enabled` is.
     pub(crate) check_down: Option<bool>,
+    /// How long an outage must last before chats, pagers and alerts [tell of it](concepts.md#short-outages), at
+    /// most 1d. A service can set its own.
+    pub(crate) notify_after: Period,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
     /// heard of for four such intervals, or [later](alerts.md#when-a-daemon-dies) if
     /// that would hide its daemon's death.
@@ -61,6 +65,7 @@ impl Default for AlertingConfig {
         Self {
             labels: BTreeMap::new(),
             check_down: None,
+            notify_after: Period::from_secs(0),
             resend_interval: Period::from_secs(60),
             external_url: None,
             runbook_base: "docs/runbooks".to_owned(),
@@ -258,6 +263,7 @@ impl Section for AlertingConfig {
         let is_link = |url: &String| url::Url::parse(url).is_ok_and(|url| url.has_host());
         let resends = Duration::from_secs(1)..=Duration::from_secs(3600);
         let rules = [
+            ("notify_after", self.notify_after.get() <= MAX_NOTIFY_AFTER, "at most 1d"),
             ("resend_interval", resends.contains(&self.resend_interval.get()), "between 1s and 1h"),
             (
                 "external_url",

@@ -201,3 +201,26 @@ fn wrong_dependencies_in_the_file_are_reported() {
     let (is_valid, said) = validated(folder.path(), "depends_on: [redis, registered-later]", "");
     assert!(is_valid && !said.contains("registered-later"), "{said}");
 }
+
+#[test]
+fn the_rules_learn_of_delays_and_of_the_objectives_that_are_set() {
+    let (folder, target) = (tempfile::tempdir().unwrap(), Web::start());
+    let check = format!("http: 'http://{}/', interval: 500ms, timeout: 450ms", target.address);
+    let text = format!(
+        "alerting: {{ notify_after: 1h }}
+services:
+  - {{ name: a, checks: [{{ {check}, slo_objective: 99% }}] }}
+  - {{ name: b, checks: [{{ {check} }}], notify_after: 0s }}
+"
+    );
+    let config = folder.path().join("rollcall.yml");
+    fs::write(&config, text).unwrap();
+    target.answers(503);
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    wait_for("both fail", || incidents(&daemon).len() == 2);
+    let of_both = |family: &str| {
+        ["a", "b"].map(|name| daemon.metric(&format!("{family}service_name=\"{name}\"}}")))
+    };
+    assert_eq!(of_both("rollcall_service_delayed{"), [Some(1.0), None]);
+    assert_eq!(of_both("rollcall_check_slo_configured{check=\"http\","), [Some(1.0), None]);
+}

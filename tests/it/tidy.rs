@@ -317,6 +317,7 @@ fn family_of(name: &str) -> &str {
 fn metric_names_are_in_step() {
     let families = catalogue::ALL
         .iter()
+        .chain(catalogue::OBJECTIVES)
         .chain(catalogue::FAILURES)
         .chain(catalogue::KUBERNETES)
         .chain(catalogue::OUTBOUND)

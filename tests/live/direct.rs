@@ -9,7 +9,7 @@ use crate::{
     dashboards,
     http::{encode, get_json},
     monitoring::{self, rewrite, shipped},
-    rig::{empty_folder, free_ports, wait_for, wait_until},
+    rig::{PAGE_HOLD, empty_folder, free_ports, wait_for, wait_until},
     sink::Sink,
     support::{
         daemon::{Daemon, Launcher},
@@ -117,7 +117,7 @@ services:\n{}",
     let mut expected = Vec::new();
     let mut hear = |line: &str| {
         expected.push(line.to_owned());
-        wait_for(line, SOON, || {
+        wait_for(line, PAGE_HOLD + SOON, || {
             let heard = outages(&sink);
             if heard.len() >= expected.len() { Ok(()) } else { Err(format!("{heard:?}")) }
         });

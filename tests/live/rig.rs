@@ -21,6 +21,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// nothing unless something is wrong.
 pub(crate) const SOON: Duration = Duration::from_secs(60);
 
+/// How long a page outlasts its outage.
+pub(crate) const PAGE_HOLD: Duration = Duration::from_secs(90);
+
 /// What was proved so far, and what was not.
 #[derive(Debug)]
 pub(crate) struct Proofs {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use self::rig::{LEASE, Rig, relay, sum};
 use crate::{
-    rig::{SOON, run, wait_for, wait_until, words},
+    rig::{PAGE_HOLD, SOON, run, wait_for, wait_until, words},
     support::daemon::program,
 };
 
@@ -262,7 +262,7 @@ fn the_guard_counts_all_daemons_on_etcd() {
     assert_eq!(state(), (6, 0, 13, 1), "{:?}", rig.alerts());
     rig.world().down.clear();
     rig.expect(|rig| rig.failing("web"), &[]);
-    wait_for("every alert ends, once", SOON, || {
+    wait_for("every alert ends, once", PAGE_HOLD + SOON, || {
         let alerts = rig.alerts();
         if alerts.len() == 26 { Ok(()) } else { Err(format!("{alerts:?}")) }
     });

@@ -36,6 +36,7 @@ pub(super) struct Row {
     interval: Duration,
     timeout: Duration,
     slo: f64,
+    is_slo_configured: bool,
     states: [u64; Status::COUNT],
     stale: u64,
     /// Read once, so that both are of the same moment however slowly the scrape is taken.
@@ -52,6 +53,7 @@ impl Row {
             interval: Duration::ZERO,
             timeout: Duration::ZERO,
             slo: 0.0,
+            is_slo_configured: false,
             states: [0; Status::COUNT],
             stale: 0,
             times: check.class.slot.time.read(),
@@ -63,6 +65,7 @@ impl Row {
         self.interval = self.interval.max(definition.schedule.interval);
         self.timeout = self.timeout.max(definition.schedule.timeout);
         self.slo = self.slo.max(definition.slo_objective);
+        self.is_slo_configured |= definition.thresholds.has_objective();
         match check.slot.current_status() {
             Some(status) => self.states[status.index()] += 1,
             None => self.stale += 1,
@@ -210,11 +213,21 @@ pub(super) fn timeout(out: &mut Out, row: &Row) {
 }
 
 pub(super) fn slo(out: &mut Out, row: &Row) {
+    of_objective(out, row, Value::Number(row.slo));
+}
+
+pub(super) fn slo_configured(out: &mut Out, row: &Row) {
+    if row.is_slo_configured {
+        of_objective(out, row, Value::Count(1));
+    }
+}
+
+fn of_objective(out: &mut Out, row: &Row, value: Value) {
     if row.is_first {
         let mut labels = String::new();
         push_label(&mut labels, "check", row.example.definition.id.as_str());
         push_label(&mut labels, "service_name", row.example.service.as_str());
         discovered::push_labels(&mut labels, &row.example.meta, discovered::CLASS_LABELS);
-        out.plain(&labels, Value::Number(row.slo));
+        out.plain(&labels, value);
     }
 }

@@ -4,9 +4,11 @@
 
 use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
+use arcstr::ArcStr;
+
 use super::target::Targets;
 use crate::{
-    judge::incident::{FailingServices, Incident, list},
+    judge::incident::{FailingServices, Incident, Unsteady, list},
     model::{Outcome, Status, clock::Timestamp},
     monitor::{checks::Check, incidents::IncidentState},
     runtime::metrics::{
@@ -43,6 +45,7 @@ pub(super) struct Failures {
     targets: Vec<Line>,
     incidents: Vec<Line>,
     services: Arc<FailingServices>,
+    unsteady: Arc<Unsteady>,
     links: Arc<Links>,
 }
 
@@ -56,6 +59,7 @@ impl Failures {
             targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
             incidents: open(present.history.incidents()),
             services: Arc::clone(&present.standings),
+            unsteady: Arc::clone(&present.unsteady),
             links,
         }
     }
@@ -72,7 +76,10 @@ impl Failures {
     pub(super) fn write_services(&self, to: &mut Writer) {
         let (own, following): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|it| it.1.follows.is_none());
-        let causes = own.iter().chain(&following).take(MAX_CAUSES).map(|(name, it)| {
+        let intermittent = &self.unsteady.intermittent;
+        let between_crashes = intermittent.iter().filter(|it| !self.services.contains_key(it.0));
+        let all = own.into_iter().chain(between_crashes).chain(following.iter().copied());
+        let causes = all.take(MAX_CAUSES).map(|(name, it)| {
             let cause = it.brief.chars().take(MAX_RULES_CAUSE).collect();
             let link = self.links.service(name).unwrap_or_default();
             let seconds = it.since.unsigned_abs() / 1000;
@@ -83,8 +90,12 @@ impl Failures {
             Some(vec![name.to_string(), it.follows.as_ref()?.to_string()])
         });
         write(to, &catalogue::SERVICE_FOLLOWS, pairs.map(|pair| (pair, 1)));
+        let flag = |(name, _): (&ArcStr, _)| (vec![name.to_string()], 1);
         let muted = self.services.iter().filter(|(_, it)| it.is_muted);
-        write(to, &catalogue::SERVICE_MUTED, muted.map(|(name, _)| (vec![name.to_string()], 1)));
+        write(to, &catalogue::SERVICE_MUTED, muted.map(flag));
+        let delayed = self.services.iter().filter(|(_, it)| it.is_delayed);
+        write(to, &catalogue::SERVICE_DELAYED, delayed.map(flag));
+        write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.iter().map(flag));
     }
 }
 

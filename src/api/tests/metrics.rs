@@ -108,13 +108,14 @@ async fn each_service_has_its_instances_counted_once_and_the_node_has_not() {
         "web web-3 http http://10.0.0.3/",
     ])
     .await;
+    rig.pass("web-1");
     rig.fail("web-1");
     rig.fail("web-3");
     rig.sample();
     let body = rig.get("/metrics").await.body;
     let lines = body.lines().filter_map(|line| line.strip_prefix("rollcall_service_instances"));
-    let expected =
-        [r#"{service_name="web",state="pending"} 1"#, r#"{service_name="web",state="critical"} 2"#];
+    let expected = ["pending", "starting", "critical"]
+        .map(|it| format!(r#"{{service_name="web",state="{it}"}} 1"#));
     assert_eq!(lines.collect::<Vec<_>>(), expected);
 }
 
@@ -290,6 +291,8 @@ async fn time_is_counted_up_to_the_scrape_and_without_per_target_series() {
 #[tokio::test]
 async fn a_failure_has_its_start_reason_and_cause_while_it_lasts() {
     let rig = busy().await;
+    rig.pass("web-2");
+    rig.fail("web-2");
     rig.sample();
     let since = rig.check("web-2").slot.read().changed.unwrap().seconds();
     let shown = async |family: &Family| -> Vec<String> {

@@ -82,6 +82,9 @@ async fn an_incident_keeps_its_cause_and_its_timeline_after_its_end() {
 async fn an_incident_unfolds_into_the_instances_that_fail_now() {
     let instances = [1, 2, 3].map(|n| format!("api api-{n} http http://10.0.0.{n}/"));
     let rig = Rig::new(&instances.each_ref().map(String::as_str)).await;
+    for id in ["api-1", "api-2", "api-3"] {
+        rig.pass(id);
+    }
     rig.fail("api-1");
     rig.fail("api-2");
     rig.sample();

@@ -25,6 +25,7 @@ async fn outage() -> Rig {
     .await;
     for (passing, critical) in [("api-1", "shop-2"), ("shop-1", "zoo-1")] {
         rig.pass(passing);
+        rig.pass(critical);
         rig.fail(critical);
     }
     rig.sample_without_incidents();
@@ -303,7 +304,7 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
 }
 
 #[tokio::test]
-async fn a_check_that_stays_unknown_is_nowhere_shown_as_up() {
+async fn pages_do_not_show_checks_without_results_as_up_and_the_api_marks_them_stale() {
     use crate::monitor::checks::grace::Grace;
     let rig = Rig::new(&[
         "api api-1 http http://10.0.0.1/",

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::slots::{Assignment, Holder, SLOTS, Slot};
 use crate::{
-    judge::quorum::Vote,
+    judge::{error_rate::Errors, quorum::Vote},
     outbound::etcd::{Update, pb},
 };
 
@@ -55,6 +55,10 @@ impl Keys {
 
     pub(super) fn votes(&self, slot: Slot, voter: &str) -> String {
         format!("{}votes/{slot}/{voter}", self.0)
+    }
+
+    pub(super) fn errors(&self, daemon: &str) -> String {
+        format!("{}errors/{daemon}", self.0)
     }
 
     pub(super) fn candidate(&self, election: &str, daemon: &str) -> String {
@@ -148,6 +152,13 @@ pub(super) struct Ballot {
     pub(super) reason: ArcStr,
 }
 
+/// The intermittent errors that a daemon has found in its own probes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Found {
+    pub(super) errors: Vec<Errors>,
+}
+
 /// A daemon in an election.
 #[derive(Debug)]
 pub(super) struct Candidate {
@@ -197,6 +208,9 @@ pub(super) struct Board {
     pub(super) assignment: Assignment,
     /// By `ELECTION/DAEMON`.
     pub(super) candidates: BTreeMap<ArcStr, Candidate>,
+    /// By daemon, and the version at which they last changed.
+    pub(super) errors: BTreeMap<ArcStr, Found>,
+    pub(super) errors_changed: u64,
     slots: Vec<Entry>,
 }
 
@@ -211,6 +225,8 @@ impl Default for Board {
             daemons: BTreeMap::new(),
             assignment: Assignment::default(),
             candidates: BTreeMap::new(),
+            errors: BTreeMap::new(),
+            errors_changed: 0,
             slots: (0..SLOTS).map(|_| Entry::default()).collect(),
         }
     }
@@ -249,7 +265,12 @@ impl Board {
         self.version = version;
         let is_news = match update {
             Update::Listed(listing) => {
-                *self = Self { version, daemons_changed: version, ..Self::default() };
+                *self = Self {
+                    version,
+                    daemons_changed: version,
+                    errors_changed: version,
+                    ..Self::default()
+                };
                 (self.is_listed, self.is_current, self.revision) = (true, true, listing.revision);
                 self.slots.iter_mut().for_each(|entry| entry.changed = version);
                 for kv in &listing.kvs {
@@ -291,6 +312,11 @@ impl Board {
         if kind == "candidates" {
             let new = || Candidate { lease, proclamation: decode(kv), since: kv.create_revision };
             put(&mut self.candidates, rest, exists.then(new));
+            return Some(());
+        }
+        if kind == "errors" {
+            self.errors_changed = self.version;
+            put(&mut self.errors, rest, exists.then(|| decode(kv)));
             return Some(());
         }
         let (slot, daemon) = rest.split_once('/').unwrap_or((rest, ""));

@@ -5,6 +5,7 @@
 //!
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
+//! - Each daemon tests its own probes for intermittent errors, and puts what it finds on the board.
 //! - The checks of a node are no service. They count for each instance on it.
 //! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
@@ -26,22 +27,28 @@ use tokio::time::Instant;
 mod own;
 
 use self::own::{Overlay, Pass};
-use super::{SharedChecks, slots::Slot, subject};
+use super::{
+    SharedChecks,
+    board::{Found, encode},
+    slots::Slot,
+    subject,
+};
 use crate::{
     agent::NODE_MAINTENANCE,
     judge::{
         self,
+        error_rate::Errors,
         incident::{Millis, sample::Failure},
         service::State,
     },
-    model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, sync::Mutex},
+    model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex},
     monitor::{
         checks::Changes,
         cluster::ClusterChecks as _,
         services::population::{Population, Subject},
     },
     probe::http::reported_components,
-    store::{CheckRef, Checked, Tables},
+    store::{CheckRef, Checked, Tables, folded},
 };
 
 /// The catalog does not say when a check last passed. This long ago is assumed.
@@ -49,6 +56,9 @@ const PASSED_AGO: Millis = 30_000;
 
 /// How long a daemon that starts waits for the catalog, so that it names incidents as the others do.
 const FIRST_READ: Duration = Duration::from_secs(5);
+
+/// Most checks whose errors a daemon shares.
+const MAX_ERRORS: usize = 200;
 
 /// The instances in a mirror of etcd.
 #[derive(Debug)]
@@ -58,6 +68,8 @@ pub(crate) struct Catalog {
     seen: AtomicU64,
     /// Those of the check table since then.
     changes: Mutex<Changes>,
+    /// The version of the board's errors at the last look.
+    errors_seen: AtomicU64,
     overlay: Mutex<Overlay>,
     started: Instant,
 }
@@ -71,6 +83,7 @@ impl Catalog {
             changes: Mutex::new(shared.context.check_table.changes()),
             shared,
             seen: AtomicU64::new(u64::MAX),
+            errors_seen: AtomicU64::new(0),
             overlay: Mutex::default(),
             started: Instant::now(),
         }
@@ -117,14 +130,38 @@ impl Population for Catalog {
     }
 
     fn has_changed(&self) -> bool {
-        let is_overlaid = self.is_stale() || self.overlay.lock().is_anywhere();
         self.shared.index() != self.seen.load(Relaxed)
-            || (is_overlaid && self.changes.lock().are_there())
+            || self.changes.lock().are_there()
+            || self.shared.board.borrow().errors_changed != self.errors_seen.load(Relaxed)
+    }
+
+    fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
+        let context = &self.shared.context;
+        let mut all = context.check_table.errors(earlier);
+        let found = all.iter().filter(|it| it.percent > 0).take(MAX_ERRORS);
+        // Without what changes with every failure, since each change is a write.
+        let steady = found.map(|it| Errors {
+            last_failed: it.last_failed - it.last_failed % 10_000,
+            detail: ArcStr::new(),
+            ..it.clone()
+        });
+        let own = Some(Found { errors: steady.collect() }).filter(|it| !it.errors.is_empty());
+        self.shared.announcer.set(context.keys.errors(&context.name), own.as_ref().map(encode));
+        let board = self.shared.board.borrow();
+        self.errors_seen.store(board.errors_changed, Relaxed);
+        let others = board.errors.iter().filter(|(daemon, _)| **daemon != context.name);
+        all.extend(others.flat_map(|(_, found)| found.errors.iter().cloned()));
+        all
     }
 
     fn is_stale(&self) -> bool {
         self.shared.is_stale() || self.shared.catalog.is_blank()
     }
+}
+
+/// See [`Subject::key`].
+fn key(node: &str, instance: &str) -> u64 {
+    hash::check(&folded(node), instance)
 }
 
 /// The host and the node of an instance.
@@ -196,6 +233,10 @@ impl Listed<'_> {
 impl Subject for Listed<'_> {
     fn service(&self) -> ArcStr {
         self.instance.row.name.clone()
+    }
+
+    fn key(&self) -> u64 {
+        key(&self.instance.row.node, &self.instance.row.id)
     }
 
     fn meta(&self) -> &Pairs {

@@ -149,7 +149,7 @@ pub(crate) struct CheckEntry {
     /// one failure in a row is needed for critical.
     pub(crate) tripwire: Option<bool>,
     /// The share of time in which the check should succeed, for the error budget. Between 0 and 1,
-    /// written as `99%` or 0.99. Default: 0.99.
+    /// written as `99%` or 0.99. Burning the budget pages only if this is set. Default: 0.99.
     pub(crate) slo_objective: Option<Objective>,
     /// Confirms that an interval below one second is intended, which turns off the warning about
     /// it. Default: false.
@@ -284,7 +284,7 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, common: Common<'_>) ->
         notes: merged.notes.as_deref().map(Into::into),
         probe: Arc::new(probe),
         schedule,
-        thresholds,
+        thresholds: thresholds.with_objective(merged.slo_objective.is_some()),
         initial: Verdict::Unknown,
         slo_objective: merged.slo_objective.map_or(Definition::DEFAULT_OBJECTIVE, Objective::get),
     };

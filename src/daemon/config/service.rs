@@ -23,8 +23,11 @@ use super::{
 pub use crate::compat::file::{Endpointed, Service};
 use crate::{
     agent::FileDefinitions,
-    model::{CheckId, InstanceId, ServiceName, compact::Pairs, limits},
-    monitor::checks::{CheckSpec, Instance, Registration},
+    model::{CheckId, InstanceId, ServiceName, compact::Pairs, duration::Period, limits},
+    monitor::{
+        checks::{CheckSpec, Instance, Registration},
+        services::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
+    },
     probe::Endpoint,
 };
 
@@ -49,6 +52,10 @@ pub(crate) struct ServiceEntry {
     /// service belong to its [incident](incidents.md#dependencies).
     #[serde(default)]
     pub(crate) depends_on: Vec<ServiceNameText>,
+    /// How long an outage of this service must last before [people are told](concepts.md#short-outages), at most
+    /// 1d. Default: `alerting.notify_after`.
+    #[serde(default)]
+    pub(crate) notify_after: Option<Period>,
     /// The instances of the service. Default: one for each host and port that its checks name.
     #[serde(default)]
     #[schemars(with = "Vec<WrittenInstance>")]
@@ -236,6 +243,7 @@ pub(super) fn service(
     let name_place =
         reader.place(&node.get("name").map_or_else(|| head(&node), |n| n.span.clone()));
     let declared = node.get("depends_on").map(|list| reader.place(&list.span));
+    let delayed = node.get(NOTIFY_AFTER).map(|delay| reader.place(&delay.span));
     let service = reader.read::<ServiceEntry>(node);
     let mut checks = read_checks(reader, &checks, common);
     let has_target = |defined: &mut Defined| instances.is_empty() && defined.target.host.is_some();
@@ -244,6 +252,9 @@ pub(super) fn service(
     let mut service = service.map(|reading| reading.value);
     if let (Some(service), Some(at)) = (&mut service, declared) {
         roll.dependencies.read(reader, service, at);
+    }
+    if let (Some(service), Some(at)) = (&mut service, delayed) {
+        read_delay(reader, service, at);
     }
     let name = service.as_ref().map(|service| service.name.get().clone());
     if let Some(name) = &name {
@@ -275,6 +286,19 @@ pub(super) fn service(
         template.instance(reader, roll, node);
     }
     implied::instances(reader, roll, &template, aimed);
+}
+
+/// Adds the `notify_after` of a service to its metadata, from which the running daemon reads it.
+fn read_delay(reader: &mut Reader<'_>, service: &mut ServiceEntry, at: Location) {
+    let Some(delay) = service.notify_after else { return };
+    let problem = if delay.get() > MAX_NOTIFY_AFTER {
+        Problem::error("`notify_after` must be at most 1d")
+    } else if service.meta.insert(NOTIFY_AFTER.to_owned(), delay.to_string()).is_some() {
+        Problem::error("`notify_after` is also a key of `meta`").help("remove one of them")
+    } else {
+        return;
+    };
+    reader.report(problem.at(at, "set here"));
 }
 
 /// Checks with unique ids.

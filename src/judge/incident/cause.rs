@@ -12,7 +12,7 @@ use super::{
     Description, Incident, Member,
     sample::{Failing, KEYS},
 };
-use crate::judge::service::Counts;
+use crate::judge::{error_rate::Errors, service::Counts};
 use crate::model::{Reason, closed_set};
 
 /// Most statements of a cause.
@@ -67,13 +67,25 @@ impl Member {
     /// Takes in how the service fails now. While it recovers, the description stays.
     pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Counts) {
         self.failing = failing.count;
+        let found = failing.errors.as_ref();
+        // Not at every failure, since each change is saved.
+        let outline = |it: &Errors| (it.percent, it.check.clone(), it.last_failed / 60_000);
+        if found.map(outline) != self.errors.as_ref().map(outline) {
+            self.errors = found.cloned();
+        }
+        if let Some(errors) = found.filter(|_| counts.errors().is_some()) {
+            return self.describe_errors(errors, counts.in_service());
+        }
         // Some of them may be back, and this would stay on record as its worst moment.
         if self.page.is_verifying() && self.description.failing > 0 {
             return;
         }
         self.peak = self.peak.max(failing.count);
         let old = &self.description;
-        if failing.count < old.failing || (failing.count == old.failing && failing.is_undescribed) {
+        if failing.count < old.failing
+            || (failing.count == old.failing && failing.is_undescribed)
+            || (old.errors.is_some() && !counts.pages())
+        {
             return;
         }
         let total = counts.in_service();
@@ -83,8 +95,29 @@ impl Member {
         let is_same = old.facts.iter().map(Fact::brief).eq(facts.iter().map(Fact::brief));
         if !is_same || old.failing != failing.count || old.instances != failing.instances {
             let (instances, detail) = (failing.instances.clone(), failing.detail.clone());
-            self.description =
-                Description { failing: failing.count, total, instances, detail, facts };
+            self.description = Description {
+                failing: failing.count,
+                total,
+                instances,
+                detail,
+                errors: None,
+                facts,
+            };
+        }
+    }
+
+    fn describe_errors(&mut self, errors: &Errors, total: usize) {
+        let Errors { service, percent, reason, detail, .. } = errors;
+        if self.description.errors != Some(*percent) {
+            let text = format!("about {percent} % of the requests to {service} fail with {reason}");
+            self.peak = self.peak.max(errors.targets.min(total));
+            self.description = Description {
+                total,
+                detail: detail.to_string(),
+                errors: Some(*percent),
+                facts: vec![Fact { kind: Kind::Failure, text }],
+                ..Description::default()
+            };
         }
     }
 }
@@ -207,7 +240,10 @@ impl Incident {
         }
         dependents.into_iter().map(|((_, dependency), names)| {
             let verb = if names.len() == 1 { "depends" } else { "depend" };
-            let text = format!("{dependency} went down; {} {verb} on it", list(&names, MAX_NAMED));
+            let has_errors =
+                self.services.get(dependency).is_some_and(|it| it.description.errors.is_some());
+            let fault = if has_errors { "fails intermittently" } else { "went down" };
+            let text = format!("{dependency} {fault}; {} {verb} on it", list(&names, MAX_NAMED));
             (dependency, Fact { kind: Kind::Dependency, text })
         })
     }

@@ -1,6 +1,6 @@
 //! Decides which of the failing services belong together.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
@@ -13,19 +13,24 @@ use super::{
 /// How far apart failures of one outage may be noticed.
 pub(super) const TOGETHER: Millis = 60_000;
 
+/// The same for intermittent errors, whose beginning is less certain.
+pub(super) const ERRORS_TOGETHER: Millis = 5 * 60_000;
+
 /// How long a dependent may go on failing after its dependency has recovered.
 const GRACE: Millis = 30_000;
 
 /// The latest part of each service in an incident that is not closed, with the index of that.
 pub(super) type Memberships<'a> = HashMap<&'a ArcStr, (usize, &'a Member)>;
 
-/// Without the parts that had ended by `horizon`.
+/// Without the parts that had ended by `horizon`, unless intermittent errors still follow them.
 pub(super) fn memberships(incidents: &[Incident], horizon: Millis) -> Memberships<'_> {
     let mut all = Memberships::new();
     for (index, incident) in incidents.iter().enumerate() {
+        let erring = incident.services.values().filter(|it| it.errors.is_some());
+        let followed: HashSet<_> = erring.filter_map(|it| it.dependency.as_ref()).collect();
         for (name, member) in &incident.services {
             let end = |member: &Member| member.ended.unwrap_or(Millis::MAX);
-            if end(member) > horizon
+            if (end(member) > horizon || followed.contains(name))
                 && all.get(name).is_none_or(|(_, known)| end(known) <= end(member))
             {
                 all.insert(name, (index, member));
@@ -51,6 +56,7 @@ pub(super) struct Situation<'a> {
     pub(super) sample: &'a Sample,
     pub(super) outages: &'a Outages,
     pub(super) memberships: &'a Memberships<'a>,
+    pub(super) now: Millis,
 }
 
 impl<'a> Situation<'a> {
@@ -108,7 +114,38 @@ impl<'a> Situation<'a> {
             let explains = since + TOGETHER >= outage.since && outage.until.is_none_or(is_in_grace);
             explains.then_some((outage.until.is_some(), present != Some(name), outage.since, name))
         };
-        self.sample.declared.get(service)?.iter().filter_map(ranked).min().map(|(.., name)| name)
+        let declared = self.sample.declared.get(service)?;
+        let by_outage = declared.iter().filter_map(ranked).min().map(|(.., name)| name);
+        by_outage.or_else(|| {
+            let explaining =
+                declared.iter().filter(|it| self.explains_errors(it, service, present));
+            explaining.min_by_key(|name| present != Some(name))
+        })
+    }
+
+    /// Whether a service fails intermittently since its dependency does, or has not yet been seen to stop
+    /// after the recovery of the one that it follows at `present`.
+    fn explains_errors(
+        &self,
+        dependency: &ArcStr,
+        service: &ArcStr,
+        present: Option<&ArcStr>,
+    ) -> bool {
+        let (sample, is_present) = (self.sample, present == Some(dependency));
+        let failing = &sample.failing[service];
+        let Some(own) = failing.errors.as_ref().or_else(|| sample.suspected.get(service)) else {
+            return false;
+        };
+        // Errors make an instance critical now and then. An outage that lasts is news.
+        if sample.counts_of(service).with_errors(0).pages() && failing.has_lasted(self.now) {
+            return false;
+        }
+        if let Some(errors) = sample.errors_of(dependency) {
+            return is_present || (own.since - errors.since).abs() <= ERRORS_TOGETHER;
+        }
+        let ended = |(_, it): &(usize, &Member)| it.ended.or(it.downtime.ended());
+        let member = self.memberships.get(dependency).filter(|_| is_present);
+        member.is_some_and(|it| ended(it).is_none_or(|ended| own.last_failed < ended + GRACE))
     }
 }
 

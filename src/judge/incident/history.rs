@@ -10,13 +10,13 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, FailingServices, Incident, Millis, PlaceEvidence, Sample, Step,
+    Entry, FailingServices, Incident, Millis, Page, PlaceEvidence, Sample, Step, Unsteady,
     dependencies::Problem,
     grouping::{self, Group, Situation},
     outages::Outages,
     standing,
 };
-use crate::model::hash;
+use crate::{judge::error_rate::Errors, model::hash};
 
 /// For how long after its end a failure of the same service continues an incident.
 pub(crate) const RELAPSE: Millis = 5 * 60_000;
@@ -27,6 +27,15 @@ const BURST_TIME: Millis = 2 * 60_000;
 
 /// A burst takes in the single services that have failed this shortly before: they were only seen first.
 const BURST_ONSET: Millis = 15_000;
+
+/// How long intermittent errors wait for the test of a dependency that may have them too.
+const ERRORS_WAIT: Millis = 2 * 60_000;
+
+/// The same for instances that such errors may have made critical by chance. They then pass again sooner.
+const CHANCE_WAIT: Millis = 30_000;
+
+/// After a longer absence of the daemon, errors have to be found anew. Alertmanager has forgotten them by then.
+const ERRORS_KEPT: Millis = 8 * 60_000;
 
 /// Most incidents that are not closed. Further failures share one.
 const MAX_ACTIVE: usize = 500;
@@ -52,6 +61,12 @@ pub(crate) struct History {
     /// In the order of their closing.
     closed: Vec<Arc<Incident>>,
     outages: Outages,
+    /// The keys of the instances that are starting, in order, each with since when.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    starting: Vec<(u64, Millis)>,
+    /// The dependencies and dependents that are suspected of errors, with since when.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    suspected: BTreeMap<ArcStr, Millis>,
 }
 
 /// What a sample has shown besides the incidents.
@@ -61,6 +76,7 @@ pub(crate) struct Findings {
     pub(crate) opened: usize,
     pub(crate) problems: Vec<Problem>,
     pub(crate) standings: FailingServices,
+    pub(crate) unsteady: Unsteady,
 }
 
 /// Where a service is before a sample is applied.
@@ -90,6 +106,24 @@ impl History {
         !self.active.is_empty()
     }
 
+    /// The intermittent errors that have been found, and may still be going on.
+    pub(crate) fn errors(&self, now: Millis) -> Vec<Errors> {
+        let members = self.active.iter().flat_map(|it| it.services.values());
+        let all = members.filter_map(|it| it.errors.as_ref());
+        all.filter(|it| now - it.last_failed < ERRORS_KEPT).cloned().collect()
+    }
+
+    pub(crate) fn starting_since(&self, key: u64) -> Option<Millis> {
+        self.starting.binary_search_by_key(&key, |it| it.0).ok().map(|at| self.starting[at].1)
+    }
+
+    /// The services that fail, each with whether it pages.
+    pub(crate) fn failing(&self) -> HashMap<&str, bool> {
+        let members = self.active.iter().flat_map(|it| &it.services);
+        let ongoing = members.filter(|(_, it)| it.ended.is_none());
+        ongoing.map(|(name, it)| (name.as_str(), it.page != Page::NotDue)).collect()
+    }
+
     /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances
     /// without a status is not taken to have recovered.
     pub(crate) fn observe(
@@ -101,11 +135,13 @@ impl History {
         let problems = sample.vet_dependencies();
         self.rewind(now);
         self.close(now);
+        self.note_starting(&sample, is_starting);
+        self.note_suspected(&mut sample, now, is_starting);
         self.end_recovered(&sample, now, is_starting);
         let memberships = grouping::memberships(&self.active, now - RELAPSE);
         self.outages.follow(&sample, |name| Some(memberships.get(name)?.1), now, is_starting);
         let situation =
-            Situation { sample: &sample, outages: &self.outages, memberships: &memberships };
+            Situation { sample: &sample, outages: &self.outages, memberships: &memberships, now };
         let groups = situation.groups();
         let positions = memberships.into_iter().map(|(name, (incident, member))| {
             let (is_failing, is_dependent) = (member.ended.is_none(), member.dependency.is_some());
@@ -122,7 +158,29 @@ impl History {
             forget_past_services(incident, now);
         }
         let standings = standing::all(&self.active, &sample, now, is_starting);
-        Findings { opened: self.active.len().saturating_sub(before), problems, standings }
+        let unsteady = Unsteady::new(&self.active, &sample, now);
+        Findings { opened: self.active.len().saturating_sub(before), problems, standings, unsteady }
+    }
+
+    /// Just after a start of the daemon, the sample may lack some.
+    fn note_starting(&mut self, sample: &Sample, is_starting: bool) {
+        let kept = self.starting.iter().copied().filter(|_| is_starting);
+        let present = sample.starting.iter().map(|(key, (_, since))| (*key, *since));
+        self.starting = kept.chain(present).collect::<BTreeMap<_, _>>().into_iter().collect();
+    }
+
+    /// Suspicions outlast a restart until new probes can renew them, or a dependent would page for the errors of its
+    /// dependency.
+    fn note_suspected(&mut self, sample: &mut Sample, now: Millis, is_starting: bool) {
+        for (service, since) in mem::take(&mut self.suspected).into_iter().filter(|_| is_starting) {
+            let errors =
+                Errors { service: service.clone(), since, last_failed: now, ..Errors::default() };
+            sample.suspected.entry(service).or_insert(errors);
+        }
+        let related = sample.declared.iter().flat_map(|(service, own)| own.iter().chain([service]));
+        let suspected =
+            related.filter_map(|name| Some((name.clone(), sample.suspected.get(name)?.since)));
+        self.suspected = suspected.collect();
     }
 
     /// Keeps a clock that has been set back from prolonging a grace, or the time for a relapse.
@@ -178,8 +236,12 @@ impl History {
         for (index, group) in &known {
             self.name_after(*index, group, round);
             let joining = round.joining(group);
+            // An outage is told as soon as that of any service which follows it is due.
+            let dependents = group.services.iter().filter(|(_, dependency)| dependency.is_some());
+            let limit = dependents.map(|(name, _)| round.sample.delay_of(name)).min();
             for (name, dependency) in &group.services {
-                let from = self.put(*index, (name, dependency.as_ref()), &joining, round);
+                let delay = round.delay_of(name, limit.filter(|_| dependency.is_none()));
+                let from = self.put(*index, (name, dependency.as_ref(), delay), &joining, round);
                 emptied.extend(from.map(|from| (from, *index)));
             }
         }
@@ -254,7 +316,7 @@ impl History {
     fn put(
         &mut self,
         index: usize,
-        (name, dependency): (&ArcStr, Option<&ArcStr>),
+        (name, dependency, delay): (&ArcStr, Option<&ArcStr>, Millis),
         joining: &HashSet<usize>,
         round: &Round<'_>,
     ) -> Option<usize> {
@@ -266,9 +328,15 @@ impl History {
             // It stays a part of the outage that has explained it so far.
             Some(it) if it.is_dependent && (dependency.is_none() || is_elsewhere(it.incident)) => {
                 let from = &mut self.active[it.incident];
-                let former = from.services.get(name).and_then(|member| member.dependency.clone());
-                let has_recovered = |name: &ArcStr| sample.counts_of(name).serving() > 0;
-                outlasted = former.filter(|former| dependency.is_none() && has_recovered(former));
+                let member = from.services.get(name).filter(|_| dependency.is_none());
+                // A failure that began after the recovery may be the first sign of a relapse.
+                outlasted = member.and_then(|member| {
+                    let former = member.dependency.as_ref()?;
+                    let recovered = self.outages.get(former).and_then(|it| it.until);
+                    let has_outlasted = sample.counts_of(former).serving() > 0
+                        && recovered.is_none_or(|recovered| member.since <= recovered);
+                    has_outlasted.then(|| former.clone())
+                });
                 from.end(name, Step::Moved, now);
                 since = now;
             }
@@ -284,11 +352,12 @@ impl History {
         if begins {
             member.since = since.max(member.ended.take().unwrap_or(since));
             (member.outlasted, member.description.failing) = (outlasted, 0);
+            member.description.errors = None;
             member.description.facts.clear();
         }
-        member.dependency = dependency.cloned();
+        (member.dependency, member.delay) = (dependency.cloned(), delay);
         let (failing, counts) = (&sample.failing[name], sample.counts_of(name));
-        member.page = member.next_page(failing, counts, now);
+        member.follow_page(failing, counts, now);
         member.update(name, failing, counts);
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
@@ -356,6 +425,21 @@ impl History {
 }
 
 impl Round<'_> {
+    /// How long a service must fail before people are told, within a `limit`.
+    fn delay_of(&self, service: &ArcStr, limit: Option<Millis>) -> Millis {
+        let sample = self.sample;
+        let own = sample.delay_of(service).min(limit.unwrap_or(Millis::MAX));
+        let is_undecided =
+            |name: &ArcStr| sample.suspected.contains_key(name) && sample.errors_of(name).is_none();
+        let awaits_dependency = sample.suspected.contains_key(service)
+            && sample.declared.get(service).is_some_and(|all| all.iter().any(is_undecided));
+        match sample.counts_of(service).errors() {
+            _ if !awaits_dependency => own,
+            Some(_) => own.max(ERRORS_WAIT),
+            None => own.max(CHANCE_WAIT),
+        }
+    }
+
     /// The incidents in which a service of a group has so far failed by itself. Its dependents go where
     /// it goes.
     fn joining(&self, group: &Group) -> HashSet<usize> {

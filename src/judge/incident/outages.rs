@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Member, Millis, Sample};
-use crate::judge::service::{Condition, Counts};
+use super::{Member, Millis, Sample, grouping::ERRORS_TOGETHER};
+use crate::judge::service::Condition;
 
 /// After how long a dependent that still fails has an incident of its own, even without a further probe.
 const MAX_GRACE: Millis = 120_000;
@@ -74,7 +74,7 @@ impl Outages {
         let dependents: Vec<_> = (sample.declared.keys())
             // Just after a start, one may pass because its dependency has recovered unseen.
             .filter(|name| !is_starting || sample.failing.contains_key(*name))
-            .filter_map(|name| Some((name, self.served(sample, name, member(name))?)))
+            .filter_map(|name| Some((name, self.served(sample, name, member(name), now)?)))
             .collect();
         self.begin(sample);
         for (name, served) in dependents {
@@ -105,9 +105,15 @@ impl Outages {
     }
 
     /// The time from a service's own last recovery to its last success.
-    fn served(&self, sample: &Sample, service: &str, before: Option<&Member>) -> Option<Served> {
+    fn served(
+        &self,
+        sample: &Sample,
+        service: &str,
+        before: Option<&Member>,
+        now: Millis,
+    ) -> Option<Served> {
         let worst = before.filter(|it| it.ended.is_none()).map(|it| &it.description);
-        let has_paged = worst.is_some_and(|it| Counts::failing_of(it.failing, it.total).pages());
+        let has_paged = worst.is_some_and(|it| it.counts().pages());
         let until = if has_paged || sample.counts_of(service).pages() {
             // Most of it may have failed with a dependency. Then only a further failure is news.
             let failing = sample.failing.get(service)?;
@@ -115,6 +121,9 @@ impl Outages {
         } else {
             sample.last_pass_of(service)?
         };
+        // Between intermittent errors, a success shows nothing.
+        let suspected = sample.suspected.get(service).filter(|it| now - it.since < ERRORS_TOGETHER);
+        let until = sample.errors_of(service).or(suspected).map_or(until, |it| until.min(it.since));
         let up = self.get(service).map_or(Some(Millis::MIN), |own| own.until)?;
         Some(Served { since: up.max(before.and_then(|it| it.ended).unwrap_or(up)), until })
     }

@@ -1,4 +1,4 @@
-//! Whether the page of a service rests on present evidence.
+//! Whether the page of a service is due: its delay has passed, and it rests on present evidence.
 //!
 //! An instance stays critical until its next probe, so in a rolling restart those that are back count
 //! together with the one that is away. When a verdict first pages, the failing instances are therefore
@@ -21,6 +21,8 @@ const WAIT_IF_DOWN: Millis = 1000;
 pub(crate) enum Page {
     #[default]
     NotDue,
+    /// The verdict has not paged for as long as the user demands.
+    Delayed,
     /// It has waited `since` then for each failing instance to fail a probe that starts `after` this.
     Verifying { since: Millis, after: Millis },
     /// It stays so for as long as the verdict pages.
@@ -34,13 +36,39 @@ impl Page {
 }
 
 impl Member {
-    /// What a sample makes of its page. Call it before [`Self::update`].
-    pub(super) fn next_page(&self, failing: &Failing, counts: Counts, now: Millis) -> Page {
-        let (since, after) = match self.page {
-            Page::Due if counts.pages() => return Page::Due,
-            _ if failing.is_muted() || !counts.pages_without(failing.recovering) => {
-                return Page::NotDue;
+    /// Applies a sample to its page. Call it before [`Self::update`].
+    pub(super) fn follow_page(&mut self, failing: &Failing, counts: Counts, now: Millis) {
+        // Errors take minutes to be found over, and must not begin a page meanwhile.
+        let is_fading = failing.errors.as_ref().is_some_and(|it| !it.is_recent);
+        let present = if is_fading { counts.with_errors(0) } else { counts };
+        let pages = present.pages_without(failing.recovering);
+        let is_delayed = self.downtime.follow(pages, now) < self.delay;
+        let page = match self.page {
+            Page::Due if counts.pages() => Page::Due,
+            _ if failing.is_muted() || !pages => Page::NotDue,
+            _ if is_delayed => Page::Delayed,
+            _ if present.errors().is_some() => Page::Due,
+            Page::NotDue | Page::Delayed | Page::Verifying { .. } | Page::Due => {
+                self.verified(failing, counts, now)
             }
+        };
+        self.set_page(page, now);
+        let is_confirmed = failing.unconfirmed < failing.count || failing.errors.is_some();
+        self.downtime.is_confirmed |= page == Page::Due && is_confirmed;
+    }
+
+    pub(super) fn set_page(&mut self, page: Page, now: Millis) {
+        match (self.page == Page::Due, page == Page::Due) {
+            (false, true) => self.downtime.begin_page(now),
+            (true, false) => self.downtime.end_page(now),
+            _ => {}
+        }
+        self.page = page;
+    }
+
+    fn verified(&self, failing: &Failing, counts: Counts, now: Millis) -> Page {
+        let (since, after) = match self.page {
+            Page::Delayed => (now, now),
             Page::Verifying { since, after } => (since, after),
             // The failure that has tipped the verdict needs no further probe.
             _ if failing.count > self.failing => (now, failing.latest.max(self.since)),
@@ -60,7 +88,7 @@ impl Member {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::judge::incident::{sample::Failure, testing::World};
+    use crate::judge::incident::{Unsteady, sample::Failure, testing::World};
 
     /// `web-1` fails, and no instance has been probed for five seconds.
     fn with_an_old_failure(instances: usize) -> World {
@@ -112,6 +140,51 @@ mod tests {
         world.fail_as("web", &Failure { is_muted: true, ..Failure::default() }).wait(60);
         world.each("web", |_, it| it.failure.as_mut().unwrap().is_muted = false);
         assert!(page(world.wait(1)).is_verifying());
+    }
+
+    #[test]
+    fn a_delay_counts_from_the_verdict_and_ends_with_a_new_probe() {
+        let mut world = World::of(&["web-1", "web-2", "web-3"]);
+        world.delay = 30_000;
+        assert!(world.fail("web-1").wait(29).standings["web"].is_delayed);
+        assert!(!world.wait(600).standings["web"].is_delayed);
+        world.probed = Some(world.now);
+        assert_eq!(page(world.fail("web-2").wait(30)), Page::Delayed);
+        assert!(page(world.wait(1)).is_verifying());
+        world.probed = None;
+        assert_eq!(page(world.wait(1)), Page::Due);
+    }
+
+    #[test]
+    fn the_crashes_of_a_loop_add_up_to_the_delay_and_distant_ones_do_not() {
+        for (pause, pages) in [(35, true), (301, false)] {
+            let mut world = World::of(&["web-1", "web-2", "web-3"]);
+            world.delay = 30_000;
+            world.fail("web-1");
+            for _ in 0..2 {
+                assert_eq!(page(world.fail("web-2").wait(12)), Page::Delayed);
+                world.heal("web-2").wait(pause);
+            }
+            assert_eq!(page(world.fail("web-2").wait(12)) == Page::Due, pages);
+        }
+    }
+
+    #[test]
+    fn the_third_page_of_a_crash_loop_is_intermittent_until_it_has_served_for_90_seconds() {
+        let mut world = World::of(&["web-1"]);
+        let crash = |world: &mut World| {
+            world
+                .fail("web")
+                .wait(10)
+                .heal("web")
+                .wait(35)
+                .unsteady
+                .intermittent
+                .contains_key("web")
+        };
+        assert_eq!([0; 3].map(|_| crash(&mut world)), [false, false, true]);
+        assert!(world.wait(50).unsteady.paged.contains("web"));
+        assert_eq!(world.wait(10).unsteady, Unsteady::default());
     }
 
     #[test]

@@ -10,9 +10,13 @@ use arcstr::ArcStr;
 use super::{
     Millis, Step,
     dependencies::{self, Declared},
+    grouping::TOGETHER,
 };
 use crate::{
-    judge::service::{Condition, Counts, State},
+    judge::{
+        error_rate::Errors,
+        service::{Condition, Counts, State},
+    },
     model::Reason,
 };
 
@@ -28,6 +32,9 @@ const MAX_TEXT: usize = 256;
 
 /// Most different components of a service that are counted.
 const MAX_COMPONENTS: usize = 32;
+
+/// Most instances at the place of a failure that are probed at a time, to see whether they fail too.
+const MAX_NEIGHBOURS: usize = 16;
 
 /// The host, node, zone and version of an instance, as far as it has them.
 pub(crate) type Attributes = [Option<ArcStr>; 4];
@@ -70,6 +77,17 @@ pub(crate) struct Sample {
     pub(super) passes_at: [HashMap<ArcStr, Option<Millis>>; PLACES],
     /// For each kind of place, the latest success of an instance that has one.
     pub(super) last_passed: [Option<Millis>; PLACES],
+    /// The instances at these places that can be probed at once. Those that are being probed anyway are left out,
+    /// but give their place an entry.
+    pub(super) neighbours: [HashMap<ArcStr, Vec<ArcStr>>; PLACES],
+    /// For each kind of place, such an instance at a place where nothing fails.
+    pub(super) elsewhere: [Option<ArcStr>; PLACES],
+    /// The services whose probes fail now and then, with the first of their errors.
+    pub(super) suspected: HashMap<ArcStr, Errors>,
+    /// The new instances whose failures do not count yet, by their keys: the service, and since when it is new.
+    pub(crate) starting: BTreeMap<u64, (ArcStr, Millis)>,
+    /// How long an outage must last before people are told, unless its service says otherwise.
+    pub(crate) delay: Millis,
     /// Whether services may be missing because their source cannot be read.
     pub(crate) is_incomplete: bool,
 }
@@ -79,9 +97,11 @@ pub(super) struct Service {
     pub(super) counts: Counts,
     /// The latest success of one that passes. It is only known while something fails.
     last_passed: Option<Millis>,
+    /// The shortest that one of its instances declares.
+    delay: Option<Millis>,
 }
 
-/// The failing instances of a service.
+/// The failing instances of a service. With intermittent errors there may be none.
 #[derive(Debug, Default)]
 pub(super) struct Failing {
     pub(super) count: usize,
@@ -108,6 +128,8 @@ pub(super) struct Failing {
     pub(super) components: BTreeMap<String, (usize, String)>,
     /// The passing instances of the service.
     pub(super) others: Others,
+    pub(super) errors: Option<Errors>,
+    has_audible_errors: bool,
 }
 
 /// How the passing instances of a service differ from the failing ones.
@@ -162,6 +184,32 @@ impl Sample {
         failing.add(failure);
     }
 
+    /// Adds how long an outage of its service must last, according to an instance.
+    pub(crate) fn delay(&mut self, service: &ArcStr, delay: Millis) {
+        let known = &mut self.services.entry(service.clone()).or_default().delay;
+        *known = Some(known.map_or(delay, |known| known.min(delay)));
+    }
+
+    /// Adds what tests say of the checks of one service, after all instances have been counted. Returns the
+    /// percentage of errors, if they are found.
+    pub(crate) fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
+        let first = all.iter().min_by_key(|it| it.since)?;
+        let is_recent = all.iter().any(|it| it.is_recent);
+        self.suspected.insert(first.service.clone(), Errors { is_recent, ..first.clone() });
+        let counts = &mut self.services.get_mut(&first.service)?.counts;
+        // Errors themselves make instances critical for a moment.
+        let dead = self.failing.get(&first.service).filter(|it| it.has_lasted(now));
+        let instances = counts.in_service() - dead.map_or(0, |it| it.count);
+        let errors = Errors::of_service(all, instances).filter(|_| counts.serving() > 0)?;
+        *counts = counts.with_errors(errors.percent);
+        let failing = self.failing.entry(first.service.clone()).or_default();
+        let first = (errors.since, errors.since);
+        failing.first = if failing.count == 0 { first } else { failing.first.min(first) };
+        failing.last_failed = failing.last_failed.max(Some(errors.last_failed));
+        (failing.has_responded, failing.has_audible_errors) = (true, !is_muted);
+        Some(failing.errors.insert(errors).percent)
+    }
+
     pub(crate) fn has_failures(&self) -> bool {
         !self.failing.is_empty()
     }
@@ -190,6 +238,30 @@ impl Sample {
         }
     }
 
+    /// Adds an instance that can be probed at once. One that `is_in_doubt` is new or has just failed, and needs no
+    /// further probe.
+    pub(crate) fn offer(&mut self, instance: &ArcStr, attributes: &Attributes, is_in_doubt: bool) {
+        for (key, value) in attributes.iter().enumerate().take(PLACES) {
+            let Some(value) = value else { continue };
+            if self.passes_at[key].contains_key(value) {
+                let there = self.neighbours[key].entry(value.clone()).or_default();
+                there.extend(
+                    (!is_in_doubt && there.len() < MAX_NEIGHBOURS).then(|| instance.clone()),
+                );
+            } else if !is_in_doubt {
+                self.elsewhere[key].get_or_insert_with(|| instance.clone());
+            }
+        }
+    }
+
+    pub(super) fn delay_of(&self, service: &str) -> Millis {
+        self.services.get(service).and_then(|it| it.delay).unwrap_or(self.delay)
+    }
+
+    pub(super) fn errors_of(&self, service: &str) -> Option<&Errors> {
+        self.failing.get(service)?.errors.as_ref()
+    }
+
     pub(super) fn counts_of(&self, service: &str) -> Counts {
         self.services.get(service).map(|it| it.counts).unwrap_or_default()
     }
@@ -215,8 +287,13 @@ impl Sample {
 }
 
 impl Failing {
+    /// Whether all have failed for longer than intermittent errors would explain.
+    pub(super) const fn has_lasted(&self, now: Millis) -> bool {
+        now - self.latest > TOGETHER
+    }
+
     pub(super) const fn is_muted(&self) -> bool {
-        self.muted == self.count
+        self.muted == self.count && !self.has_audible_errors
     }
 
     fn add(&mut self, failure: Failure) {

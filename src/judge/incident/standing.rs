@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Incident, Member, Millis, Page, Sample,
+    Incident, Member, Millis, Page, RELAPSE, Sample,
     cause::Fact,
     sample::{Failing, PLACES},
 };
@@ -28,10 +28,15 @@ pub(crate) type FailingServices = BTreeMap<ArcStr, FailingService>;
 
 /// A failing service at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub(crate) struct FailingService {
     pub(crate) incident: String,
+    /// Whether that has just begun, and has other services that fail by themselves.
+    pub(crate) has_common_cause: bool,
     pub(crate) since: Millis,
     pub(crate) counts: Counts,
+    /// The check that has intermittent errors.
+    pub(crate) erring_check: Option<ArcStr>,
     pub(crate) page: Page,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
@@ -40,12 +45,16 @@ pub(crate) struct FailingService {
     pub(crate) follows: Option<ArcStr>,
     /// Whether a window mutes all its failing instances.
     pub(crate) is_muted: bool,
+    /// Whether it has not failed for long enough to be told.
+    pub(crate) is_delayed: bool,
     /// Whether it is only known to have failed before a restart.
     pub(crate) is_unconfirmed: bool,
     /// Its dependencies that have not passed a probe since it failed, and may yet be found down.
     pub(crate) awaited_dependencies: Vec<ArcStr>,
     /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
     pub(crate) awaited_dependents: Vec<ArcStr>,
+    /// While probes are about to show whether its host, node or zone has failed: the instances that still need one.
+    pub(crate) awaited_instances: Option<Vec<ArcStr>>,
     /// Whether these, or instances of the same service or place, have yet to show whether they fail.
     pub(crate) is_unsettled: bool,
 }
@@ -75,9 +84,16 @@ pub(super) fn all(
             let exposed = exposed.into_iter().flatten().copied();
             let unprobed = exposed.filter(|it| sample.last_pass_of(it) < Some(failing.latest));
             let awaited_dependents: Vec<_> = unprobed.take(MAX_DEPENDENTS).cloned().collect();
+            // A check that is renamed begins to fail anew, and so do those of its neighbours.
+            let is_fresh = is_recent || (now - failing.first.0).abs() < EVIDENCE_WAIT;
+            let awaited_instances =
+                is_fresh.then(|| awaited_instances(sample, failing, awaits_place)).flatten();
             let standing = FailingService {
                 incident: incident.id.clone(),
+                has_common_cause: independent > 1 && now < incident.opened + RELAPSE,
                 since: member.since,
+                erring_check: failing.errors.as_ref().map(|it| it.check.clone()),
+                is_delayed: is_delayed(member, failing, now),
                 counts,
                 page: member.page,
                 cause: joined(|fact| &fact.text),
@@ -87,12 +103,14 @@ pub(super) fn all(
                 is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
                 is_unsettled: member.page.is_verifying()
+                    || awaited_instances.is_some()
                     || (is_recent
                         && (awaits_place
                             || counts.without_result() > 0
                             || !awaited_dependents.is_empty()
                             || has_unprobed_peers(sample, failing))),
                 awaited_dependents,
+                awaited_instances,
             };
             all.insert(name.clone(), standing);
         }
@@ -116,6 +134,12 @@ fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
 /// A clock that is set back must not prolong the wait.
 fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
     (now - member.since).abs() < wait
+}
+
+/// A warning waits for one instance to fail for the whole delay, so that a rolling restart gives none.
+fn is_delayed(member: &Member, failing: &Failing, now: Millis) -> bool {
+    member.page == Page::Delayed
+        || (member.page != Page::Due && (now - failing.first.0).abs() < member.delay)
 }
 
 fn is_muted(sample: &Sample, service: &str) -> bool {
@@ -162,11 +186,38 @@ fn awaited_dependencies(sample: &Sample, name: &str, member: &Member, now: Milli
 /// Whether an instance of the same service, or all that pass at the same place, have had no successful
 /// probe since the failure.
 fn has_unprobed_peers(sample: &Sample, failing: &Failing) -> bool {
-    let mut places = failing.common.iter().zip(&sample.passes_at).take(PLACES);
-    let is_unprobed = |(value, passes): (&Option<ArcStr>, &HashMap<ArcStr, Option<Millis>>)| {
-        let passed = value.as_ref().and_then(|value| *passes.get(value)?);
-        passed.is_some_and(|passed| passed < failing.first.0)
-    };
     failing.others.confirmed < failing.others.count
-        || (!failing.has_responded && places.any(is_unprobed))
+        || unprobed_places(sample, failing).next().is_some()
+}
+
+/// The places of a silent failure where instances may pass, but none has since. Each comes with its key's index.
+fn unprobed_places<'a>(
+    sample: &'a Sample,
+    failing: &'a Failing,
+) -> impl Iterator<Item = (usize, &'a ArcStr)> {
+    let places = failing.common.iter().enumerate().take(PLACES).filter(|_| !failing.has_responded);
+    places.filter_map(|(key, value)| {
+        let value = value.as_ref()?;
+        let is_unprobed = match sample.passes_at[key].get(value)? {
+            Some(passed) => *passed < failing.first.0,
+            None => sample.neighbours[key].contains_key(value),
+        };
+        is_unprobed.then_some((key, value))
+    })
+}
+
+/// Those at the same place, or else, if all there have failed and the incident `awaits_place`, one elsewhere.
+fn awaited_instances(
+    sample: &Sample,
+    failing: &Failing,
+    awaits_place: bool,
+) -> Option<Vec<ArcStr>> {
+    let places = unprobed_places(sample, failing);
+    let there: Vec<_> =
+        places.filter_map(|(key, value)| sample.neighbours[key].get(value)).collect();
+    if !there.is_empty() {
+        return Some(there.into_iter().flatten().cloned().collect());
+    }
+    let elsewhere = sample.elsewhere.iter().flatten().filter(|_| awaits_place);
+    Some(elsewhere.cloned().collect::<Vec<_>>()).filter(|it| !it.is_empty())
 }

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::{
-    FailingServices, History, Millis, Sample,
+    FailingServices, History, Millis, Sample, Unsteady,
     dependencies::Problem,
     sample::{Attributes, Failure},
 };
-use crate::{judge::service::State, model::Reason};
+use crate::{
+    judge::{error_rate::Errors, service::State},
+    model::Reason,
+};
 
 pub(crate) const DAY: Millis = 86_400_000;
 
@@ -27,9 +30,14 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) problems: Vec<Problem>,
     pub(crate) standings: FailingServices,
+    pub(crate) unsteady: Unsteady,
+    pub(crate) errors: Vec<Errors>,
+    pub(crate) delay: Millis,
     pub(crate) now: Millis,
     pub(crate) probed: Option<Millis>,
     pub(crate) is_starting: bool,
+    /// Whether the times of failed probes are not known.
+    pub(crate) is_cluster: bool,
 }
 
 impl World {
@@ -93,6 +101,23 @@ impl World {
         )
     }
 
+    /// Three instances of each of these services have errors from now on.
+    pub(crate) fn err(&mut self, services: &str) -> &mut Self {
+        let errors = |service: &str| Errors {
+            service: service.into(),
+            targets: 3,
+            percent: 30,
+            since: self.now,
+            last_failed: self.now,
+            is_recent: true,
+            reason: "500".into(),
+            ..Errors::default()
+        };
+        let new: Vec<_> = services.split(' ').map(errors).collect();
+        self.errors.extend(new);
+        self
+    }
+
     pub(crate) fn heal(&mut self, prefixes: &str) -> &mut Self {
         self.each(prefixes, |_, instance| instance.failure = None)
     }
@@ -103,6 +128,7 @@ impl World {
             self.now += 1000;
             let findings = self.history.observe(self.sample(), self.now, self.is_starting);
             (self.problems, self.standings) = (findings.problems, findings.standings);
+            self.unsteady = findings.unsteady;
         }
         self
     }
@@ -122,7 +148,8 @@ impl World {
                 _ if *is_unknown => State::Pending,
                 None => State::Passing,
                 Some(failure) => {
-                    let (attributes, last_failed) = (attributes.clone(), Some(probed));
+                    let (attributes, last_failed) =
+                        (attributes.clone(), Some(probed).filter(|_| !self.is_cluster));
                     sample.fail(service, Failure { last_failed, attributes, ..failure });
                     State::Critical
                 }
@@ -131,6 +158,10 @@ impl World {
             if let Some(list) = depends_on {
                 sample.declare(service, list);
             }
+        }
+        sample.delay = self.delay;
+        for errors in self.errors.chunks(1) {
+            sample.add_errors(errors, false, self.now);
         }
         for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
             sample.compare(&passing.service, &passing.attributes, probed);

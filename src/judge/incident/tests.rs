@@ -437,3 +437,39 @@ fn a_relapse_is_not_explained_by_the_place_of_the_outage_before() {
         "{cause}"
     );
 }
+
+fn three_of_db_and_api() -> World {
+    World::of(&["db-1", "db-2", "db-3", "api-1 needs=db", "api-2", "api-3"])
+}
+
+#[test]
+fn errors_follow_those_of_a_dependency_only_if_they_began_with_them() {
+    let mut world = three_of_db_and_api();
+    assert_eq!(world.clone().err("db").wait(301).err("api").wait(1).shown(), ["db", "api"]);
+    assert_eq!(world.err("db").wait(120).err("api").wait(1).shown(), ["api db"]);
+    let errors = "about 30 % of the requests to db fail with 500";
+    assert_eq!(world.cause(0), ["db fails intermittently; api depends on it", errors]);
+    world.errors.remove(0);
+    assert_eq!(world.wait(600).shown(), ["api db"], "it has not failed since");
+    world.errors[0].last_failed = world.now;
+    assert_eq!(world.wait(1).shown(), ["(api db)", "api"]);
+}
+
+#[test]
+fn an_outage_that_lasts_is_news_although_errors_of_a_dependency_came_before() {
+    for is_cluster in [false, true] {
+        let mut world = World { is_cluster, ..three_of_db_and_api() };
+        assert_eq!(world.err("db api").wait(9).fail("api-1 api-2").wait(30).shown(), ["api db"]);
+        assert_eq!(standing(world.wait(40), "api").follows, None);
+    }
+}
+
+#[test]
+fn errors_at_all_living_instances_page_and_are_not_continued_after_a_long_absence() {
+    let mut world = World::of(&["api-1", "api-2"]);
+    world.err("api").errors[0].targets = 1;
+    assert!(!standing(world.fail("api-1").wait(30), "api").counts.pages(), "it may be that one");
+    assert_eq!(standing(world.wait(40), "api").counts.errors(), Some(30));
+    let continued = [0, 600_000].map(|absence| world.history.errors(world.now + absence).len());
+    assert_eq!(continued, [1, 0]);
+}

@@ -37,12 +37,12 @@ pub(super) struct State {
 
 /// What the checks of a class share.
 #[derive(Debug)]
-struct ClassEntry {
-    class: Arc<Class>,
+pub(super) struct ClassEntry {
+    pub(super) class: Arc<Class>,
     /// How many checks there are.
     members: usize,
     /// The definition of the latest check. The next one usually has an equal one and shares it.
-    definition: Weak<Definition>,
+    pub(super) definition: Weak<Definition>,
 }
 
 /// What a merge reads and writes besides [`State`].
@@ -58,6 +58,11 @@ impl State {
     /// An empty state, except for what is in maintenance.
     pub(super) fn new(maintenance: Maintained) -> Self {
         Self { maintenance, ..Self::default() }
+    }
+
+    /// All classes, each with its service and the id of its checks.
+    pub(super) fn classes(&self) -> impl Iterator<Item = (&ServiceName, &CheckId, &ClassEntry)> {
+        self.classes.iter().map(|((service, id, _), entry)| (service, id, entry))
     }
 
     /// An instance as readers see it.

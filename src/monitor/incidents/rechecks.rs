@@ -1,5 +1,5 @@
-//! Makes the probes that the page of a service waits for: of its failing instances, and of its declared
-//! dependencies and dependents.
+//! Makes the probes that the page of a service waits for: of its failing instances, of those that share their
+//! place, and of its declared dependencies and dependents.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -8,7 +8,7 @@ use std::{
 };
 
 use arcstr::ArcStr;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::Incidents;
 use crate::{
@@ -20,7 +20,13 @@ use crate::{
 /// The shortest time between two probes of a dependency or dependent, however many services fail.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Most checks of such a service that are probed.
+/// The same for an instance at the place of a failure: a default timeout and a second.
+const NEIGHBOUR_PAUSE: Duration = Duration::from_secs(3);
+
+/// Most such instances that are probed within that time.
+const MAX_NEIGHBOURS: usize = 100;
+
+/// Most checks of a dependency or dependent that are probed.
 const MAX_HEALTHY: usize = 16;
 
 /// Most failing checks of a service that are probed. A verdict that has just tipped needs few recoveries
@@ -31,8 +37,16 @@ const MAX_FAILING: usize = 100;
 pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
     let mut before = Arc::<FailingServices>::default();
-    while changes.changed().await.is_ok() {
+    let mut neighbours = HashMap::<ArcStr, Instant>::new();
+    loop {
+        tokio::select! {
+            biased;
+            Ok(()) = changes.changed() => {}
+            // A probe that says nothing changes nothing, and is made again.
+            () = sleep(NEIGHBOUR_PAUSE), if !neighbours.is_empty() => {}
+        }
         probed.retain(|_, at| at.elapsed() < PAUSE);
+        neighbours.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
         let (services, mut due) = (Arc::clone(&incidents.present().standings), Vec::new());
         for (name, failing) in services.iter() {
             if failing.page.is_verifying()
@@ -41,6 +55,12 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
                 critical.sort_by_cached_key(|check| check.slot.last_started());
                 due.extend(critical.into_iter().take(MAX_FAILING));
+            }
+            for id in failing.awaited_instances.iter().flatten() {
+                if neighbours.len() < MAX_NEIGHBOURS && !neighbours.contains_key(id) {
+                    neighbours.insert(id.clone(), Instant::now());
+                    due.extend(quickest_checks(check_table, id));
+                }
             }
             for related in failing.awaited_dependencies.iter().chain(&failing.awaited_dependents) {
                 if let Entry::Vacant(entry) = probed.entry(related.clone()) {
@@ -62,4 +82,13 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
 fn checks_with(check_table: &CheckTable, service: &str, statuses: &[Status]) -> Vec<Arc<Check>> {
     let checks = check_table.service(service).into_iter().flat_map(|view| view.checks);
     checks.filter(|check| statuses.contains(&check.slot.status())).collect()
+}
+
+/// The frequent checks of an instance, or else any one: a rare check may be costly for its target.
+fn quickest_checks(check_table: &CheckTable, instance: &str) -> Vec<Arc<Check>> {
+    let mut checks = check_table.instance(instance).map(|it| it.checks).unwrap_or_default();
+    checks.retain(|it| it.definition.probe.pushed().is_none());
+    checks.sort_by_key(|it| it.definition.schedule.interval);
+    checks.truncate(checks.iter().filter(|it| it.definition.is_frequent()).count().max(1));
+    checks
 }

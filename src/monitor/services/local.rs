@@ -1,6 +1,6 @@
 //! The instances of the check table, as a population.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use arcstr::ArcStr;
 use tokio_util::task::TaskTracker;
@@ -8,6 +8,7 @@ use tokio_util::task::TaskTracker;
 use super::population::{Population, Subject};
 use crate::{
     judge::{
+        error_rate::Errors,
         incident::{Millis, sample::Failure},
         service::State,
     },
@@ -15,14 +16,12 @@ use crate::{
         Outcome, Status,
         clock::{self, Timestamp},
         compact::Pairs,
+        hash,
         sync::Mutex,
     },
     monitor::checks::{Changes, Check, CheckTable, InstanceRef},
     probe::http::reported_components,
 };
-
-/// The longest interval of a check that has to pass before its instance counts as well.
-const FREQUENT: Duration = Duration::from_secs(60);
 
 /// The instances that this daemon checks.
 #[derive(Debug)]
@@ -55,6 +54,10 @@ impl Population for Local {
         self.changes.lock().are_there()
     }
 
+    fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
+        self.check_table.errors(earlier)
+    }
+
     fn is_stale(&self) -> bool {
         false
     }
@@ -69,6 +72,19 @@ pub(crate) struct Held<'a>(pub(crate) InstanceRef<'a>);
 impl Subject for Held<'_> {
     fn service(&self) -> ArcStr {
         self.0.service().shared()
+    }
+
+    fn key(&self) -> u64 {
+        hash::check(self.0.service().as_str(), self.0.id().as_str())
+    }
+
+    fn has_passed(&self) -> Option<bool> {
+        Some(self.0.checks().iter().all(|it| it.slot.read_numbers().last_success.is_some()))
+    }
+
+    fn probed_id(&self) -> Option<ArcStr> {
+        let is_probed = self.0.checks().iter().any(|it| it.definition.probe.pushed().is_none());
+        is_probed.then(|| self.0.id().shared())
     }
 
     fn meta(&self) -> &Pairs {
@@ -109,9 +125,7 @@ impl Subject for Held<'_> {
             }
             latest = latest.max(stats.last_success);
             // A process that hangs still passes its TCP check, while another waits for its timeout.
-            if check.definition.probe.pushed().is_none()
-                && check.definition.schedule.interval <= FREQUENT
-            {
+            if check.definition.is_frequent() {
                 earliest = earliest.into_iter().chain(stats.last_success).min();
             }
         }

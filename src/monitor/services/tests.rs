@@ -65,6 +65,10 @@ impl Subject for Single {
         "web".into()
     }
 
+    fn key(&self) -> u64 {
+        1
+    }
+
     fn meta(&self) -> &Pairs {
         &self.meta
     }
@@ -175,6 +179,19 @@ fn an_incident_goes_on_while_the_source_of_its_service_cannot_be_read() {
     assert_eq!(open(), 1);
     single.is_incomplete.store(false, SeqCst);
     assert_eq!(open(), 0);
+}
+
+#[test]
+fn a_service_can_have_a_delay_of_its_own() {
+    for (own, is_delayed) in [("0s", false), ("1h", true), ("soon", true), ("2d", true)] {
+        let meta = [(NOTIFY_AFTER.into(), own.into())].into_iter().collect();
+        let (single, incidents) = (Single { meta, ..Single::default() }, Incidents::default());
+        let services = Services::default();
+        services.set_notify_after(Duration::from_secs(if own == "1h" { 0 } else { 30 }));
+        single.set(true);
+        services.sample(&single, &incidents, false, &Daemon::new().incidents);
+        assert_eq!(incidents.present().standings["web"].is_delayed, is_delayed, "{own}");
+    }
 }
 
 #[tokio::test]

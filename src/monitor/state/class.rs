@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use super::{nanos, time::TimeCounter};
+use super::{errors::ErrorTest, nanos, time::TimeCounter};
 use crate::{
     model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex},
     monitor::latency::Pending,
@@ -57,6 +57,7 @@ pub struct ClassState {
     extras: AtomicU8,
     pub(crate) time: TimeCounter,
     pub(crate) latency: Pending,
+    pub(crate) errors: ErrorTest,
 }
 
 /// Who may want the results of a class besides its counters. One test per probe covers them all.

@@ -78,6 +78,12 @@ impl TimeCounter {
         self.tally().times
     }
 
+    /// How many targets are observed at present.
+    pub(crate) fn targets(&self) -> u32 {
+        let tally = self.0.lock();
+        tally.well + tally.failing
+    }
+
     fn shift(&self, from: Counted, to: Counted, extension: Duration) {
         let mut tally = self.tally();
         if let Some(targets) = tally.targets(from) {

@@ -145,6 +145,10 @@ families! {
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
         "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
+    SERVICE_DELAYED = "rollcall_service_delayed" Gauge Check ["service_name"]
+        "1 while a service has failed for less than its `notify_after`; otherwise absent. The shipped rules then raise no alert about it.";
+    SERVICE_INTERMITTENT = "rollcall_service_intermittent" Gauge Check ["service_name"]
+        "1 while a service pages for [intermittent errors](concepts.md#intermittent-errors) or a crash loop, which a scrape of its targets may miss; otherwise absent.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
         "Alerts delivered to an Alertmanager, and changes or messages delivered to a webhook.";
     NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
@@ -172,6 +176,13 @@ families! {
         "Since when a target is critical, in seconds since the Unix epoch. The reason is that of its last probe, and empty if that did not fail; a check that is not probed, such as a heartbeat, has its protocol instead. At most 1,000 series, shared evenly among the services.";
     INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause"]
         "When an open incident began, in seconds since the Unix epoch, with up to three of its failing services and its cause in short. At most 100 series, for the incidents with the most failing instances.";
+}
+
+families! {
+    /// The families that only a daemon with objectives of its user's has, in the order of the documentation.
+    OBJECTIVES:
+    CHECK_SLO_CONFIGURED = "rollcall_check_slo_configured" Gauge Check ["check", "service_name"]
+        "1 if the objective is not the default, but set by you; otherwise absent. Only then does burning its budget page.";
 }
 
 families! {
@@ -373,7 +384,7 @@ pub fn markdown() -> String {
          All metrics exposed at `/metrics`. The *Series* column shows what the number of series \
          grows with. This file is generated from `src/runtime/metrics/catalogue.rs`.\n\n",
     );
-    table(ALL, &mut out);
+    table(&[ALL, OBJECTIVES].concat(), &mut out);
     out.push_str(
         "\n## While something fails\n\n\
          The [dashboards](../dashboards/README.md) list [incidents](incidents.md) and failing \
@@ -445,7 +456,7 @@ mod tests {
     ];
 
     fn all() -> Vec<&'static Family> {
-        [ALL, FAILURES, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
+        [ALL, OBJECTIVES, FAILURES, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
     }
 
     #[test]

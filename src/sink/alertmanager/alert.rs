@@ -21,6 +21,9 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 /// The label that tells apart the alerts of daemons that each have targets of their own.
 pub(super) const DAEMON: &str = "daemon";
 
+/// The label that the pages of services with a common cause share.
+const INCIDENT: &str = "incident";
+
 /// The annotation with the evidence of the incident.
 pub(super) const CAUSE: &str = "cause";
 
@@ -34,7 +37,7 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 /// evaluation a minute apart each, and the route's wait.
 const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
 
-/// What an alert is about: all its labels but [`DAEMON`].
+/// What an alert is about: all its labels but [`DAEMON`] and [`INCIDENT`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +46,9 @@ pub(super) struct Alert {
     /// The value of [`DAEMON`]; `None` if other daemons may send the same alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) daemon: Option<ArcStr>,
+    /// The value of [`INCIDENT`]. It is fixed when the alert begins, since another would be another alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) incident: Option<ArcStr>,
     pub(super) annotations: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) link: Option<String>,
@@ -83,6 +89,11 @@ impl Alert {
         label(&self.labels, "severity")
     }
 
+    /// Whether it says that a service pages.
+    pub(super) fn is_page(&self) -> bool {
+        label(&self.labels, "alertname") == CHECK_DOWN
+    }
+
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
     /// warnings there can be thousands, whose cause changes with each further one.
     pub(super) fn explains_more(&self, before: &Self) -> bool {
@@ -119,8 +130,10 @@ impl Alert {
         let shown =
             |millis: i64| Timestamp::from_millis(millis.saturating_add(skew_ms)).to_string();
         let mut labels = Cow::Borrowed(&*self.labels);
-        if let Some(daemon) = &self.daemon {
-            labels.to_mut().insert(DAEMON.to_owned(), daemon.to_string());
+        for (name, value) in [(DAEMON, &self.daemon), (INCIDENT, &self.incident)] {
+            if let Some(value) = value {
+                labels.to_mut().entry(name.to_owned()).or_insert_with(|| value.to_string());
+            }
         }
         Postable {
             labels,
@@ -133,7 +146,7 @@ impl Alert {
 }
 
 impl Notification for Alert {
-    type Subject = (Labels, Option<ArcStr>);
+    type Subject = (Labels, [Option<ArcStr>; 2]);
 
     const IS_SUPERSEDED: bool = true;
     const EXPIRES: bool = true;
@@ -141,7 +154,7 @@ impl Notification for Alert {
     const BATCH: usize = 256;
 
     fn subject(&self) -> Self::Subject {
-        (Arc::clone(&self.labels), self.daemon.clone())
+        (Arc::clone(&self.labels), [self.daemon.clone(), self.incident.clone()])
     }
 
     fn is_end(&self) -> bool {

@@ -1,5 +1,5 @@
-//! What the incident of a service does to its alerts: it gives them their cause, or keeps them from
-//! beginning. An alert that fires goes on.
+//! What the incident of a service does to its alerts: it gives them their cause, keeps them from
+//! beginning, or keeps a page from ending. An alert that fires goes on.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -54,16 +54,18 @@ impl Context<'_> {
     pub(super) fn apply(&self, findings: &mut Findings) -> Option<Hold> {
         let present = self.incidents.present();
         let standing = present.standings.get(self.service.as_str());
+        let is_starting = present.unsteady.starting.contains(self.service.as_str());
         let withholds = match standing {
             Some(it) => {
                 it.is_muted
+                    || it.is_delayed
                     || !it.awaited_dependencies.is_empty()
                     || it
                         .follows
                         .as_deref()
                         .is_some_and(|root| self.stands_in(root, &present.standings))
             }
-            None => self.awaits_sample(findings),
+            None => is_starting || self.awaits_sample(findings),
         };
         let before = findings.firing.len();
         if withholds {
@@ -77,7 +79,11 @@ impl Context<'_> {
         }
         let hold = standing
             .filter(|_| present.is_sampled)
-            .and_then(|it| self.await_evidence(it, findings));
+            .and_then(|it| self.await_evidence(it, is_starting, findings));
+        if present.unsteady.paged.contains(self.service.as_str()) {
+            self.hold_pages(findings);
+        }
+        self.label_pages(standing, findings);
         if self.withheld.contains_key(self.service) {
             for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
                 if self.now.since(Timestamp::from_millis(alert.since_ms)) > MAX_AGE {
@@ -98,6 +104,34 @@ impl Context<'_> {
         hold.or_else(|| (findings.firing.len() < before).then(Hold::default))
     }
 
+    /// Keeps the pages of a service that has only just recovered, so that a relapse does not ring again.
+    fn hold_pages(&self, findings: &mut Findings) {
+        if !findings.exists || findings.firing.iter().any(Alert::is_page) {
+            return;
+        }
+        // One that outlasted the rule's alert, which mutes it, would be told after the recovery.
+        for page in self.ledger.pages(self.service).filter(|it| !self.ledger.is_late(&it.labels)) {
+            let is_open = findings.undecided.contains(&page.labels);
+            if !is_open && !findings.in_maintenance.contains(&page.labels) {
+                findings.undecided.insert(Arc::clone(&page.labels));
+                // Another daemon may end it a moment sooner, and a repetition would then be a new page.
+                findings.unverified.extend(page.daemon.is_none().then(|| Arc::clone(&page.labels)));
+            }
+        }
+    }
+
+    /// Gives the pages of services with a common cause the label that groups them. A further page of a service
+    /// joins its first. Those that several daemons send get none: these would have to agree on it.
+    fn label_pages(&self, standing: Option<&FailingService>, findings: &mut Findings) {
+        let incident = match self.ledger.pages(self.service).next() {
+            Some(first) => first.incident.clone(),
+            None => standing.filter(|it| it.has_common_cause).map(|it| it.incident.as_str().into()),
+        };
+        for page in findings.firing.iter_mut().filter(|it| it.is_page() && it.daemon.is_some()) {
+            page.incident.clone_from(&incident);
+        }
+    }
+
     /// Whether a dependency notifies in place of its dependents: it pages, or is about to.
     fn stands_in(&self, dependency: &str, failing: &FailingServices) -> bool {
         !(self.pages && self.ledger.only_warns_of(dependency))
@@ -105,14 +139,21 @@ impl Context<'_> {
             || dependency.parse().is_ok_and(|name: ServiceName| self.withheld.contains_key(&name))
     }
 
-    /// Keeps a page from being sent until the failures behind it have been probed again.
-    fn await_evidence(&self, sampled: &FailingService, findings: &mut Findings) -> Option<Hold> {
-        let ahead_of_sample = (!sampled.counts.pages()).then(|| {
+    /// Keeps a page from being sent until the failures behind it, and their neighbours, have been probed again.
+    /// Only the sample knows which instances do not count because they are starting.
+    fn await_evidence(
+        &self,
+        sampled: &FailingService,
+        is_starting: bool,
+        findings: &mut Findings,
+    ) -> Option<Hold> {
+        let ahead_of_sample = (!sampled.counts.pages() && !is_starting).then(|| {
             self.withheld.get(self.service).and_then(|it| it.ahead_of_sample).unwrap_or(self.now)
         });
         // A sample that never agrees, as when etcd hangs, must not cost the page.
-        let is_overdue = ahead_of_sample.is_some_and(|at| !self.is_within(CAUSE_WAIT, at.millis()));
-        if sampled.page == Page::Due || is_overdue {
+        let is_overdue =
+            ahead_of_sample.is_some_and(|at| !self.is_within(self.sample_wait(), at.millis()));
+        if (sampled.page == Page::Due && sampled.awaited_instances.is_none()) || is_overdue {
             return None;
         }
         let mut hold = None;
@@ -133,6 +174,17 @@ impl Context<'_> {
         hold
     }
 
+    /// How long an alert waits for a sample. That is longer if this may show a delay, or a starting instance.
+    fn sample_wait(&self) -> Duration {
+        let may_withhold = |view: &InstanceView| {
+            view.instance.meta.contains_key(services::NOTIFY_AFTER)
+                || view.checks.iter().any(|it| it.slot.read_numbers().last_success.is_none())
+        };
+        let is_needed =
+            self.incidents.present().has_delay || self.instances.iter().any(may_withhold);
+        if is_needed { SAMPLE_WAIT } else { CAUSE_WAIT }
+    }
+
     /// A clock that is set back must not prolong the wait.
     fn is_within(&self, wait: Duration, since_ms: i64) -> bool {
         u128::from(self.now.millis().abs_diff(since_ms)) < wait.as_millis()
@@ -146,7 +198,7 @@ impl Context<'_> {
         {
             SAMPLE_WAIT
         } else if self.incidents.present().is_sampled {
-            CAUSE_WAIT
+            self.sample_wait()
         } else {
             return false;
         };

@@ -37,6 +37,9 @@ const SETTLING: Duration = Duration::from_secs(3);
 /// one by one, and without the page that mutes it, the last would get a ticket.
 const RECOVERY: Duration = Duration::from_secs(90);
 
+/// After so long without the daemon's page, the rule may send its own: a minute, less a scrape.
+const RULE_STEPS_IN: Duration = Duration::from_secs(45);
+
 /// Alerts whose targets another daemon probes, with since when.
 type Moved = BTreeMap<Labels, (Arc<Alert>, Timestamp)>;
 
@@ -51,6 +54,9 @@ pub(super) struct Ledger {
     restored: BTreeSet<Labels>,
     /// Those that an Alertmanager holds, with when that was last known.
     delivered: BTreeMap<Labels, Timestamp>,
+    /// The pages that no Alertmanager holds, with since when, and those that have been so for too long.
+    undelivered: BTreeMap<Labels, Timestamp>,
+    late: BTreeSet<Labels>,
     /// Those that are not sent while they fire: they expire unless somebody who knows sends them. Among
     /// them are those of a check's former owner, which must be known here to be ended.
     suspended: BTreeSet<Labels>,
@@ -113,6 +119,13 @@ impl Ledger {
     /// Takes note of which alerts an Alertmanager holds. Returns whether they are others than before.
     pub(super) fn set_delivered(&mut self, delivered: BTreeSet<Labels>, now: Timestamp) -> bool {
         let has_changed = !self.delivered.keys().eq(&delivered);
+        let missing = self.firing().filter(|it| {
+            it.is_page() && !delivered.contains(&it.labels) && !self.suspended.contains(&it.labels)
+        });
+        let since = |labels| self.undelivered.get(labels).copied().unwrap_or(now);
+        self.undelivered = missing.map(|it| (Arc::clone(&it.labels), since(&it.labels))).collect();
+        let late = self.undelivered.iter().filter(|(_, since)| now.since(**since) >= RULE_STEPS_IN);
+        self.late.extend(late.map(|(labels, _)| Arc::clone(labels)));
         self.delivered = delivered.into_iter().map(|labels| (labels, now)).collect();
         has_changed
     }
@@ -148,15 +161,24 @@ impl Ledger {
             || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
     }
 
+    /// Whether the shipped rule may have stepped in for a page.
+    pub(super) fn is_late(&self, labels: &Labels) -> bool {
+        self.late.contains(labels)
+    }
+
     pub(super) fn is_suspended(&self, labels: &Labels) -> bool {
         self.suspended.contains(labels)
     }
 
-    /// The checks that the pages of a service name.
+    /// The pages of a service.
+    pub(super) fn pages(&self, service: &ServiceName) -> impl Iterator<Item = &Arc<Alert>> {
+        let all = self.firing.get(service).into_iter().flat_map(BTreeMap::values);
+        all.filter(|it| it.is_page())
+    }
+
+    /// The checks that these name.
     pub(super) fn paged_checks(&self, service: &ServiceName) -> Vec<String> {
-        let all = self.firing.get(service).into_iter().flat_map(BTreeMap::keys);
-        let pages = all.filter(|labels| label(labels, "alertname") == CHECK_DOWN);
-        pages.map(|labels| label(labels, "check").to_owned()).collect()
+        self.pages(service).map(|it| label(&it.labels, "check").to_owned()).collect()
     }
 
     /// Whether targets of a service are reported down, but none of its checks.
@@ -248,10 +270,10 @@ impl Ledger {
         known: Option<&Alert>,
         is_unverified: bool,
     ) -> (Arc<Alert>, bool) {
-        // With another `daemon`, Alertmanager would take it for a new alert.
-        let Alert { since_ms, daemon, .. } = known.unwrap_or(&alert);
-        let (since_ms, daemon) = (*since_ms, daemon.clone());
-        let alert = Arc::new(Alert { daemon, since_ms, ..alert });
+        // With other labels, Alertmanager would take it for a new alert.
+        let Alert { since_ms, daemon, incident, .. } = known.unwrap_or(&alert);
+        let (since_ms, daemon, incident) = (*since_ms, daemon.clone(), incident.clone());
+        let alert = Arc::new(Alert { daemon, incident, since_ms, ..alert });
         if is_unverified {
             self.suspended.insert(Arc::clone(&alert.labels));
             return (alert, false);
@@ -269,6 +291,7 @@ impl Ledger {
     /// Returns the end of an alert.
     fn end(&mut self, alert: &Alert, now: Timestamp) -> Arc<Alert> {
         self.restored.remove(&alert.labels);
+        self.late.remove(&alert.labels);
         self.suspended.remove(&alert.labels);
         let alert = alert.ended(now);
         // Repeated later, the end could undo the next alert, which another daemon has sent.
@@ -351,6 +374,7 @@ mod tests {
         Alert {
             labels: Arc::new(labels.into_iter().map(|(name, it)| (name.to_owned(), it)).collect()),
             daemon: Some("n1".into()),
+            incident: None,
             annotations: BTreeMap::new(),
             link: None,
             since_ms: 0,

@@ -59,6 +59,8 @@ pub(super) struct Service<'a> {
     pub(super) graces: &'a Graces,
     /// The checks that its pages name so far.
     pub(super) paged: &'a [String],
+    /// The check that has intermittent errors, and their percentage.
+    pub(super) errors: Option<(&'a str, u8)>,
 }
 
 /// This daemon's checks of one id and protocol.
@@ -175,9 +177,28 @@ impl Rules {
             self.judge_targets(targets, now, &mut findings);
         }
         if self.check_down {
+            let erring = self.judge_errors(service, &checks, now);
             self.judge_pages(service, (&whole, checks), now, &mut findings);
+            if let Some(alert) = erring.filter(|_| !findings.firing.iter().any(Alert::is_page)) {
+                findings.unverified.remove(&alert.labels);
+                findings.recovering.remove(&alert.labels);
+                findings.firing.push(alert);
+            }
         }
         findings
+    }
+
+    /// The page for intermittent errors. It has the name of the page that the service has already, if it can.
+    fn judge_errors(
+        &self,
+        service: Service<'_>,
+        checks: &Checks<'_>,
+        now: Timestamp,
+    ) -> Option<Alert> {
+        let (erring, percent) = service.errors?;
+        let mut names = service.paged.iter().map(String::as_str).chain([erring]);
+        let check = names.find_map(|name| checks.iter().find(|((id, _), _)| *id == name)?.1.any)?;
+        Some(self.template.intermittent(check, percent, now))
     }
 
     /// Keeps the alerts about a target from being sent, and from ending.

@@ -92,6 +92,22 @@ impl Template {
         self.alert(CHECK_DOWN, check, description, now)
     }
 
+    pub(super) fn intermittent(&self, check: &Check, percent: u8, now: Timestamp) -> Alert {
+        let description = format!(
+            "About {percent} % of the probes of {} check {} of service {} fail.",
+            check.definition.probe.probe_type().as_str(),
+            check.definition.id,
+            check.service,
+        );
+        let mut alert = self.alert(CHECK_DOWN, check, description, now);
+        // The last probe of one target is no evidence of a rate, and has probably passed.
+        let of_probe = ["address", "reason", "detail", "last_success"];
+        alert.annotations.retain(|name, _| !of_probe.contains(&name.as_str()));
+        let said = [("condition", "intermittent"), ("summary", "A service fails intermittently.")];
+        alert.annotations.extend(said.map(|(name, it)| (name.to_owned(), it.to_owned())));
+        alert
+    }
+
     pub(super) fn check_unknown(&self, check: &Check, count: usize, now: Timestamp) -> Alert {
         let description = format!(
             "The {} check {} of service {} has no recent result for {count} of its targets, such as {}.",
@@ -161,6 +177,7 @@ impl Template {
                 .collect(),
             link,
             daemon: self.daemon(name, check),
+            incident: None,
             since_ms: now.millis(),
             ended_ms: None,
             is_shared: check.slot.is_shared(),

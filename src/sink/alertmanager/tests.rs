@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{findings::Findings, *};
 use crate::{
-    judge::incident::FailingService,
+    judge::incident::{FailingService, FailingServices},
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
         checks::{InstanceView, grace::Graces},
@@ -49,6 +49,7 @@ fn evaluate(
             doubts: &Doubts::default(),
             graces: &Graces::default(),
             paged: &[],
+            errors: None,
         },
         &[],
         now,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::view::{FailureKey, View};
 use crate::{
     judge::incident::{FailingServices, Incident, Member, Millis, Step, list},
-    judge::service::{Condition, Counts, Verdict},
+    judge::service::{Condition, Verdict},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -87,6 +87,9 @@ pub(super) struct Service {
     name: ArcStr,
     failing: usize,
     total: usize,
+    /// The percentage of intermittent errors, if it pages for them.
+    #[serde(default)]
+    error_percent: Option<u8>,
     follows: Option<ArcStr>,
     instances: Vec<ArcStr>,
     detail: String,
@@ -221,6 +224,7 @@ impl Message {
                 name,
                 failing: 1,
                 total: 1,
+                error_percent: None,
                 follows: None,
                 instances: vec!["example-1".into()],
                 detail: "status 503".to_owned(),
@@ -250,8 +254,8 @@ impl Message {
             let Service { name, failing, instances, detail, .. } = service;
             let named = &instances[..instances.len().min(MAX_NAMED).min(*failing)];
             let who = match failing - named.len() {
-                0 => list(named, MAX_NAMED),
                 _ if named.is_empty() => name.to_string(),
+                0 => list(named, MAX_NAMED),
                 more => format!("{} and {more} more", named.join(", ")),
             };
             let who = if who == *name { who } else { format!("{name} ({who})") };
@@ -288,8 +292,7 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
         let standing = standings.get(name).filter(|_| member.ended.is_none());
-        let counts =
-            standing.map_or_else(|| Counts::failing_of(worst.failing, worst.total), |it| it.counts);
+        let counts = standing.map_or_else(|| worst.counts(), |it| it.counts);
         let (failing, total) = (counts.failing(), counts.in_service());
         // The instances are those of the worst moment, too.
         let instances = if failing == worst.failing { worst.instances.clone() } else { Vec::new() };
@@ -298,6 +301,7 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
             name: name.clone(),
             failing,
             total,
+            error_percent: counts.errors(),
             follows,
             instances,
             detail: worst.detail.clone(),
@@ -333,6 +337,9 @@ fn headline(services: &[Service], is_past: bool) -> String {
         [only] if only.verdict.condition == Condition::Down => {
             format!("{} {} down", names(independent), if is_past { "was" } else { "is" })
         }
+        [Service { error_percent: Some(percent), .. }] => {
+            format!("about {percent} % of the requests to {} {}", names(independent), fail(2))
+        }
         [Service { failing, total, .. }] => {
             format!("{failing} of {total} instances of {} {}", names(independent), fail(*failing))
         }
@@ -340,7 +347,13 @@ fn headline(services: &[Service], is_past: bool) -> String {
             let count = services.len();
             let all =
                 if count <= MAX_NAMED { names(services) } else { format!("{count} services") };
-            let part = if is_partial { format!("{failing} instances of ") } else { String::new() };
+            let part = match is_partial {
+                true if services.iter().any(|it| it.error_percent.is_some()) => {
+                    "requests to ".to_owned()
+                }
+                true => format!("{failing} instances of "),
+                false => String::new(),
+            };
             return format!("{part}{all} {}", fail(count));
         }
     };

@@ -13,7 +13,7 @@ use super::{
     view::{Audience, FailureKey, View},
 };
 use crate::{
-    judge::incident::{Incident, Millis, RELAPSE},
+    judge::incident::{Incident, Millis, RELAPSE, Unsteady},
     monitor::incidents::IncidentState,
 };
 
@@ -98,7 +98,11 @@ impl Plan {
             // Without etcd, what other daemons have found may be all that is left of it.
             let is_blind = present.is_stale && !gravest.last.memory.is_alone;
             let is_bad_news = |message: &Message| message.event == Event::Updated;
-            due.extend(gravest.follow_up(&view).filter(|it| !is_blind || is_bad_news(it)));
+            due.extend(
+                gravest
+                    .follow_up(&view, &present.unsteady)
+                    .filter(|it| !is_blind || is_bad_news(it)),
+            );
             self.told.insert(gravest.last.key.clone(), gravest);
         }
         // An incident that was not saved before a kill is found again, under the same id.
@@ -143,7 +147,7 @@ impl Plan {
 }
 
 impl Told {
-    fn follow_up(&mut self, view: &View<'_>) -> Option<Message> {
+    fn follow_up(&mut self, view: &View<'_>, unsteady: &Unsteady) -> Option<Message> {
         let (last, now) = (Arc::clone(&self.last), view.now);
         let message = |event, severity| {
             let mut message = Message::new(view, &last.key, event, severity);
@@ -156,7 +160,12 @@ impl Told {
             if view.has_moved() {
                 return Some(last.closed(Event::Merged));
             }
-            let wait = if last.memory.is_relapse { RELAPSE } else { END_WAIT };
+            let services = || view.incident.services.keys();
+            if view.audience.is_pager && services().any(|it| unsteady.paged.contains(it)) {
+                return None;
+            }
+            let is_in_doubt = services().any(|it| unsteady.suspected.contains(it));
+            let wait = if last.memory.is_relapse || is_in_doubt { RELAPSE } else { END_WAIT };
             return has_passed(ended, wait, now).then(|| message(Event::Ended, last.severity));
         }
         let news = self.news(view);

@@ -30,7 +30,8 @@ struct Rig {
 
 fn present(world: &World) -> IncidentState {
     let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
-    IncidentState { history, standings, is_starting: world.is_starting, ..IncidentState::default() }
+    let (unsteady, is_starting) = (world.unsteady.clone().into(), world.is_starting);
+    IncidentState { history, standings, unsteady, is_starting, ..IncidentState::default() }
 }
 
 impl Rig {
@@ -155,6 +156,34 @@ fn a_rolling_restart_stays_a_warning() {
     }
     rig.world.heal("web");
     assert_eq!(rig.within(20), ["Resolved after 20s: 1 of 3 instances of web failed"]);
+}
+
+#[test]
+fn a_crash_loop_rings_once_and_ends_90_seconds_after_its_last_crash() {
+    let mut rig = Rig::new(World::of(&["web-1"]));
+    rig.audience.is_pager = true;
+    for _ in 0..5 {
+        rig.world.fail("web");
+        rig.within(10);
+        rig.world.heal("web");
+        rig.within(35);
+    }
+    rig.is_silent_for(55);
+    assert_eq!(rig.within(1), ["Resolved after 3m11s: web was down"]);
+    assert_eq!(rig.all.len(), 2);
+}
+
+#[test]
+fn a_failure_is_not_resolved_while_errors_are_suspected_and_then_becomes_their_page() {
+    let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
+    rig.world.err("web").errors[0].percent = 0;
+    rig.world.fail("web-1");
+    assert_eq!(rig.within(10), ["1 of 3 instances of web fails"]);
+    rig.world.heal("web");
+    rig.is_silent_for(100);
+    rig.world.errors[0].percent = 30;
+    assert_eq!(rig.within(1), ["Update: about 30 % of the requests to web fail"]);
+    assert_eq!(rig.last().lines(), ["about 30 % of the requests to web fail with 500", "web"]);
 }
 
 #[test]

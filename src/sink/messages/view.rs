@@ -20,6 +20,8 @@ pub(crate) struct Audience {
     /// A service that it never hears of.
     pub(crate) exempt: &'static str,
     pub(crate) min_severity: Severity,
+    /// Whether a message rings, so that an end and a relapse would ring again.
+    pub(crate) is_pager: bool,
     pub(crate) links: Links,
     pub(crate) node: String,
     /// Whether the daemon knows only some instances of its services, and so never that one is down.
@@ -125,7 +127,7 @@ impl View<'_> {
     fn is_alarming(&self, standing: &FailingService) -> bool {
         let is_in_grace =
             standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root));
-        !(standing.is_muted || standing.is_unconfirmed || is_in_grace)
+        !(standing.is_muted || standing.is_delayed || standing.is_unconfirmed || is_in_grace)
     }
 
     fn severity(&self, standing: &FailingService) -> Severity {

@@ -100,7 +100,8 @@ impl Draft {
             probe: Arc::new(action.prepare(destination)?),
             schedule,
             thresholds: Thresholds::new(successes, failures, failures)
-                .map_err(|error| error.to_string())?,
+                .map_err(|error| error.to_string())?
+                .with_objective(tuning.slo_objective.is_some()),
             initial: Verdict::Unknown,
             slo_objective: tuning.slo_objective.unwrap_or(Definition::DEFAULT_OBJECTIVE),
         })

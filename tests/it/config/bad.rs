@@ -277,17 +277,17 @@ fn a_place_is_right_after_letters_of_many_bytes() {
     check(
         "services: [{name: \"ü☃\", tag: 1}]",
         &expect![[r#"
-        error: unknown key `tag`
-         --> rollcall.yaml:1:25
-          |
-        1 | services: [{name: "ü☃", tag: 1}]
-          |                         ^^^ not a valid key here
-          |
-          = help: did you mean `tags`?
-          = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `instances`, `checks`, `check_defaults`
+            error: unknown key `tag`
+             --> rollcall.yaml:1:25
+              |
+            1 | services: [{name: "ü☃", tag: 1}]
+              |                         ^^^ not a valid key here
+              |
+              = help: did you mean `tags`?
+              = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
 
-        error: 1 error, 0 warnings
-    "#]],
+            error: 1 error, 0 warnings
+        "#]],
     );
 }
 
@@ -302,7 +302,7 @@ fn json_is_read_as_well() {
             4 |         {"name": "a\/b", "prot": 1}
               |                          ^^^^^^ not a valid key here
               |
-              = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `instances`, `checks`, `check_defaults`
+              = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
 
             error: 1 error, 0 warnings
         "#]],
@@ -615,6 +615,41 @@ services:
               |                                                               ^^ set to 8d
 
             error: 6 errors, 0 warnings
+        "#]],
+    );
+}
+
+#[test]
+fn a_delay_has_a_limit_and_one_place() {
+    check(
+        "\
+alerting: { notify_after: 2d }
+services:
+  - { name: a, notify_after: 2d, checks: [tcp: 'localhost:1'] }
+  - { name: b, notify_after: 1m, meta: { notify_after: 1m }, checks: [tcp: 'localhost:1'] }
+",
+        &expect![[r#"
+            error: `notify_after` must be at most 1d
+             --> rollcall.yaml:1:27
+              |
+            1 | alerting: { notify_after: 2d }
+              |                           ^^ set here
+
+            error: `notify_after` must be at most 1d
+             --> rollcall.yaml:3:30
+              |
+            3 |   - { name: a, notify_after: 2d, checks: [tcp: 'localhost:1'] }
+              |                              ^^ set here
+
+            error: `notify_after` is also a key of `meta`
+             --> rollcall.yaml:4:30
+              |
+            4 |   - { name: b, notify_after: 1m, meta: { notify_after: 1m }, checks: [tcp: 'localhost:1'] }
+              |                              ^^ set here
+              |
+              = help: remove one of them
+
+            error: 3 errors, 0 warnings
         "#]],
     );
 }

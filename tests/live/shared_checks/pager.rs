@@ -39,7 +39,7 @@ fn a_daemon_that_has_joined_during_an_outage_resolves_the_page_of_the_former_lea
     });
     rig.world().down.clear();
     let is_resolved = || rig.posts().last().unwrap()["event_action"] == "resolve";
-    wait_until("it resolves the page", SOON, is_resolved);
+    wait_until("it resolves the page", PAGE_HOLD + SOON, is_resolved);
     let keys: BTreeSet<_> = rig.posts().iter().map(|post| post["dedup_key"].to_string()).collect();
     assert_eq!(keys.len(), 1, "{keys:?}");
 }

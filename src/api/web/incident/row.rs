@@ -181,5 +181,9 @@ fn summary(member: &Member) -> String {
         failing => (failing, "fail"),
     };
     let follows = member.dependency.as_ref().map(|name| format!(" · depends on {name}"));
-    format!("{} of {total} {verb}{}", format::number(count), follows.unwrap_or_default())
+    let own = match member.description.errors {
+        Some(percent) if count == 0 => format!("about {percent} % errors at {total}"),
+        _ => format!("{} of {total} {verb}", format::number(count)),
+    };
+    own + &follows.unwrap_or_default()
 }

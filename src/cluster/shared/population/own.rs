@@ -8,7 +8,7 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
-use super::location;
+use super::{key, location};
 use crate::{
     cluster::shared::{SharedChecks, subject},
     judge::{
@@ -155,6 +155,15 @@ impl<'a> Own<'a> {
 impl Subject for Own<'_> {
     fn service(&self) -> ArcStr {
         self.held.service()
+    }
+
+    fn key(&self) -> u64 {
+        key(&self.node, self.instance)
+    }
+
+    fn has_passed(&self) -> Option<bool> {
+        // Another daemon may have seen a shared check pass.
+        self.held.has_passed().filter(|has_passed| *has_passed)
     }
 
     fn meta(&self) -> &Pairs {

@@ -127,8 +127,16 @@ fn read(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) -> Option<Job>
     let (place, declared) = (reader.place(&span("name")), reader.place(&span("depends_on")));
     let Entry { name, tags, meta, depends_on, .. } = entry;
     let (instances, checks) = (Vec::new(), Vec::new());
-    let mut service =
-        ServiceEntry { name, tags, meta, depends_on, instances, checks, check_defaults: None };
+    let mut service = ServiceEntry {
+        name,
+        tags,
+        meta,
+        depends_on,
+        notify_after: None,
+        instances,
+        checks,
+        check_defaults: None,
+    };
     roll.dependencies.read(reader, &mut service, declared);
     roll.claim(reader, service.name.get(), place.clone());
     let instance = Instance {

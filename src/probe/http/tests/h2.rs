@@ -213,7 +213,7 @@ async fn without_tls_auto_is_the_old_version() {
 }
 
 #[tokio::test]
-async fn a_kept_connection_carries_many_requests() {
+async fn a_kept_connection_carries_many_requests_and_tls_connects_anew_for_the_certificate() {
     let network = Network::keeping(9, egress::Policy::default());
     let tls = with_tls(&["h2"]).await;
     let (plain, _) = plain().await;

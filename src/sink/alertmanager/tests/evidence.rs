@@ -82,3 +82,34 @@ async fn a_page_is_sent_after_five_seconds_if_no_sample_shows_its_failures() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_sample_does_not_cut_a_delay_short() {
+    after_one_failure(false, async |rig| {
+        let incidents = &rig.alerter.incidents;
+        incidents.publish(IncidentState {
+            has_delay: true,
+            ..IncidentState::clone(&incidents.present())
+        });
+        rig.observe("b", FAILS);
+        assert_eq!(rig.sent_within(11_000).await, "+b");
+    })
+    .await;
+}
+
+#[test]
+fn an_instance_counts_once_for_the_errors_of_its_checks_and_not_when_it_is_dead() {
+    let rig = Rig::new("".as_ref(), &[]);
+    rig.world.register_with("1", &["a", "b"]);
+    let targets_after = |outcomes: &[Outcome], times| {
+        for outcome in outcomes.repeat(times) {
+            rig.observe("1:a", outcome);
+            rig.observe("1:b", outcome);
+        }
+        let errors = rig.world.observed.check_table.errors(&[]);
+        errors.iter().map(|it| it.targets).collect::<Vec<_>>()
+    };
+    assert_eq!(targets_after(&[Outcome::Success, FAILS], 20), [1, 0]);
+    assert_eq!(targets_after(&[FAILS], 5), [0; 0]);
+    assert_eq!(targets_after(&[Outcome::Success], 1), [0; 0]);
+}

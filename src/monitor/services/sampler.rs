@@ -1,0 +1,251 @@
+//! Takes a sample of a population: the counts of all services, and the failures for incidents.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    mem,
+    time::Duration,
+};
+
+use arcstr::ArcStr;
+use tracing::warn;
+
+use super::{
+    Sampled,
+    newcomers::Roster,
+    population::{Population, Subject},
+};
+use crate::{
+    judge::{
+        error_rate::Errors,
+        incident::{History, Millis, Sample, dependencies, sample::Failure},
+        service::State,
+    },
+    model::duration::Period,
+    monitor::{
+        checks::{NODE_INSTANCE, discovered},
+        mutes::{Selector, Windows},
+    },
+};
+
+/// The metadata key that says how long an outage must last before people are told.
+pub(crate) const NOTIFY_AFTER: &str = "notify_after";
+
+/// The longest such time.
+pub(crate) const MAX_NOTIFY_AFTER: Duration = Duration::from_secs(86_400);
+
+/// The metadata keys that may name an instance's node, and its zone. The first one present is used.
+const NODE: [&str; 2] = [discovered::NODE, "consul_node"];
+const ZONE: [&str; 2] = ["zone", "availability_zone"];
+
+/// What one sample passes on to the next.
+#[derive(Debug, Default)]
+pub(super) struct Sampler {
+    roster: Roster,
+    /// Whether the roster had all instances, so that any other is new.
+    is_whole: bool,
+    /// The services with a [`NOTIFY_AFTER`] that cannot be used.
+    misconfigured: BTreeSet<ArcStr>,
+}
+
+/// What a sample is taken with.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Setting<'a> {
+    pub(super) windows: &'a Windows,
+    /// The incidents after the last sample.
+    pub(super) history: &'a History,
+    pub(super) notify_after: Duration,
+    pub(super) now: Millis,
+}
+
+/// A sample that is being taken.
+struct Pass<'a> {
+    setting: Setting<'a>,
+    before: &'a Sampler,
+    /// The services that failed in the last sample, each with whether it paged.
+    failing: HashMap<&'a str, bool>,
+    after: Sampler,
+    services: Sampled,
+    sample: Sample,
+    /// The new instances that fail. How they count depends on the others.
+    newcomers: Vec<Newcomer>,
+    /// By service, with whether a window mutes all its instances.
+    errors: BTreeMap<ArcStr, (Vec<Errors>, bool)>,
+}
+
+struct Newcomer {
+    key: u64,
+    since: Millis,
+    service: ArcStr,
+    failure: Failure,
+    public: State,
+}
+
+impl Sampler {
+    pub(super) fn take(
+        &mut self,
+        population: &dyn Population,
+        setting: Setting<'_>,
+    ) -> (Sampled, Sample) {
+        let mut pass = Pass {
+            setting,
+            before: self,
+            failing: setting.history.failing(),
+            after: Self::default(),
+            services: Sampled::default(),
+            sample: Sample::default(),
+            newcomers: Vec::new(),
+            errors: BTreeMap::new(),
+        };
+        // Asked first: the instances of a source are there before it counts as read.
+        pass.sample.is_incomplete = population.is_incomplete();
+        pass.sample.delay = millis(setting.notify_after);
+        for errors in population.errors(&setting.history.errors(setting.now)) {
+            pass.errors.entry(errors.service.clone()).or_insert((Vec::new(), true)).0.push(errors);
+        }
+        population.each(&mut |subject| pass.add(subject));
+        pass.add_newcomers();
+        pass.add_errors();
+        let Pass { after, services, mut sample, .. } = pass;
+        for service in after.misconfigured.difference(&self.misconfigured) {
+            warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
+        }
+        let is_whole = !after.roster.is_empty() && !population.is_stale();
+        *self = Self { roster: after.roster.complete(), is_whole, ..after };
+        if sample.has_failures() {
+            population.each(&mut |subject| compare(&mut sample, subject));
+        }
+        (services, sample)
+    }
+}
+
+impl Pass<'_> {
+    fn add(&mut self, subject: &dyn Subject) {
+        let (name, mut state, key) = (subject.service(), subject.state(true), subject.key());
+        let Setting { windows, history, now, .. } = self.setting;
+        let is_in = |all: &[Selector]| all.iter().any(|it| it.covers(&name, || subject.tags()));
+        self.add_settings(&name, subject);
+        if let Some((_, is_muted)) = self.errors.get_mut(&name) {
+            *is_muted &= state == State::Maintenance || is_in(&windows.all);
+        }
+        let public =
+            if is_in(&windows.announced) { State::Maintenance } else { subject.state(false) };
+        self.services.entry(name.clone()).or_default().is_out_of_sight |= subject.is_out_of_sight();
+        let (before, failing) = (self.before, self.failing.get(name.as_str()).copied());
+        let first_seen = || {
+            history
+                .starting_since(key)
+                .or_else(|| is_new(subject, before.is_whole, failing).then_some(now))
+        };
+        let new_since = self.after.roster.add((key, state), &before.roster, now, first_seen);
+        if state == State::Critical {
+            if subject.follows_node() {
+                self.sample.declare(&name, NODE_INSTANCE);
+            }
+            match subject.failure() {
+                Some(failure) => {
+                    let (is_muted, attributes) = (is_in(&windows.all), attributes(subject));
+                    let failure = Failure { is_muted, attributes, ..failure };
+                    if let Some(since) = new_since {
+                        return self.newcomers.push(Newcomer {
+                            key,
+                            since,
+                            service: name,
+                            failure,
+                            public,
+                        });
+                    }
+                    self.sample.fail(&name, failure);
+                }
+                None => state = State::Pending,
+            }
+        }
+        self.count(&name, state, public);
+    }
+
+    /// Adds what an instance declares about its service.
+    fn add_settings(&mut self, service: &ArcStr, subject: &dyn Subject) {
+        if let Some(list) = subject.meta().get(dependencies::KEY) {
+            self.sample.declare(service, list);
+        }
+        match subject.meta().get(NOTIFY_AFTER).map(|text| text.parse().map(Period::get)) {
+            Some(Ok(delay)) if delay <= MAX_NOTIFY_AFTER => {
+                self.sample.delay(service, millis(delay));
+            }
+            Some(_) => drop(self.after.misconfigured.insert(service.clone())),
+            None => {}
+        }
+    }
+
+    fn count(&mut self, service: &ArcStr, state: State, public: State) {
+        self.sample.count(service, state);
+        if let Some(service) = self.services.get_mut(service) {
+            service.counts.count(state);
+            service.public.count(public);
+        }
+    }
+
+    /// They are starting while others serve. Once they have counted as failing they go on doing so, or their
+    /// outage would seem to have ended.
+    fn add_newcomers(&mut self) {
+        for Newcomer { key, since, service, failure, public } in mem::take(&mut self.newcomers) {
+            if self.services[&service].counts.may_serve() > 0 {
+                let public = if public == State::Critical { State::Starting } else { public };
+                self.count(&service, State::Starting, public);
+                self.sample.starting.insert(key, (service, since));
+            } else {
+                self.after.roster.establish(key);
+                self.sample.fail(&service, failure);
+                self.count(&service, State::Critical, public);
+            }
+        }
+    }
+
+    fn add_errors(&mut self) {
+        for (name, (errors, is_muted)) in &self.errors {
+            let percent = self.sample.add_errors(errors, *is_muted, self.setting.now);
+            if let Some((percent, service)) = percent.zip(self.services.get_mut(name)) {
+                service.counts = service.counts.with_errors(percent);
+                if service.public.serving() > 0 {
+                    service.public = service.public.with_errors(percent);
+                }
+            }
+        }
+    }
+}
+
+/// Whether an instance is new that the last sample lacks. `failing` is whether its service paged, if it failed.
+fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool {
+    // Kubernetes says itself which pods are starting.
+    let is_pod = discovered::source(subject.meta()).is_some_and(|it| it.starts_with("kubernetes-"));
+    // No outage may end because its instances are replaced, or their checks renamed during a restart.
+    let continues_outage = failing.is_some_and(|pages| pages || !was_whole);
+    !is_pod && !continues_outage && subject.has_passed().map_or(was_whole, |has_passed| !has_passed)
+}
+
+/// Adds what an instance is like, if it passes or is about to be judged.
+fn compare(sample: &mut Sample, subject: &dyn Subject) {
+    let state = subject.state(true);
+    if !matches!(state, State::Passing | State::Warning | State::Pending) {
+        return;
+    }
+    let (passed, attributes) =
+        (subject.last_passed().filter(|_| state != State::Pending), attributes(subject));
+    if state != State::Pending {
+        sample.compare(&subject.service(), &attributes, passed.unwrap_or(Millis::MIN));
+    }
+    if let Some(id) = subject.probed_id() {
+        sample.offer(&id, &attributes, passed.is_none());
+    }
+}
+
+fn attributes(subject: &dyn Subject) -> [Option<ArcStr>; 4] {
+    let first = |keys: &[&str]| {
+        keys.iter().find_map(|key| subject.meta().get(key).filter(|it| !it.is_empty())).cloned()
+    };
+    let (host, node) = subject.location();
+    [host, first(&NODE).or(node), first(&ZONE), first(&["version"])]
+}
+
+fn millis(time: Duration) -> Millis {
+    Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
+}
