@@ -8,14 +8,24 @@ from dataclasses import replace
 from signal import SIGCONT, SIGSTOP
 
 from lab import CHAT, DIRECT, PATIENCE, RULES, step
-from scenes import LONG_ENOUGH, PAGE_ENDS, Scene, calm, sees, silence_for, told
+from scenes import (
+    LONG_ENOUGH,
+    PAGE_ENDS,
+    Scene,
+    calm,
+    sees,
+    silence_for,
+    silence_until,
+    told,
+)
 from shop import NGINX, REDIS, SPRING, Opening, Service, Shop, ShopSetup
 
 opens, page_names, shows_down = step(Shop.opens), step(Shop.page_names), step(Shop.shows_down)
 start, kill, send, fault = step(Shop.start), step(Shop.kill), step(Shop.send), step(Shop.fault)
 lose_hosts, has_just_probed = step(Shop.lose_hosts), step(Shop.has_just_probed)
 mute, silence_in_the_window = step(Shop.mute), step(Shop.silence_in_the_window)
-restart_in_turn = step(Shop.restart_in_turn)
+restart_in_turn, crash_every = step(Shop.restart_in_turn), step(Shop.crash_every)
+errors, scale = step(Shop.errors), step(Shop.scale)
 
 redis = Service("redis", REDIS, 6379, hosts=(9,))
 api = Service("api", SPRING, 8081, uses=redis, depends_on=("redis",))
@@ -276,7 +286,71 @@ REDIS_PAGE = [
     page_names("*redis*", 50),
 ]
 
+ASSETS_PAGE = "page: RollcallCheckDown assets from {sender}"
+FLAPPING = "ticket: RollcallTargetFlapping assets-1 from the rule"
+ASSETS_ERR = Opening(
+    "about [234]0 % of the requests to assets fail",
+    true=("about [234]0 % of the requests to assets fail with 500",),
+    wrong=("is down", *NO_PATTERN),
+)
+ON_ONE_HOST = tuple(Service(name, NGINX, 8090 + n, hosts=(8,)) for n, name in enumerate(("git", "mail", "wiki")))
+
 TELLING = [
+    scene(
+        "instances-start",
+        (assets,),
+        [scale("assets", (*SIX, 7)), sees("critical", 4), LONG_ENOUGH, calm()],
+        (DIRECT, RULES),
+    ),
+    scene(
+        "restart-within-the-delay",
+        (assets,),
+        [
+            kill("assets"),
+            sees("critical", 3),
+            start("assets"),
+            silence_for(60),
+            kill("assets"),
+            told(ASSETS_PAGE),
+        ],
+        (DIRECT,),
+        notify_after="30s",
+    ),
+    scene(
+        "intermittent-errors",
+        (assets,),
+        [errors("assets", True), opens(ASSETS_ERR), errors("assets", False), *resolved("about * assets failed")],
+    ),
+    scene(
+        "intermittent-errors",
+        (assets,),
+        [errors("assets", True), told(ASSETS_PAGE), page_names("about * fail with 500", 60), NO_UPDATE],
+        (DIRECT, RULES),
+    ),
+    scene(
+        "intermittent-errors-in-a-cluster",
+        (replace(assets, hosts=SIX),),
+        [errors("assets", True), opens(ASSETS_ERR), silence_for(30)],
+        daemons={"d1": {}, "d2": {}, "d3": {}},
+        shared=True,
+    ),
+    scene(
+        "crash-loop",
+        (replace(assets, hosts=(1,)),),
+        [crash_every(45, 20, "assets"), told(ASSETS_PAGE, FLAPPING), silence_until(280)],
+        (DIRECT, RULES),
+    ),
+    scene(
+        "host-dies",
+        (assets, *ON_ONE_HOST),
+        [
+            lose_hosts(8),
+            told("page: RollcallCheckDown git from d1, mail from d1, wiki from d1"),
+            page_names("3 instances of 3 services fail at host=10.0.1.8*", 50),
+            NO_UPDATE,
+        ],
+        (DIRECT,),
+    ),
     scene("rolling-restart", (assets,), [restart_in_turn("assets"), sees("passing", 3), calm()], (DIRECT,)),
     scene(
         "dependency-pages-once",

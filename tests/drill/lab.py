@@ -62,7 +62,6 @@ class Setup:
     webhook: bool = False
     # The daemons' clock, in faketime's notation.
     clock: str | None = None
-    objective: str = "99%"
     resend_interval: str = "1m"
     # Alerts about each of several daemons, which may join their open incident one by one.
     may_update: tuple = ()
@@ -259,11 +258,7 @@ class Lab:
                 "grpc": "127.0.0.1:0",
                 "dns": "off",
             },
-            "check_defaults": {
-                "interval": "5s",
-                "timeout": TIMEOUT,
-                "slo_objective": setup.objective,
-            },
+            "check_defaults": {"interval": "5s", "timeout": TIMEOUT},
             "services": [
                 {"name": service, "instances": [self.instance(name, service, it) for it in ids]}
                 for service, ids in services.items()

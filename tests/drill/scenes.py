@@ -42,9 +42,6 @@ UNKNOWN_ENDS = "ticket: RollcallCheckUnknown resolved"
 LONG_ENOUGH = silence_until(175)
 RECOVERY = [mend(*WEB), told(PAGE_ENDS), calm()]
 
-# A service is minutes old here, so one dead instance of three would burn a budget of 1 % at once.
-LENIENT = "95%"
-
 # Four instances, so that no daemon has a majority of them.
 SHARED = (*WEB, "web-4")
 CLUSTER = {name: {"web": SHARED} for name in ("d1", "d2", "d3")}
@@ -62,7 +59,6 @@ SCENES = [
             told(TICKET_ENDS),
             calm(),
         ],
-        Setup(objective=LENIENT),
     ),
     Scene(
         "outage-that-spreads",
@@ -128,7 +124,6 @@ SCENES = [
             mend("web-1", "web-2"),
             told(PAGE_ENDS, "ticket: RollcallTargetDown *web-3 from {sender}"),
         ],
-        Setup(objective="90%"),
     ),
     Scene(
         "check-removed-in-an-outage",
@@ -273,7 +268,7 @@ SCENES = [
             told(TICKET_ENDS),
             calm(),
         ],
-        Setup({"d1": {"web": ["web"]}, "d2": {"web": ["web", "web-2", "web-3"]}}, objective="90%"),
+        Setup({"d1": {"web": ["web"]}, "d2": {"web": ["web", "web-2", "web-3"]}}),
         modes=(DIRECT,),
     ),
     *(

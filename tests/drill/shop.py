@@ -8,14 +8,16 @@ import re
 import signal
 import socket
 import subprocess
-from dataclasses import dataclass, field
+import threading
+import time
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
 from pathlib import Path
 
 from lab import ROOT, TIMEOUT, Failure, Lab, Setup
 from receivers import timestamp
-from servers import Receiver, call, serve
+from servers import Receiver, serve
 
 EXTERNAL_URL = "https://rollcall.example.org"
 
@@ -72,6 +74,7 @@ class Service:
 class ShopSetup(Setup):
     daemons: dict = field(default_factory=lambda: {"d1": {}})
     services: tuple = ()
+    notify_after: str | None = None
 
 
 @dataclass(frozen=True)
@@ -125,14 +128,16 @@ class Application:
         self.server.server_close()
 
 
-def nginx_conf(service):
+def nginx_conf(service, folder):
     """One process for all instances. Each passes requests to the application on its own host."""
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     text = f"daemon off; master_process off; pid {service.name}.pid; events {{}}\n"
     text += "http { access_log off; " + "".join(f"{it}_temp_path {it}; " for it in kinds)
+    text += "map $connection $errs { ~[147]$ 1; }"
+    errors = f'set $fails ""; if (-f {folder}/{service.name}.errors) {{ set $fails $errs; }} if ($fails) {{ return 500; }}'
     for host in map(address, service.hosts):
         does = f"proxy_pass http://{host}:{service.uses.port}" if service.uses else "return 200 ok"
-        text += f"\nserver {{ listen {host}:{service.port}; location / {{ {does}; }} }}"
+        text += f"\nserver {{ listen {host}:{service.port}; {errors} location / {{ {does}; }} }}"
     return text + "\n}\n"
 
 
@@ -168,6 +173,8 @@ class Shop(Lab):
         del config["check_defaults"]
         config["services"] = [service.entry() for service in self.catalog.values()]
         config["alerting"] = config.get("alerting", {}) | {"external_url": EXTERNAL_URL}
+        if self.setup.notify_after:
+            config["alerting"]["notify_after"] = self.setup.notify_after
         config["maintenance_windows"] = self.windows
         if not self.has_prometheus:
             url = f"http://127.0.0.1:{Receiver.PORT}/chat"
@@ -187,7 +194,7 @@ class Shop(Lab):
             command = ["redis-server", "--port", str(service.port), "--bind", *hosts]
             command += ["--save", "", "--protected-mode", "no"]
         else:
-            (self.folder / f"{service.name}.conf").write_text(nginx_conf(service))
+            (self.folder / f"{service.name}.conf").write_text(nginx_conf(service, self.folder))
             command = ["nginx", "-p", self.folder, "-e", "stderr", "-c", f"{service.name}.conf"]
         self.spawn(service.name, *command)
         place = hosts[-1], service.port
@@ -209,7 +216,7 @@ class Shop(Lab):
 
     def page_names(self, cause, within):
         """The last page has this cause, a link, and a `since` within so many seconds of the kill."""
-        (alert,) = self.receiver.last_page["alerts"]
+        alert = self.receiver.last_page["alerts"][0]
         said = alert["annotations"]
         try:
             since = timestamp(said.get("since", ""))
@@ -285,18 +292,32 @@ class Shop(Lab):
 
     def lose_hosts(self, *hosts):
         """Packets to these hosts are dropped, and to no others."""
+        self.failed_at = datetime.now(UTC)
         filter_input(*(f"ip daddr {address(host)} drop" for host in hosts))
-        services = self.catalog.values()
-        lost = [f"{it.name}-{host}" for it in services for host in it.hosts if host in hosts]
 
-        # A starved daemon discards a timeout, and its next probe would be too late for the message.
-        def are_found():
-            found = self.count("critical")
-            for name in lost if 0 < found < len(lost) else ():
-                call(self.ports["d1"], "PUT", f"/v1/rollcall/recheck/{name}")
-            return found >= len(lost)
+    def crash_every(self, period, down, service):
+        """In the background, a service refuses connections for a part of each period."""
 
-        self.wait_for("the lost instances are critical", are_found)
+        def loop():
+            while True:
+                filter_input(f"tcp dport {self.catalog[service].port} reject with tcp reset")
+                time.sleep(down)
+                filter_input()
+                time.sleep(period - down)
+
+        threading.Thread(target=loop, daemon=True).start()
+
+    def errors(self, service, are_on):
+        """Three of ten connections to nginx get a 500, and never two in a row."""
+        self.failed_at = datetime.now(UTC)
+        flag = self.folder / f"{service}.errors"
+        flag.touch() if are_on else flag.unlink()
+
+    def scale(self, service, hosts):
+        """Registers the instances on these hosts. New ones listen only once the program is started again."""
+        self.catalog[service] = replace(self.catalog[service], hosts=hosts)
+        self.configure("d1")
+        self.ask(self.ports["d1"], "POST", "/-/reload")
 
     def mute(self, seconds, *services):
         """Opens a window with `mute_only`, which has begun with this minute."""
