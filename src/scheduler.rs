@@ -45,6 +45,8 @@ mod rows;
 mod shard;
 mod stall;
 #[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
 mod tests;
 mod tripwire;
 mod wheel;

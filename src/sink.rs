@@ -16,6 +16,8 @@ pub(crate) mod readiness_gate;
 mod stall;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 pub(crate) mod webhook;
 
 pub(crate) use config::{AlertingConfig, Hook, WebhookConfig};

@@ -187,6 +187,10 @@ pub(crate) mod played {
         }
     }
 
+    pub(crate) fn is_on() -> bool {
+        CLOCK.get().is_some()
+    }
+
     pub(super) fn now() -> Option<Timestamp> {
         let (since, wall) = CLOCK.get()?;
         let passed = i64::try_from(since.elapsed().as_millis()).unwrap();

@@ -178,6 +178,11 @@ impl<F: Future<Output: Send> + Send + 'static> Drop for Finishing<F> {
 
 /// Runs work on a thread that may block. A panic goes on in the caller.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    // A played clock is that of its thread.
+    #[cfg(test)]
+    if crate::model::clock::played::is_on() {
+        return work();
+    }
     let done = task::spawn_blocking(work).await;
     done.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
 }

@@ -17,6 +17,8 @@ mod plan;
 mod standby;
 mod template;
 #[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
 mod tests;
 mod view;
 

@@ -1,4 +1,4 @@
-//! The alerts of a daemon without their delivery, for tests of whole clusters.
+//! The alerts of a daemon without their delivery, for tests of all that leads to them.
 
 use super::*;
 use crate::{
@@ -13,18 +13,7 @@ pub(crate) async fn run_alerts(
     folder: PathBuf,
     post: impl Fn(&str, clock::Timestamp),
 ) {
-    let config = AlertingConfig::default();
-    let place = Place { node_name: "any", sees_all: true, is_in_cluster: true, exempt: "" };
-    observed.complete();
-    let alerter = Alerter {
-        rules: Rules::new(&config, place),
-        observed: observed.into(),
-        incidents: Incidents::default(),
-        resend_interval: config.resend_interval.get(),
-        lease: Duration::from_secs(5),
-        folder,
-        metrics: Metrics::register(&Daemon::new()),
-    };
+    let alerter = alerter(observed, (Incidents::default(), folder), true);
     let send = |alerts: &[Arc<Alert>]| {
         for alert in alerts {
             let valid_for =
@@ -35,4 +24,46 @@ pub(crate) async fn run_alerts(
     };
     let stop = CancellationToken::new();
     Box::pin(alerter.evaluate(events, send, |_| BTreeSet::new(), &stop)).await;
+}
+
+/// The same for a daemon that is alone, until `stop`. `post` gets the JSON of each alert, and whether it fires.
+pub(crate) async fn run_alone(
+    (observed, events): (Observed, Subscription),
+    state: (Incidents, PathBuf),
+    stop: &CancellationToken,
+    post: impl Fn(serde_json::Value, bool),
+) {
+    let alerter = alerter(observed, state, false);
+    let send = |alerts: &[Arc<Alert>]| {
+        // Alertmanager looks at a group only after it has taken in the whole request.
+        let (ends, firing): (Vec<_>, Vec<_>) = alerts.iter().partition(|it| it.is_end());
+        for alert in firing.into_iter().chain(ends) {
+            post(
+                serde_json::json!(alert.postable(clock::now(), Duration::ZERO, 0)),
+                !alert.is_end(),
+            );
+        }
+    };
+    let delivered = |ledger: &Ledger| ledger.firing().map(|it| Arc::clone(&it.labels)).collect();
+    let surveying = stop.run_until_cancelled(alerter.observed.survey());
+    tokio::join!(biased; Box::pin(alerter.evaluate(events, send, delivered, stop)), surveying);
+}
+
+fn alerter(
+    observed: Observed,
+    (incidents, folder): (Incidents, PathBuf),
+    is_in_cluster: bool,
+) -> Alerter {
+    let config = AlertingConfig::default();
+    let place = Place { node_name: "any", sees_all: true, is_in_cluster, exempt: "" };
+    observed.complete();
+    Alerter {
+        rules: Rules::new(&config, place),
+        observed: observed.into(),
+        incidents,
+        resend_interval: config.resend_interval.get(),
+        lease: Duration::from_secs(5),
+        folder,
+        metrics: Metrics::register(&Daemon::new()),
+    }
 }

@@ -1,0 +1,23 @@
+//! The messages of a daemon without HTTP, for tests of all that leads to them.
+
+use super::*;
+use crate::{runtime::metrics::Daemon, sink::testing::Fake};
+
+/// Runs a webhook until `stop`, with its outbox in `file`. `post` gets each message as templates do.
+pub(crate) async fn run_messages(
+    (incidents, audience): (Incidents, Audience),
+    file: std::path::PathBuf,
+    stop: &CancellationToken,
+    post: impl Fn(serde_json::Value) + Sync,
+) {
+    let metrics = Metrics::register(&Daemon::new()).notifications("test");
+    let delivery = Delivery::open("test", file, metrics).await;
+    let receiver = Fake::new(|batch: &[Arc<Message>]| {
+        for message in batch {
+            post(serde_json::json!(**message));
+        }
+        200
+    });
+    let mut announcer = Announcer { incidents, audience, standby: None };
+    tokio::join!(biased; stop.run_until_cancelled(announcer.follow(&delivery)), delivery.run(&receiver, stop));
+}

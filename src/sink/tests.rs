@@ -1,0 +1,105 @@
+//! Worlds of pages: a daemon with default settings watches a fleet on paused time. A seed makes a `script` of
+//! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
+//! pages were due.
+//!
+//! ```text
+//! WORLD_SEEDS=1000 cargo test --all-features --lib sink::tests
+//! WORLD_SEED=123   cargo test --all-features --lib sink::tests::no_world
+//! ```
+
+mod oracle;
+mod play;
+mod script;
+
+use std::{ops::Range, thread};
+
+use self::{
+    play::{Heard, Receiver, play},
+    script::{Dice, MINUTE, Ms, Script},
+};
+
+/// The seeds of a test that takes so many by default.
+fn seeds(default: u64) -> Range<u64> {
+    let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
+    number("WORLD_SEED")
+        .map_or_else(|| 0..number("WORLD_SEEDS").unwrap_or(default), |it| it..it + 1)
+}
+
+/// What `work` finds for the seeds, on two threads.
+fn find<T: Send>(seeds: Range<u64>, work: impl Fn(u64) -> Option<T> + Sync) -> Vec<T> {
+    let half = |first| seeds.clone().skip(first).step_by(2).filter_map(&work).collect::<Vec<_>>();
+    thread::scope(|scope| {
+        let other = scope.spawn(|| half(1));
+        half(0).into_iter().chain(other.join().unwrap()).collect()
+    })
+}
+
+fn fault_of(script: &Script) -> Option<String> {
+    let heard = play(script);
+    let fault = oracle::check(script, &heard).err()?;
+    Some(format!(
+        "WORLD_SEED={}: {fault}\n{}\n{}",
+        script.seed,
+        script.story.join("\n"),
+        heard.log.join("\n")
+    ))
+}
+
+#[test]
+fn no_world_has_a_false_lost_or_double_page() {
+    let faults = find(seeds(60), |seed| fault_of(&Script::of(seed)));
+    assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
+}
+
+/// How long after `since` the first page rings at a receiver.
+fn first_ring(heard: &Heard, receiver: Receiver, since: Ms) -> Option<Ms> {
+    heard.pages.iter().find(|it| it.receiver == receiver).map(|it| it.rang - since)
+}
+
+#[test]
+fn thirty_percent_of_errors_on_three_instances_page_within_five_minutes() {
+    let all = seeds(100);
+    let late = find(all.clone(), |seed| {
+        let mut script = Script::only("assets", seed, 6 * MINUTE);
+        script.errors("assets", MINUTE..6 * MINUTE, 300);
+        let heard = play(&script);
+        let rings =
+            [Receiver::Pager, Receiver::Alertmanager].map(|it| first_ring(&heard, it, MINUTE));
+        rings.contains(&None).then_some(seed)
+    });
+    assert!(late.len() * 100 <= all.count(), "{late:?}");
+}
+
+/// `ERROR_HOURS=720` makes it a month. `judge::error_rate` plays that to the test alone.
+#[test]
+fn hours_with_one_percent_of_errors_page_nobody() {
+    let hours: Ms = std::env::var("ERROR_HOURS").map_or(1, |it| it.parse().unwrap());
+    let faults = find(seeds(20), |seed| {
+        let mut script = Script::only("assets", seed, hours * 60 * MINUTE);
+        script.noise = 10;
+        fault_of(&script)
+    });
+    assert!(faults.is_empty(), "{}", faults.join("\n\n"));
+}
+
+#[test]
+fn a_healthy_fleet_gets_one_probe_in_each_interval() {
+    let script = Script::quiet(&mut Dice::new(1), 1);
+    let intervals = usize::try_from(script.length / 10_000).unwrap();
+    let probes = play(&script).probes;
+    assert_eq!(probes.len(), script.instances.len());
+    assert!(probes.values().all(|count| count.abs_diff(intervals) <= 1), "{probes:?}");
+}
+
+#[test]
+fn a_total_outage_reaches_alertmanager_within_two_seconds_of_its_last_verdict() {
+    let late = find(seeds(20), |seed| {
+        let mut script = Script::quiet(&mut Dice::new(seed), seed);
+        script.length = 2 * MINUTE;
+        script.outage("assets", MINUTE..script.length, seed % 2 == 0);
+        let heard = play(&script);
+        let after = first_ring(&heard, Receiver::Alertmanager, heard.last_verdict);
+        after.is_none_or(|after| after > 2000).then_some((seed, after))
+    });
+    assert_eq!(late, []);
+}

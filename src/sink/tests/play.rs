@@ -1,0 +1,365 @@
+//! Plays a script to a daemon without sockets, and notes what its receivers get.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU32,
+    path::Path,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use serde_json::Value;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::script::{Act, Dice, Fault, Ms, Script};
+use crate::{
+    judge::{Thresholds, Verdict},
+    model::{
+        Answer, Observation, Outcome, Pace, Reason, Schedule,
+        clock::{self, Timestamp, played},
+    },
+    monitor::{
+        Monitor,
+        checks::{
+            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+            checkpoint::Checkpoint,
+        },
+        events::Log,
+        incidents::{Incidents, rechecks},
+        mutes::Selector,
+        services::{Local, Services},
+    },
+    probe::{Endpoint, Held, Probe, ProbeSpec, Prober, Target, http::HttpSpec},
+    runtime::metrics::Daemon,
+    scheduler,
+    sink::{
+        alertmanager::testing::run_alone,
+        messages::{Audience, Severity, testing::run_messages},
+        observed::Observed,
+    },
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Receiver {
+    Pager,
+    /// With the shipped routes.
+    Alertmanager,
+}
+
+/// Somebody is woken, and later told that it is over.
+#[derive(Debug)]
+pub(super) struct Page {
+    pub(super) receiver: Receiver,
+    key: String,
+    pub(super) rang: Ms,
+    /// The services that it has named, each with when it first did.
+    pub(super) services: BTreeMap<String, Ms>,
+    pub(super) ended: Option<Ms>,
+    /// What it said when it rang.
+    pub(super) cause: String,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Heard {
+    pub(super) pages: Vec<Page>,
+    /// When the chat has called a service resolved.
+    pub(super) resolved: Vec<(Ms, String)>,
+    /// By instance.
+    pub(super) probes: BTreeMap<usize, usize>,
+    pub(super) last_verdict: Ms,
+    pub(super) log: Vec<String>,
+    /// The labels of the alerts that fire, by their group.
+    groups: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Heard {
+    fn open(&mut self, (receiver, key): (Receiver, &str)) -> Option<&mut Page> {
+        self.pages.iter_mut().find(|it| (it.receiver, &*it.key, it.ended) == (receiver, key, None))
+    }
+
+    fn trigger(&mut self, page: (Receiver, &str), services: Vec<String>, cause: String, at: Ms) {
+        if self.open(page).is_none() {
+            let (receiver, key, services) = (page.0, page.1.to_owned(), BTreeMap::new());
+            self.log.push(format!("{at} {receiver:?} rings for {key}: {cause}"));
+            self.pages.push(Page { receiver, key, rang: at, services, ended: None, cause });
+        }
+        for service in services {
+            self.open(page).unwrap().services.entry(service).or_insert(at);
+        }
+    }
+
+    fn end(&mut self, page: (Receiver, &str), at: Ms) {
+        if let Some(open) = self.open(page) {
+            open.ended = Some(at);
+            self.log.push(format!("{at} {:?} ends {}", page.0, page.1));
+        }
+    }
+
+    fn message_to_pager(&mut self, message: &Value, at: Ms) {
+        let page = (Receiver::Pager, message["key"].as_str().unwrap());
+        let is_last = message["event"] == "ended" || message["event"] == "merged";
+        self.log.push(format!("{at} pager: {}", message["title"]));
+        if is_last || message["memory"]["rings_again"] == true {
+            self.end(page, at);
+        }
+        if !is_last {
+            self.trigger(page, services(message), message["cause"].to_string(), at);
+        }
+    }
+
+    fn message_to_chat(&mut self, message: &Value, at: Ms) {
+        self.log.push(format!("{at} chat: {}", message["title"]));
+        if message["title"].as_str().unwrap().starts_with("Resolved") {
+            self.resolved.extend(services(message).into_iter().map(|it| (at, it)));
+        }
+    }
+
+    fn alert(&mut self, alert: &Value, fires: bool, at: Ms) {
+        let labels = &alert["labels"];
+        let service = labels["service_name"].as_str().unwrap();
+        let key = labels["incident"].as_str().unwrap_or(service);
+        let (group, page) =
+            (self.groups.entry(key.to_owned()).or_default(), (Receiver::Alertmanager, key));
+        if labels["severity"] != "critical" {
+            return;
+        }
+        if fires {
+            group.insert(labels.to_string());
+            self.trigger(
+                page,
+                vec![service.to_owned()],
+                alert["annotations"]["cause"].to_string(),
+                at,
+            );
+        } else if group.remove(&labels.to_string()) && group.is_empty() {
+            self.end(page, at);
+        }
+    }
+}
+
+fn services(message: &Value) -> Vec<String> {
+    let all = message["services"].as_array().unwrap().iter();
+    all.map(|it| it["name"].as_str().unwrap().to_owned()).collect()
+}
+
+/// The fleet, as probes meet it, and the receivers.
+#[derive(Debug, Clone)]
+struct World {
+    script: Arc<Script>,
+    began: Instant,
+    heard: Arc<Mutex<Heard>>,
+}
+
+fn duration(time: Ms) -> Duration {
+    Duration::from_millis(time.unsigned_abs())
+}
+
+fn instance(target: &Target) -> usize {
+    usize::from(target.endpoint().port) - 1
+}
+
+impl Prober for World {
+    async fn probe(&self, target: &Target, timeout: Duration) -> Observation {
+        let (instance, now, started) = (instance(target), self.now(), clock::now());
+        *self.heard.lock().unwrap().probes.entry(instance).or_default() += 1;
+        let draw = self.script.seed << 40 ^ (instance as u64) << 32 ^ now.unsigned_abs();
+        let status = |of_1000| {
+            if Dice::new(draw).within(0..1000) < of_1000 {
+                (Outcome::Failure(Reason::Status), Answer::Http(500))
+            } else {
+                (Outcome::Success, Answer::Http(200))
+            }
+        };
+        let (takes, (outcome, answer)) = match self.script.fault(instance, now) {
+            None => (duration(3), status(self.script.noise)),
+            Some(Fault::Errs(of_1000)) => (duration(3), status(of_1000)),
+            Some(Fault::Refuses) => {
+                (duration(1), (Outcome::Failure(Reason::ConnectionRefused), Answer::None))
+            }
+            Some(Fault::IsSilent) => {
+                (timeout, (Outcome::Failure(Reason::TimeoutConnect), Answer::None))
+            }
+        };
+        sleep(takes).await;
+        Observation { answer, ..Observation::new(started, takes, outcome) }
+    }
+
+    async fn hold(&self, target: &Target, _: Duration, life: Duration) -> Held {
+        let (instance, now) = (&self.script.instances[instance(target)], self.now());
+        if !self.script.service(instance.service).keeps_connections {
+            return Held::Expired;
+        }
+        let crashes =
+            instance.faults.iter().filter(|(span, it)| *it == Fault::Refuses && span.end > now);
+        let lives =
+            crashes.map(|(span, _)| duration((span.start - now).max(0))).fold(life, Duration::min);
+        sleep(lives).await;
+        if lives < life { Held::Cut(lives) } else { Held::Expired }
+    }
+}
+
+/// What is done to a daemon, and what it outlives.
+struct Operator {
+    acts: std::vec::IntoIter<(Ms, Act)>,
+    renames: usize,
+    checkpoint: Checkpoint,
+}
+
+pub(super) fn play(script: &Script) -> Heard {
+    // In memory where that is possible, since the daemon syncs its files.
+    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(async {
+        let wall = Dice::new(script.seed).within(1_800_000_000_000..1_900_000_000_000);
+        let _clock = played::begin(Timestamp::from_millis(wall));
+        let world = World {
+            script: Arc::new(script.clone()),
+            began: Instant::now(),
+            heard: Arc::default(),
+        };
+        let registrations = script.instances.iter().map(|it| it.registered.start);
+        let windows = script.windows.iter().flat_map(|(_, span)| [span.start, span.end]);
+        let reloads = registrations.chain(windows).filter(|at| *at > 0).map(|at| (at, Act::Reload));
+        let mut acts: Vec<_> = reloads.chain(script.acts.iter().copied()).collect();
+        acts.sort_by_key(|(at, _)| *at);
+        let mut operator =
+            Operator { acts: acts.into_iter(), renames: 0, checkpoint: Checkpoint::default() };
+        while let Some(away) = Box::pin(world.run_daemon(&mut operator, folder.path())).await {
+            sleep(duration(away)).await;
+        }
+        std::mem::take(&mut *world.heard.lock().unwrap())
+    })
+}
+
+impl World {
+    fn now(&self) -> Ms {
+        Ms::try_from(self.began.elapsed().as_millis()).unwrap()
+    }
+
+    /// Runs a daemon until the world ends, or it is to restart. Returns for how long it is then away.
+    async fn run_daemon(&self, operator: &mut Operator, folder: &Path) -> Option<Ms> {
+        let ((sender, commands), metrics) = (mpsc::channel(16), Daemon::new());
+        let checkpoint = std::mem::take(&mut operator.checkpoint);
+        let table = Arc::new(CheckTable::new(checkpoint, CommandSenders::probed(sender)));
+        let (events, stop) = (Log::new(1000), CancellationToken::new());
+        let monitor = Monitor::new(Arc::clone(&table), events.clone(), metrics.clone());
+        let _probing = scheduler::testing::run(self.clone(), monitor, commands);
+        let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
+        services.set_notify_after(duration(self.script.notify_after));
+        incidents.load(folder).await;
+        self.configure(&table, &incidents, operator.renames).await;
+
+        let judging = async {
+            let waking = async {
+                let mut coming = events.follow(u64::MAX).1;
+                while let Some(Ok(event)) = coming.next().await {
+                    let (heard, it) = (&mut self.heard.lock().unwrap(), &event.transition);
+                    heard.last_verdict = self.now();
+                    if self.now() > 15_000 {
+                        heard.log.push(format!("{}   {} is {}", self.now(), it.key, it.to));
+                    }
+                    services.wake();
+                }
+            };
+            let sampling = services.follow(
+                Arc::new(Local::new(Arc::clone(&table))),
+                &incidents,
+                &metrics.incidents,
+            );
+            tokio::join!(biased; sampling, waking, rechecks::run(&incidents, &table));
+        };
+        let operating = async {
+            let away = self.operate(operator, &table, &incidents).await;
+            operator.checkpoint = table.snapshot();
+            stop.cancel();
+            away
+        };
+        let heard = || self.heard.lock().unwrap();
+        let pager =
+            Audience { min_severity: Severity::Critical, is_pager: true, ..Audience::default() };
+        let observed = (Observed::new(Arc::clone(&table), None), events.follow(u64::MAX).1);
+        let (away, ..) = tokio::join!(biased;
+            operating,
+            incidents.save(folder, &stop),
+            stop.run_until_cancelled(judging),
+            run_messages((incidents.clone(), pager), folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
+            run_messages((incidents.clone(), Audience::default()), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
+            run_alone(observed, (incidents.clone(), folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
+        );
+        away
+    }
+
+    async fn operate(
+        &self,
+        operator: &mut Operator,
+        table: &CheckTable,
+        incidents: &Incidents,
+    ) -> Option<Ms> {
+        for (at, act) in operator.acts.by_ref() {
+            sleep_until(self.began + duration(at)).await;
+            match act {
+                Act::Restart(away) => return Some(away),
+                Act::RenameChecks => operator.renames += 1,
+                Act::Reload => {}
+            }
+            self.configure(table, incidents, operator.renames).await;
+        }
+        sleep_until(self.began + duration(self.script.length)).await;
+        None
+    }
+
+    async fn configure(&self, table: &CheckTable, incidents: &Incidents, renames: usize) {
+        let (script, now) = (&self.script, self.now());
+        let open = script.windows.iter().filter(|(_, span)| span.contains(&now));
+        let selector = |(name, _): &(&str, _)| Selector {
+            services: vec![(*name).to_owned()],
+            ..Selector::default()
+        };
+        incidents.mutes.set(open.map(selector).collect());
+        let definition = Arc::new(definition(&format!("http{renames}")));
+        let present =
+            script.instances.iter().enumerate().filter(|(_, it)| it.registered.contains(&now));
+        let registrations = present.map(|(index, it)| {
+            let declares = script.service(it.service).declares.join(",");
+            let instance = Instance {
+                id: script.id(index).parse().unwrap(),
+                service: it.service.parse().unwrap(),
+                endpoint: Endpoint {
+                    host: format!("10.0.0.{}", it.host).parse().unwrap(),
+                    port: u16::try_from(index + 1).unwrap(),
+                },
+                tags: Arc::default(),
+                meta: Arc::new([("depends_on".into(), declares.into())].into_iter().collect()),
+            };
+            let check =
+                CheckSpec { definition: Arc::clone(&definition), endpoint: None, consul_id: None };
+            Registration { instance, checks: vec![check] }
+        });
+        table.replace(registrations.collect::<Vec<_>>()).await;
+    }
+}
+
+/// An HTTP check with the default settings.
+fn definition(id: &str) -> Definition {
+    let three = NonZeroU32::new(3).unwrap();
+    Definition {
+        id: id.parse().unwrap(),
+        name: None,
+        notes: None,
+        probe: Arc::new(Probe::new(&ProbeSpec::Http(HttpSpec::default())).unwrap()),
+        schedule: Schedule {
+            interval: Duration::from_secs(10),
+            timeout: Duration::from_secs(2),
+            jitter: Schedule::DEFAULT_JITTER,
+            initial_delay: Duration::ZERO,
+            pace: Pace::default(),
+        },
+        thresholds: Thresholds::new(NonZeroU32::MIN, three, three).unwrap(),
+        initial: Verdict::Unknown,
+        slo_objective: Definition::DEFAULT_OBJECTIVE,
+    }
+}

@@ -1,0 +1,298 @@
+//! What truly happens to a fleet. It knows nothing of how a daemon sees that.
+
+use std::ops::Range;
+
+/// Milliseconds since the world began.
+pub(super) type Ms = i64;
+pub(super) type Span = Range<Ms>;
+
+pub(super) const SECOND: Ms = 1000;
+pub(super) const MINUTE: Ms = 60 * SECOND;
+
+const ALWAYS: Span = Ms::MIN..Ms::MAX;
+
+/// The services that share one host.
+const ON_ONE_HOST: [&str; 3] = ["git", "mail", "wiki"];
+
+/// `SplitMix64`.
+pub(super) struct Dice(u64);
+
+impl Dice {
+    pub(super) const fn new(seed: u64) -> Self {
+        Self(seed)
+    }
+
+    pub(super) const fn within(&mut self, range: Span) -> Ms {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let x = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        range.start + ((x ^ (x >> 31)) >> 1).cast_signed() % (range.end - range.start)
+    }
+
+    const fn seconds(&mut self, range: Span) -> Ms {
+        self.within(range.start * SECOND..range.end * SECOND)
+    }
+
+    const fn one_in(&mut self, count: Ms) -> bool {
+        self.within(0..count) == 0
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[usize::try_from(self.within(0..1000)).unwrap() % all.len()]
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Service {
+    pub(super) name: &'static str,
+    pub(super) declares: &'static [&'static str],
+    /// The one that it cannot answer without.
+    pub(super) needs: Option<&'static str>,
+    /// Whether it keeps idle connections, so that a crash is noticed at once.
+    pub(super) keeps_connections: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Instance {
+    pub(super) service: &'static str,
+    pub(super) host: usize,
+    pub(super) registered: Span,
+    /// When it first listens.
+    pub(super) starts: Ms,
+    pub(super) faults: Vec<(Span, Fault)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fault {
+    Refuses,
+    IsSilent,
+    /// So many of a thousand requests fail.
+    Errs(Ms),
+}
+
+/// What is done to the daemon.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Act {
+    Reload,
+    RenameChecks,
+    /// It is away for so long.
+    Restart(Ms),
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Script {
+    pub(super) seed: u64,
+    pub(super) length: Ms,
+    pub(super) services: Vec<Service>,
+    pub(super) instances: Vec<Instance>,
+    pub(super) windows: Vec<(&'static str, Span)>,
+    pub(super) acts: Vec<(Ms, Act)>,
+    pub(super) notify_after: Ms,
+    /// So many of a thousand requests always fail.
+    pub(super) noise: Ms,
+    pub(super) story: Vec<String>,
+}
+
+impl Script {
+    /// One service of three instances.
+    pub(super) fn only(name: &'static str, seed: u64, length: Ms) -> Self {
+        let mut script = Self { seed, length, ..Self::default() };
+        script.add(Service { name, declares: &[], needs: None, keeps_connections: true }, 3);
+        script
+    }
+
+    /// The whole fleet, to which nothing happens.
+    pub(super) fn quiet(dice: &mut Dice, seed: u64) -> Self {
+        let mut script = Self { seed, length: 18 * MINUTE, ..Self::default() };
+        for (name, declares, count) in [
+            ("db", &[][..], 1),
+            ("cache", &[], 1),
+            ("api", &["db", "cache"], 3),
+            ("site", &["api"], dice.within(2..4)),
+            ("assets", &[], 3),
+            ("git", &[], 1),
+            ("mail", &[], 1),
+            ("wiki", &[], 1),
+        ] {
+            let (needs, keeps_connections) = (declares.first().copied(), dice.one_in(2));
+            script.add(Service { name, declares, needs, keeps_connections }, count);
+        }
+        script
+    }
+
+    /// Something happens to each of three parts of the fleet, at the same time.
+    pub(super) fn of(seed: u64) -> Self {
+        let dice = &mut Dice::new(seed);
+        let mut script = Self::quiet(dice, seed);
+        (script.notify_after, script.noise) = (dice.pick(&[0, 0, 30 * SECOND]), dice.pick(&[0, 5]));
+        script.tell(format!("notify_after {}, noise {}", script.notify_after, script.noise));
+        let at = dice.seconds(60..120);
+        match dice.within(0..7) {
+            0 => script.outage_after_the_cache(dice, at),
+            3 => {
+                // api does not come back with db.
+                let end = at + dice.seconds(40..90);
+                script.outage("db", at..end, false);
+                script.outage("api", end..end + dice.seconds(200..300), false);
+            }
+            1 | 2 => script.mishap_of_one(dice, "db", at),
+            _ => {
+                let service = dice.pick(&["api", "site"]);
+                script.mishap_of_several(dice, service, at);
+            }
+        }
+        let at = dice.seconds(60..120);
+        script.mishap_of_several(dice, "assets", at);
+        let at = dice.seconds(60..120);
+        if dice.one_in(2) {
+            script.lose_host(at..at + dice.seconds(60..300));
+        } else {
+            script.mishap_of_one(dice, "mail", at);
+        }
+        for part in 0..3 {
+            let (at, away) = (part * 200 * SECOND + dice.seconds(30..200), dice.seconds(1..6));
+            let act = dice.pick(&[Act::Reload, Act::RenameChecks, Act::Restart(away)]);
+            script.acts.extend(dice.one_in(2).then_some((at, act)));
+        }
+        script.tell(format!("{:?}", script.acts));
+        script
+    }
+
+    fn mishap_of_one(&mut self, dice: &mut Dice, service: &'static str, at: Ms) {
+        match dice.within(0..4) {
+            0 => self.outage(service, at..at + dice.seconds(2..12), false),
+            1 => {
+                let down = dice.seconds(12..20);
+                for crash in (0..8).map(|nth| at + nth * 45 * SECOND) {
+                    self.outage(service, crash..crash + down, false);
+                }
+            }
+            _ => self.outage(service, at..at + dice.seconds(20..300), dice.one_in(3)),
+        }
+    }
+
+    fn mishap_of_several(&mut self, dice: &mut Dice, service: &'static str, at: Ms) {
+        let (all, long) = (self.instances_of(service), at..at + dice.seconds(100..400));
+        match dice.within(0..9) {
+            0 | 1 => self.roll_out(dice, service, at),
+            2 => self.scale_up(service, at, dice.seconds(15..240)),
+            3 => self.scale_up(service, at, 8 * MINUTE),
+            4 => self.fail(&all[..1], long, Fault::Refuses),
+            5 => self.fail(&all[..2], long, dice.pick(&[Fault::Refuses, Fault::IsSilent])),
+            6 if all.len() >= 3 => self.errors(service, at..at + 9 * MINUTE, dice.within(300..450)),
+            7 if self.services.iter().all(|it| it.needs != Some(service)) => {
+                self.windows.push((service, at - 20 * SECOND..at + dice.seconds(30..400)));
+                self.tell(format!("{:?}", self.windows));
+                self.outage(service, long, false);
+            }
+            _ => self.outage(service, long, dice.one_in(3)),
+        }
+    }
+
+    /// Each instance restarts as soon as the one before is back.
+    fn roll_out(&mut self, dice: &mut Dice, service: &'static str, mut at: Ms) {
+        for index in self.instances_of(service) {
+            let end = at + dice.seconds(3..25);
+            self.fail(&[index], at..end, Fault::Refuses);
+            at = end + dice.within(0..3 * SECOND);
+        }
+    }
+
+    /// More instances are registered than there are, and take so long to listen.
+    fn scale_up(&mut self, service: &'static str, at: Ms, takes: Ms) {
+        self.tell(format!("{service} gets 4 instances at {at}, which start at {}", at + takes));
+        for _ in 0..4 {
+            let (host, registered) = (self.instances.len(), at..Ms::MAX);
+            self.instances.push(Instance {
+                service,
+                host,
+                registered,
+                starts: at + takes,
+                faults: Vec::new(),
+            });
+        }
+    }
+
+    /// The cache dies, which harms nobody. Much later the service that declares it goes down.
+    fn outage_after_the_cache(&mut self, dice: &mut Dice, at: Ms) {
+        self.outage("cache", at..at + 9 * MINUTE, false);
+        let later = at + dice.seconds(120..240);
+        self.outage(dice.pick(&["db", "api"]), later..later + dice.seconds(90..200), false);
+    }
+
+    fn lose_host(&mut self, span: Span) {
+        let there: Vec<_> = ON_ONE_HOST.iter().flat_map(|it| self.instances_of(it)).collect();
+        self.fail(&there, span, Fault::IsSilent);
+    }
+
+    pub(super) fn outage(&mut self, service: &str, span: Span, is_silent: bool) {
+        self.fail(
+            &self.instances_of(service),
+            span,
+            if is_silent { Fault::IsSilent } else { Fault::Refuses },
+        );
+    }
+
+    pub(super) fn errors(&mut self, service: &str, span: Span, of_1000: Ms) {
+        self.fail(&self.instances_of(service), span, Fault::Errs(of_1000));
+    }
+
+    fn fail(&mut self, instances: &[usize], span: Span, fault: Fault) {
+        let names: Vec<_> = instances.iter().map(|it| self.id(*it)).collect();
+        self.tell(format!("{} {fault:?} {span:?}", names.join(" ")));
+        for index in instances {
+            self.instances[*index].faults.push((span.clone(), fault));
+        }
+    }
+
+    fn tell(&mut self, line: String) {
+        self.story.push(line);
+    }
+
+    fn add(&mut self, service: Service, count: Ms) {
+        for _ in 0..count {
+            let host = if ON_ONE_HOST.contains(&service.name) { 200 } else { self.instances.len() };
+            let faults = Vec::new();
+            self.instances.push(Instance {
+                service: service.name,
+                host,
+                registered: ALWAYS,
+                starts: Ms::MIN,
+                faults,
+            });
+        }
+        self.services.push(service);
+    }
+
+    pub(super) fn id(&self, instance: usize) -> String {
+        format!("{}-{instance}", self.instances[instance].service)
+    }
+
+    pub(super) fn service(&self, name: &str) -> &Service {
+        self.services.iter().find(|it| it.name == name).unwrap()
+    }
+
+    pub(super) fn instances_of(&self, service: &str) -> Vec<usize> {
+        (0..self.instances.len()).filter(|it| self.instances[*it].service == service).collect()
+    }
+
+    /// What is wrong with an instance itself.
+    pub(super) fn own_fault(&self, instance: usize, at: Ms) -> Option<Fault> {
+        let Instance { starts, faults, .. } = &self.instances[instance];
+        let fault = faults.iter().find(|(span, _)| span.contains(&at)).map(|it| it.1);
+        if at < *starts { Some(Fault::Refuses) } else { fault }
+    }
+
+    /// The same, with the errors that come from the service that it needs. That is asked at its best instance.
+    pub(super) fn fault(&self, instance: usize, at: Ms) -> Option<Fault> {
+        self.own_fault(instance, at).or_else(|| {
+            let needed = self.instances_of(self.service(self.instances[instance].service).needs?);
+            let errors = needed.into_iter().map(|it| match self.fault(it, at) {
+                None => 0,
+                Some(Fault::Errs(of_1000)) => of_1000,
+                Some(Fault::Refuses | Fault::IsSilent) => 1000,
+            });
+            errors.min().filter(|it| *it > 0).map(Fault::Errs)
+        })
+    }
+}
