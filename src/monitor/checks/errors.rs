@@ -26,13 +26,22 @@ impl Definition {
 
 impl CheckTable {
     /// Adds a result to the test of its class. `before` is the check's state without it.
-    #[cold]
+    #[inline]
     pub(in crate::monitor) fn test_for_errors(
         &self,
         check: &Check,
         before: &Machine,
         observation: &Observation,
     ) {
+        if matches!(observation.outcome, Outcome::Failure(_))
+            || check.class.slot.errors.is_running()
+        {
+            self.add_to_test(check, before, observation);
+        }
+    }
+
+    #[cold]
+    fn add_to_test(&self, check: &Check, before: &Machine, observation: &Observation) {
         let (class, run) = (&check.class.slot, before.streak().failures());
         // With rarer probes, it would take hours to see that errors have ended.
         let is_tested = class.errors.is_running() || check.definition.is_frequent();
