@@ -346,7 +346,7 @@ TELLING = [
         [
             lose_hosts(8),
             told("page: RollcallCheckDown git from d1, mail from d1, wiki from d1"),
-            page_names("3 instances of 3 services fail at host=10.0.1.8*", 50),
+            page_names("3 instances of 3 services fail at host=10.0.1.8*", 50, 3),
             NO_UPDATE,
         ],
         (DIRECT,),

@@ -214,9 +214,11 @@ class Shop(Lab):
             said = self.receiver.chat.messages
             opening.check([it for it in said if fnmatchcase(it.title, opening.title)][-1])
 
-    def page_names(self, cause, within):
+    def page_names(self, cause, within, count=1):
         """The last page has this cause, a link, and a `since` within so many seconds of the kill."""
-        alert = self.receiver.last_page["alerts"][0]
+        alert, *others = self.receiver.last_page["alerts"]
+        if len(others) + 1 != count:
+            raise Failure(f"expected a page of {count} alerts, not: {[alert, *others]}")
         said = alert["annotations"]
         try:
             since = timestamp(said.get("since", ""))
