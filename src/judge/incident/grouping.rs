@@ -117,10 +117,22 @@ impl<'a> Situation<'a> {
         let declared = self.sample.declared.get(service)?;
         let by_outage = declared.iter().filter_map(ranked).min().map(|(.., name)| name);
         by_outage.or_else(|| {
-            let explaining =
-                declared.iter().filter(|it| self.explains_errors(it, service, present));
+            let explaining = declared.iter().filter(|it| {
+                self.explains_errors(it, service, present) || self.passes_on_outage(it, service)
+            });
             explaining.min_by_key(|name| present != Some(name))
         })
+    }
+
+    /// Whether a service has just failed together with a dependency that follows an outage without being down.
+    /// An outage of a few seconds is over before all instances in the middle of a chain have been probed.
+    fn passes_on_outage(&self, dependency: &ArcStr, service: &ArcStr) -> bool {
+        let Some((_, member)) = self.memberships.get(dependency) else { return false };
+        let since = self.since(service);
+        member.dependency.is_some()
+            && (since - member.since).abs() <= TOGETHER
+            && member.ended.is_none_or(|ended| since < ended)
+            && !self.sample.failing[service].has_lasted(self.now)
     }
 
     /// Whether a service fails intermittently since its dependency does, or has not yet been seen to stop

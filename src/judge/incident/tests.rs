@@ -191,6 +191,18 @@ fn a_chain_leads_to_its_root_and_splits_where_it_stays_down() {
 }
 
 #[test]
+fn a_chain_holds_for_a_minute_where_its_middle_is_not_down() {
+    let chain = World::of(&["site-1 needs=api", "api-1 needs=db", "api-2", "api-3", "db-1"]);
+    let mut world = chain.clone();
+    world.fail("db api-1").wait(1).fail("site").wait(1);
+    assert_eq!(standing(&world, "site").follows.as_deref(), Some("db"));
+    assert_eq!(standing(world.wait(60), "site").follows, None, "api serves, so this is news");
+
+    let mut world = chain;
+    assert_eq!(world.fail("api-1").wait(1).fail("site").wait(1).shown(), ["api", "site"]);
+}
+
+#[test]
 fn unrelated_outages_stay_two() {
     let mut world = World::of(&["web-1 needs=db,redis", "db-1", "redis-1"]);
     world.fail("db").wait(1).fail("redis web").wait(5);
