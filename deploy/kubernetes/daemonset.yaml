@@ -8,6 +8,9 @@ metadata:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
     app.kubernetes.io/version: "0.2.0"
+  annotations:
+    # The hub does not judge the agents.
+    rollcall.dev/probe: "false"
 spec:
   selector:
     matchLabels:
@@ -55,6 +58,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            # Not in the configuration, which agents of an older release load during an upgrade.
+            - name: ROLLCALL_HAS_HUB
+              value: "true"
           ports:
             - name: metrics
               containerPort: 9850

@@ -10,6 +10,8 @@ resources:
   - rbac.yaml
   - configmap.yaml
   - daemonset.yaml
+  - hub-rbac.yaml
+  - hub.yaml
 images:
   - name: rollcall
     newName: rollcall

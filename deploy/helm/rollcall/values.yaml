@@ -12,7 +12,8 @@ imagePullSecrets: []
 
 # The agents' configuration file; docs/configuration.md has every key. Agents load a change by
 # themselves. Write "off" in quotes, because Helm reads it as false otherwise.
-# The chart sets listen.metrics and kubernetes.{enabled,agent_selector,readiness_gate}.
+# The chart sets listen.metrics and kubernetes.{enabled,agent_selector,readiness_gate,hub}.
+# The hub gets the keys about listeners, access, alerts and what to watch, but no checks.
 config:
   listen:
     dns: "off"
@@ -25,6 +26,40 @@ config:
     # `routes` does the same for HTTPRoutes and GRPCRoutes. It is as `ingresses` unless you set it.
   # A third of the series, which is enough for the alerts and the first screen of each dashboard.
   # metrics: { compact: true }
+
+  # Who is told of outages. A chat:
+  # webhooks: [{ format: slack, url: "https://hooks.slack.com/services/T000/B000/XXXX" }]
+  # The same from the key `url` of the Secret `chat`, with `secrets: [chat]` below:
+  # webhooks: [{ format: slack, url_file: /secrets/chat/url }]
+  # Or an Alertmanager:
+  # alertmanagers: ["http://alertmanager.monitoring:9093"]
+
+# A Deployment that gives every workload and node a status and a cause, and pages for them. It shares
+# the other values with the agents, except hostNetwork, serviceAccount, updateStrategy and those it has here.
+hub:
+  # Unless you set this, the hub is on if rbac.create is. With cluster.enabled it is always off.
+  # enabled: true
+  # All of them judge, and one sends.
+  replicas: 2
+  # How long a workload may wait for its pods to start.
+  grace: 5m
+  # Keys of taints that mark a node as about to be removed, besides those of the usual autoscalers.
+  removal_taints: []
+  # An existing account. Empty: the chart creates one.
+  serviceAccountName: ""
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
+    limits:
+      memory: 1Gi
+  # Unlike an agent, a hub should leave a node that has failed.
+  tolerations: []
+  nodeSelector:
+    kubernetes.io/os: linux
+  # Also without this, the replicas prefer different nodes.
+  affinity: {}
+  priorityClassName: ""
 
 # Names of Secrets and ConfigMaps in the release's namespace, for `bearer_file`, `ca_file`,
 # `service_files` and the like. Each key appears as /secrets/NAME/KEY or /configmaps/NAME/KEY.
@@ -53,11 +88,11 @@ serviceAccount:
   name: ""
   annotations: {}
 rbac:
-  # False: no ClusterRole and no binding. docs/kubernetes.md lists the permissions to grant.
+  # False: no roles and no bindings. docs/kubernetes.md lists the permissions to grant.
   create: true
 
 # A NetworkPolicy for rollcall's own pods. An empty list allows everybody; the agents can always
-# probe each other.
+# reach each other, and so can the hubs.
 networkPolicy:
   enabled: false
   # Who may reach metrics.port, as in a NetworkPolicy's `from`.
@@ -171,7 +206,7 @@ extraVolumeMounts: []
 # Replaces `rollcall` in names and in the label app.kubernetes.io/name. That label is in the selector,
 # which Kubernetes does not let an upgrade change.
 nameOverride: ""
-# The name of all objects. Empty: the release's name, with -rollcall unless it contains that.
+# The name of all objects; the hub's add -hub. Empty: the release's name, with -rollcall unless it contains that.
 fullnameOverride: ""
 # The namespace of all objects, and of `secrets` and `configMaps`. It must exist. Empty: the release's.
 namespaceOverride: ""

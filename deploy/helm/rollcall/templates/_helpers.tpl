@@ -21,6 +21,14 @@ template must work without any value that an earlier release lacked.
 {{- .Values.namespaceOverride | default .Release.Namespace -}}
 {{- end }}
 
+{{/*
+The parts that have pods. Each is the prefix of its templates `fullname`, `labels`, `selectorLabels`,
+`serviceAccountName` and `config`.
+*/}}
+{{- define "rollcall.parts" -}}
+[rollcall{{ if include "rollcall.hub.enabled" . }}, rollcall.hub{{ end }}]
+{{- end }}
+
 {{/* "true" unless `create` is false in the given section of the values. */}}
 {{- define "rollcall.creates" -}}
 {{- if dig "create" true (. | default dict) -}}true{{- end -}}
@@ -81,6 +89,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- if hasKey $kubernetes "readiness_gate" -}}
   {{- fail "config.kubernetes.readiness_gate is set by the chart; use readinessGate.enabled, which also grants the permission" -}}
+{{- end -}}
+{{- if hasKey $kubernetes "hub" -}}
+  {{- fail "config.kubernetes.hub is set by the chart, and only for the hub; use hub.enabled, hub.grace and hub.removal_taints" -}}
 {{- end -}}
 {{- range $key := list "enabled" "agent_selector" -}}
   {{- if hasKey $kubernetes $key -}}

@@ -1,15 +1,17 @@
 {{- if (.Values.networkPolicy).enabled -}}
 {{- $policy := .Values.networkPolicy -}}
 {{- $ports := include "rollcall.openPorts" . | fromYaml -}}
-{{- $ownPods := dict "matchLabels" (include "rollcall.selectorLabels" . | fromYaml) -}}
-{{- $peers := list (dict "podSelector" $ownPods) -}}
+{{- range $part := include "rollcall.parts" . | fromYamlArray }}
+{{- $ownPods := dict "matchLabels" (include (print $part ".selectorLabels") $ | fromYaml) -}}
+{{- $peers := list (dict "podSelector" $ownPods) }}
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "rollcall.fullname" . }}
-  namespace: {{ include "rollcall.namespace" . | quote }}
+  name: {{ include (print $part ".fullname") $ }}
+  namespace: {{ include "rollcall.namespace" $ | quote }}
   labels:
-    {{- include "rollcall.labels" . | nindent 4 }}
+    {{- include (print $part ".labels") $ | nindent 4 }}
 spec:
   podSelector:
     {{- toYaml $ownPods | nindent 4 }}
@@ -18,7 +20,7 @@ spec:
     - ports:
         - { port: {{ $ports.metrics }}, protocol: TCP }
       {{- with $policy.metricsFrom }}
-      # Agents probe each other at this port.
+      # {{ eq $part "rollcall" | ternary "Agents probe" "Hubs ask" }} each other at this port.
       from:
         {{- concat $peers . | toYaml | nindent 8 }}
       {{- end }}
@@ -45,4 +47,5 @@ spec:
     {{- else }}
     - {}
     {{- end }}
+{{- end }}
 {{- end }}

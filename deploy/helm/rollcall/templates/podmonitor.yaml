@@ -1,15 +1,18 @@
 {{- if .Values.podMonitor.enabled -}}
+{{- range $part := include "rollcall.parts" . | fromYamlArray }}
+{{- with $ }}
+---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ include "rollcall.fullname" . }}
+  name: {{ include (print $part ".fullname") . }}
   namespace: {{ include "rollcall.namespace" . | quote }}
   labels:
-    {{- merge (dict) (.Values.podMonitor.labels | default dict) (include "rollcall.labels" . | fromYaml) | toYaml | nindent 4 }}
+    {{- merge (dict) (.Values.podMonitor.labels | default dict) (include (print $part ".labels") . | fromYaml) | toYaml | nindent 4 }}
 spec:
   selector:
     matchLabels:
-      {{- include "rollcall.selectorLabels" . | nindent 6 }}
+      {{- include (print $part ".selectorLabels") . | nindent 6 }}
   podMetricsEndpoints:
     - port: metrics
       interval: {{ .Values.podMonitor.interval }}
@@ -36,4 +39,6 @@ spec:
       metricRelabelings:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -37,6 +37,15 @@
   {{- end -}}
 {{- end -}}
 
+{{- /* Shortening a name of 63 characters that ends in -hub, and adding -hub, gives the same name. */ -}}
+{{- if include "rollcall.hub.enabled" . -}}
+  {{- range $name := list "name" "fullname" -}}
+    {{- if eq (include (print "rollcall." $name) $) (include (print "rollcall.hub." $name) $) -}}
+      {{- fail (printf "the hub would have the agents' name; set a shorter %sOverride" $name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
 {{- if and (.Values.networkPolicy).enabled .Values.hostNetwork -}}
   {{- fail "networkPolicy.enabled has no effect on pods with hostNetwork; use the nodes' firewall" -}}
 {{- end -}}

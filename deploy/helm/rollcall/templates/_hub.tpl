@@ -1,0 +1,70 @@
+{{/* "true" if the release has a hub. */}}
+{{- define "rollcall.hub.enabled" -}}
+{{- $enabled := (.Values.hub).enabled -}}
+{{- if not (kindIs "bool" $enabled) -}}
+  {{- $enabled = include "rollcall.creates" .Values.rbac -}}
+{{- end -}}
+{{- if and $enabled (not .Values.cluster.enabled) -}}true{{- end -}}
+{{- end }}
+
+{{/* .Values.hub, with the defaults of values.yaml for the keys that `--reuse-values` leaves out. */}}
+{{- define "rollcall.hub.values" -}}
+{{- $hub := dict
+  "replicas" 2
+  "grace" "5m"
+  "removal_taints" list
+  "resources" (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "memory" "1Gi"))
+  "nodeSelector" (dict "kubernetes.io/os" "linux")
+-}}
+{{- range $key, $value := .Values.hub -}}
+  {{- $_ := set $hub $key $value -}}
+{{- end -}}
+{{- toYaml $hub -}}
+{{- end }}
+
+{{- define "rollcall.hub.name" -}}
+{{- include "rollcall.name" . | trunc 59 | trimAll "-" -}}-hub
+{{- end }}
+
+{{- define "rollcall.hub.fullname" -}}
+{{- include "rollcall.fullname" . | trunc 59 | trimAll "-." -}}-hub
+{{- end }}
+
+{{- define "rollcall.hub.serviceAccountName" -}}
+{{- (.Values.hub).serviceAccountName | default (include "rollcall.hub.fullname" .) -}}
+{{- end }}
+
+{{/* Another name than the agents', so that none of their selectors matches a hub. */}}
+{{- define "rollcall.hub.selectorLabels" -}}
+app.kubernetes.io/name: {{ include "rollcall.hub.name" . }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "rollcall.hub.labels" -}}
+{{- include "rollcall.labels" . | replace (include "rollcall.selectorLabels" .) (include "rollcall.hub.selectorLabels" .) -}}
+{{- end }}
+
+{{/* The hub's configuration file: the keys of .Values.config that are not about probes. */}}
+{{- define "rollcall.hub.config" -}}
+{{- $given := deepCopy (.Values.config | default dict) -}}
+{{- $hub := include "rollcall.hub.values" . | fromYaml -}}
+{{- $config := pick $given
+  "tls" "auth" "insecure" "allowed_hosts" "limits" "log" "datacenter" "status_page" "grace_period"
+  "event_history" "maintenance_windows" "watch_files" "alertmanagers" "outbound" "traces"
+-}}
+{{- $metrics := pick (include "rollcall.config" . | fromYaml).listen "metrics" -}}
+{{- $_ := set $config "listen" (merge $metrics ($given.listen | default dict)) -}}
+{{- if kindIs "map" $given.alerting -}}
+  {{- $_ := set $config "alerting" (omit $given.alerting "check_down") -}}
+{{- end -}}
+{{- /* Transitions are those of probes, so their webhooks stay with the agents. */ -}}
+{{- range $given.webhooks -}}
+  {{- if and (kindIs "map" .) (ne (.format | default "transitions" | toString) "transitions") -}}
+    {{- $_ := set $config "webhooks" (append ($config.webhooks | default list) .) -}}
+  {{- end -}}
+{{- end -}}
+{{- $kubernetes := pick ($given.kubernetes | default dict) "namespaces" "exclude_namespaces" "label_selector" "pods" -}}
+{{- $_ := set $kubernetes "enabled" true -}}
+{{- $_ := set $kubernetes "hub" (set (pick $hub "grace" "removal_taints") "name" (include "rollcall.hub.fullname" .)) -}}
+{{- toYaml (set $config "kubernetes" $kubernetes) -}}
+{{- end }}

@@ -1,0 +1,83 @@
+# Generated from deploy/helm/rollcall by generate.sh.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: rollcall-hub
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall-hub
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: rollcall-hub
+  labels:
+    app.kubernetes.io/name: rollcall-hub
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+rules:
+  - apiGroups: [""]
+    resources: [pods, nodes]
+    verbs: [list, watch]
+  - apiGroups: [apps]
+    resources: [deployments, statefulsets, daemonsets]
+    verbs: [list, watch]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: rollcall-hub
+  labels:
+    app.kubernetes.io/name: rollcall-hub
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: rollcall-hub
+subjects:
+  - kind: ServiceAccount
+    name: rollcall-hub
+    namespace: "rollcall"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: rollcall-hub
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall-hub
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [rollcall-hub]
+    verbs: [get, update]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [rollcall-hub-state]
+    verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: rollcall-hub
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall-hub
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: rollcall-hub
+subjects:
+  - kind: ServiceAccount
+    name: rollcall-hub
+    namespace: "rollcall"
