@@ -27,6 +27,8 @@ import check as promql
 WORKLOADS, PEERS, PORT = 30, 3, 8080
 # Rows of Grafana's grid, of 38 pixels each, that a screen of 1080 pixels shows.
 FIRST_SCREEN = 24
+# Without a hub, what matters on the Kubernetes dashboard begins below this row.
+AGENTS_ROW = "What the agents find"
 # These may be absent instead of 0. Before adding one, give alerts/tests/compact.yml its case.
 SPARSE = {
     "rollcall_probe_failures_by_reason_total",
@@ -198,10 +200,12 @@ def shipped_queries():
             yield from (rule["expr"] for rule in group["rules"])
     for file in ROOT.glob("dashboards/*.json"):
         board = json.loads(file.read_text())
+        below = {it["title"]: it["gridPos"]["y"] + 1 for it in board["panels"]}
+        end = below.get(AGENTS_ROW, 0) + FIRST_SCREEN
         panels = [
             panel
             for panel in board["panels"]
-            if panel["gridPos"]["y"] + panel["gridPos"]["h"] <= FIRST_SCREEN
+            if panel["gridPos"]["y"] + panel["gridPos"]["h"] <= end
         ]
         expect(f"{file.name} has a first screen", bool(panels))
         yield from promql.objects([panels, board.get("annotations")], "expr")
