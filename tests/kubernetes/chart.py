@@ -36,8 +36,21 @@ def only(kind, objects):
     return found
 
 
+def is_of_hub(each):
+    return each["metadata"]["labels"]["app.kubernetes.io/name"].endswith("-hub")
+
+
+def of_agents(**values):
+    """The objects that are not the hub's."""
+    return [each for each in rendered(**values) if not is_of_hub(each)]
+
+
+def of_hub(**values):
+    return [each for each in rendered(**values) if is_of_hub(each)]
+
+
 def permissions(**values):
-    rules = only("ClusterRole", rendered(**values))["rules"]
+    rules = only("ClusterRole", of_agents(**values))["rules"]
     return {
         f"{verb} {resource}"
         for rule in rules
@@ -81,14 +94,68 @@ def least_permissions():
     )
 
 
+def least_permissions_of_hub():
+    """the hub may read what it judges, and write only its Lease and its state"""
+
+    def granted(role):
+        return {
+            (verb, group, resource, name)
+            for rule in role["rules"]
+            for verb in rule["verbs"]
+            for group in rule["apiGroups"]
+            for resource in rule["resources"]
+            for name in rule.get("resourceNames", ["*"])
+        }
+
+    judged = {
+        "": ("pods", "nodes"),
+        "apps": ("deployments", "statefulsets", "daemonsets"),
+        "batch": ("jobs",),
+    }
+    everywhere = {
+        (verb, group, resource, "*")
+        for verb in ("list", "watch")
+        for group, resources in judged.items()
+        for resource in resources
+    }
+    own = (
+        ("coordination.k8s.io", "leases", "rollcall-hub"),
+        ("", "configmaps", "rollcall-hub-state"),
+    )
+    at_home = {(verb, *each) for verb in ("get", "update") for each in own}
+    for values in {}, EVERYTHING:
+        objects = of_hub(**values)
+        for kind, wanted in ("ClusterRole", everywhere), ("Role", at_home):
+            expect(f"its {kind}", granted(only(kind, objects)), wanted)
+            binding = only(f"{kind}Binding", objects)
+            role = binding["roleRef"]["kind"], binding["roleRef"]["name"]
+            expect("the bound role", role, (kind, "rollcall-hub"))
+            bound = [subject["name"] for subject in binding["subjects"]]
+            expect(f"who has the {kind}", bound, ["rollcall-hub"])
+
+    # It may not create them, and an upgrade must not overwrite what it wrote.
+    empty = {
+        (each["kind"], each["metadata"]["name"])
+        for each in of_hub()
+        if each.keys() == {"apiVersion", "kind", "metadata"}
+    }
+    wanted = {("Lease", "rollcall-hub"), ("ConfigMap", "rollcall-hub-state")}
+    expect(f"empty objects {empty}", wanted <= empty)
+
+
 def secure_values():
     """values-secure.yaml scrapes over mutual TLS, and leaves kubelet's probes as they are"""
+    expect_secure(of_agents, "DaemonSet")
+    expect_secure(of_hub, "Deployment")
+
+
+def expect_secure(part, kind):
     secure = yaml.safe_load((CHART / "values-secure.yaml").read_text())
 
     def pod(**values):
-        return only("DaemonSet", rendered(**values))["spec"]["template"]
+        return only(kind, part(**values))["spec"]["template"]
 
-    (endpoint,) = only("PodMonitor", rendered(**secure))["spec"]["podMetricsEndpoints"]
+    (endpoint,) = only("PodMonitor", part(**secure))["spec"]["podMetricsEndpoints"]
     expect("the scheme", endpoint["scheme"], "https")
     expect("the scraper", endpoint["tlsConfig"], secure["podMonitor"]["tlsConfig"])
     (plain,), (secured,) = (of["spec"]["containers"] for of in (pod(), pod(**secure)))
@@ -135,6 +202,17 @@ def bad_values():
         "config.metrics.compact=third": "compact",
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
         "config.listen.metrics=0.0.0.0:1": "metrics.port",
+        "config.kubernetes.hub.grace=1m": "hub.grace",
+        "config.kubernetes.hub.name=x,hub.enabled=false": "config.kubernetes.hub",
+        "hub.enabled=maybe": "enabled",
+        "hub.replicas=0": "replicas",
+        "hub.grace=300": "grace",
+        "hub.grace=soon": "grace",
+        "hub.removal_taints=spot": "removal_taints",
+        "hub.removal_taints={spot=true:NoSchedule}": "removal_taints",
+        "hub.serviceAccountName=Mine": "serviceAccountName",
+        "hub.hostNetwork=true": "hostNetwork",
+        f"fullnameOverride={'a' * 59}-hub": "a shorter fullnameOverride",
         "probe.enabled=true": "config.insecure",
         "config.auth.anonymous_role=reader": "TLS on the listener metrics",
         f"{cluster},config.tls.listeners={{http,grpc}}": "TLS on the listener metrics",
@@ -201,7 +279,9 @@ def rules_and_dashboards():
     expect("the dashboards", sorted(found), sorted(shipped))
     expect("the dashboards are the same", found == shipped)
 
-    probing = rendered(**EVERYTHING, probe={"enabled": True}, config={"insecure": True})
+    probing = of_agents(
+        **EVERYTHING, probe={"enabled": True}, config={"insecure": True}
+    )
     files = {name: text for it in probing for name, text in it.get("data", {}).items()}
     expect("the dashboard of /probe", "rollcall-blackbox.json" in files)
     expect("its rules", "BlackboxProbeFailed" in str(only("PrometheusRule", probing)))
@@ -243,11 +323,12 @@ def operator_objects():
     )
     for kind in "podmonitor", "prometheusrule":
         expect(said, f"{kind}.monitoring.coreos.com/everything created" in said)
+    expect(said, "podmonitor.monitoring.coreos.com/everything-hub created" in said)
     return None
 
 
 def kustomization():
-    """kubectl apply -k starts an agent on every node, in a namespace of the user's choice"""
+    """kubectl apply -k starts the hub and an agent on every node, in a namespace of the user's choice"""
     overlay = {
         "namespace": "plain",
         "resources": [os.path.relpath(ROOT / "deploy/kubernetes", WORK / "overlay")],
@@ -260,5 +341,6 @@ def kustomization():
     try:
         await_rollout("daemonset", "plain", "rollcall")
         expect("agents", len(agents("plain")), 3)
+        await_rollout("deployment", "plain", "rollcall-hub")
     finally:
         run("kubectl", "delete", "--wait=false", "--kustomize", directory)

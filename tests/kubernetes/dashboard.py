@@ -8,9 +8,16 @@ import time
 from lab import api, expect, path
 from monitoring import ask, labels
 
+HUB_METRICS = "hub_", "workload", "nodes", "node_condition_"
 
-def every_panel_has_data(began):
-    """every variable and panel of the Kubernetes dashboard has data"""
+
+def is_of_hub(expression):
+    """By its first metric, since queries about agents name the hub's to leave hubs out."""
+    return expression.partition("rollcall_")[2].startswith(HUB_METRICS)
+
+
+def every_panel_has_data(began, of_hub: bool):
+    """the Kubernetes dashboard's variables have data, and so have the panels that this stage feeds"""
     stored = api("GET", path("configmaps", "rollcall", "rollcall-dashboard-kubernetes"))
     dashboard = json.loads(stored["data"]["rollcall-kubernetes.json"])
     variables = [
@@ -56,6 +63,7 @@ def every_panel_has_data(began):
         (panel["title"], target["expr"])
         for panel in panels
         for target in panel.get("targets", [])
+        if is_of_hub(target["expr"]) == of_hub
     ]
     expect("the dashboard has queries", bool(queries))
     expect(

@@ -1,12 +1,14 @@
 """Each values file of the chart, and the usual overrides, installed as a release of its own."""
 
 import hashlib
+import re
 import secrets
 import shlex
 import socket
 import ssl
 from contextlib import closing, contextmanager
 from http.client import HTTPSConnection
+from typing import NamedTuple
 
 import yaml
 from lab import (
@@ -24,6 +26,7 @@ from lab import (
     items,
     path,
     run,
+    status_of,
     until,
     write_yaml,
 )
@@ -96,18 +99,35 @@ def output(*command):
     return done.stdout + done.stderr
 
 
+class Notes(NamedTuple):
+    """What the notes of a release tell its user to run and to open."""
+
+    text: str
+
+    def commands(self, verb):
+        lines = [it for it in self.text.splitlines() if it.startswith("  kubectl ")]
+        return [words for words in map(shlex.split, lines) if verb in words]
+
+
+def await_ls(notes):
+    """The hub and an agent both list the workload that stage.py has created."""
+    hub, agent = notes.commands("exec")
+    await_text("ls", lambda: output(*agent, "--status=passing"), "web.shop")
+    await_text("the hub's ls", lambda: output(*hub, "--status=passing"), "web.shop")
+
+
 @contextmanager
 def release(name, namespace, *files, **values):
-    """Installs a release, and runs the commands of its notes. Yields the last: `kubectl exec … ls`."""
+    """Installs a release, runs the `rollout status` and `ls` of its notes, and yields the notes."""
     files = [*files, write_yaml(f"{name}.yml", {"image": IMAGE, **values})]
     options = [f"--namespace={namespace}", *(f"--values={file}" for file in files)]
-    notes = run("helm", "install", name, CHART, *options)
+    notes = Notes(run("helm", "install", name, CHART, *options))
     try:
-        lines = [line for line in notes.splitlines() if line.startswith("  kubectl ")]
-        rollout, ls = map(shlex.split, lines)
-        run(*rollout, "--timeout=180s")
-        run(*ls)
-        yield ls
+        rollouts, lists = notes.commands("rollout"), notes.commands("exec")
+        for rollout, ls in zip(rollouts, lists, strict=True):
+            run(*rollout, "--timeout=180s")
+            run(*ls)
+        yield notes
     finally:
         run("helm", "uninstall", name, f"--namespace={namespace}")
 
@@ -126,14 +146,18 @@ def secure():
         probe={"enabled": True},
         podMonitor={} if has_operator else {"enabled": False},
         minReadySeconds=0,
-    ) as ls:
-        await_text("ls", lambda: output(*ls, "--status=passing"), "web.shop")
+    ) as notes:
+        await_ls(notes)
         service = "secure-rollcall-probe.secure.svc.cluster.local", 9115
         scraper, stranger = authority.client("prometheus"), authority.client("stranger")
         await_text("/probe", lambda: get(service, PROBE, scraper)[1], "probe_success 1")
         expect("/metrics", get(service, "/metrics", scraper)[0], 200)
         for route in PROBE, "/metrics":
             expect(f"{route} for another name", get(service, route, stranger)[0], 403)
+        hubs = items("pods", "secure", "app.kubernetes.io/name=rollcall-hub")
+        hub = hubs[0]["status"]["podIP"], 9850
+        expect("the hub's /metrics", get(hub, "/metrics", scraper)[0], 200)
+        expect("the same for another name", get(hub, "/metrics", stranger)[0], 403)
 
 
 @contextmanager
@@ -212,8 +236,9 @@ def cluster():
 
     with (
         etcd("registry", of_etcd),
-        release("registry", "registry", file, **values) as ls,
+        release("registry", "registry", file, **values) as notes,
     ):
+        (ls,) = notes.commands("exec")
         until("members", lambda: output(*ls[:-1], "members").count(" alive "), 3)
         tls = authority.client()
         service = "registry-rollcall.registry.svc.cluster.local", 8500
@@ -226,7 +251,7 @@ def cluster():
 
 
 def overrides():
-    """an agent works under another name, in another namespace, with an account that exists"""
+    """an agent with an account that exists, and the hub, work under another name in another namespace"""
     create_namespace("elsewhere", **RESTRICTED)
     account = {"metadata": {"name": "mine"}, "automountServiceAccountToken": False}
     api("POST", path("serviceaccounts", "elsewhere"), account)
@@ -245,9 +270,14 @@ def overrides():
         },
         nodeSelector={"kubernetes.io/hostname": "node2"},
         minReadySeconds=0,
-    ) as ls:
-        await_text("ls", lambda: output(*ls, "--status=passing"), "web.shop")
-        (pod,) = items("pods", "elsewhere", "example.com/team=sre")
+    ) as notes:
+        await_ls(notes)
+        (forward,) = notes.commands("port-forward")
+        (page,) = re.findall(r"http://\S+/ui/", notes.text)
+        with background("port-forward", *forward):
+            until("the hub's page", lambda: status_of(page), 200)
+        selector = "example.com/team=sre,app.kubernetes.io/name=health"
+        (pod,) = items("pods", "elsewhere", selector)
         url = f"http://{pod['status']['podIP']}:9850/metrics"
         await_text("agents", lambda: fetch(url)[1], "\nrollcall_kubernetes_agents 1")
         log = run("kubectl", "--namespace=elsewhere", "logs", "daemonset/team-health")

@@ -31,6 +31,12 @@ def main(chart):
     await_text("ls", lambda: output(*ls), "web.shop")
     print(f"ok    it probes a pod\n{output(*ls)}")
 
+    await_rollout("deployment", "rollcall", "rollcall-hub")
+    hub = "kubectl", "--namespace=rollcall", "exec", "deploy/rollcall-hub", "--"
+    judged = *hub, "/rollcall", "ls", "--status=passing"
+    await_text("the hub's ls", lambda: output(*judged), "web.shop")
+    print("ok    the hub judges its workload")
+
 
 if __name__ == "__main__":
     main(Path(sys.argv[1]))

@@ -1,8 +1,6 @@
 """The order of the scenarios. Run by run.sh; those of one step run at the same time."""
 
-import sys
 import time
-import traceback
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -16,20 +14,13 @@ import pods
 import reloading
 import shared
 import values
-from lab import (
-    WORK,
-    Failure,
-    agents,
-    await_rollout,
-    create_namespace,
-    expect,
-    helm,
-    until,
-)
+from lab import agents, await_rollout, create_namespace, expect, helm, until
+from steps import BEGAN, conclude, step
 from workloads import create_deployment, create_service, ready_pods
 
-BEGAN = time.time()
-VALUES = {
+# This stage tests the agents alone.
+NO_HUB = {"hub": {"enabled": False}}
+VALUES = NO_HUB | {
     "readinessGate": {"enabled": True},
     "dashboards": {"enabled": True},
     "secrets": ["vault"],
@@ -37,33 +28,11 @@ VALUES = {
     # Three nodes share this machine's CPUs, and an agent that is starved abstains.
     "resources": {"requests": {"cpu": "1"}},
 }
-verdicts = []
-
-
-def play(scenario):
-    """Runs a scenario and prints its verdict. One that cannot run here returns the reason."""
-    title = getattr(scenario, "func", scenario).__doc__
-    try:
-        reason = scenario()
-        verdict, detail = ("skip", f": NOT TESTED: {reason}") if reason else ("ok", "")
-    except Failure as failure:
-        verdict, detail = "FAIL", f"\n              {failure}"
-    except Exception:  # noqa: BLE001 - the other scenarios go on
-        verdict, detail = "FAIL", f"\n{traceback.format_exc()}"
-    verdicts.append(verdict)
-    print(f"[{time.time() - BEGAN:3.0f} s] {verdict:4}  {title}{detail}\n", end="")
-    return verdict != "FAIL"
-
-
-def step(*scenarios):
-    """A few at a time: many pods that start at once starve the agents."""
-    with ThreadPoolExecutor(4) as pool:
-        return all(list(pool.map(play, scenarios)))
 
 
 def install():
-    """helm install with no values but the image, under Pod Security `restricted`"""
-    helm("install")
+    """helm install with no values but the image and no hub, under Pod Security `restricted`"""
+    helm("install", **NO_HUB)
     await_rollout("daemonset", "rollcall", "rollcall")
     expect("agents", len(agents()), 3)
 
@@ -121,7 +90,12 @@ def scenarios():
     gate.create_workloads()
     if not step(upgrade):
         return
-    step(shared.service_moves, chart.manifests_in_step, chart.least_permissions)
+    step(
+        shared.service_moves,
+        chart.manifests_in_step,
+        chart.least_permissions,
+        chart.least_permissions_of_hub,
+    )
 
     with ThreadPoolExecutor() as pool:
         pool.submit(step, partial(reloading.changed_files, VALUES))
@@ -139,7 +113,7 @@ def scenarios():
     )
     step(
         outages.lost_node,
-        partial(dashboard.every_panel_has_data, BEGAN),
+        partial(dashboard.every_panel_has_data, BEGAN, of_hub=False),
         chart.bad_values,
         chart.secure_values,
         chart.cluster_values,
@@ -153,11 +127,7 @@ def scenarios():
 def main():
     with monitoring.running():
         scenarios()
-    print(
-        f"{verdicts.count('ok')} passed, {verdicts.count('FAIL')} failed, {verdicts.count('skip')} not tested"
-    )
-    if "FAIL" in verdicts:
-        sys.exit(f"the logs and Prometheus' data are in {WORK}")
+    conclude()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """What the usual values of a chart do to the rendered objects. Needs no more than helm."""
 
 import yaml
-from chart import EVERYTHING, only
+from chart import EVERYTHING, is_of_hub, of_agents, of_hub, only
 from lab import CHART, expect, helm, rendered
 
 CLUSTER = yaml.safe_load((CHART / "values-cluster.yaml").read_text())
@@ -12,16 +12,24 @@ SELECTOR = {
     "app.kubernetes.io/name": "rollcall",
     "app.kubernetes.io/instance": "rollcall",
 }
+HUB_SELECTOR = SELECTOR | {"app.kubernetes.io/name": "rollcall-hub"}
+NO_HUB = {"hub": {"enabled": False}}
 POLICY = {"networkPolicy": {"enabled": True}}
 
 
 def workload(objects):
-    (found,) = [it for it in objects if it["kind"] in ("DaemonSet", "StatefulSet")]
+    kinds = "DaemonSet", "StatefulSet", "Deployment"
+    (found,) = [it for it in objects if it["kind"] in kinds]
     return found["spec"]
 
 
 def container(**values):
-    return workload(rendered(**values))["template"]["spec"]["containers"][0]
+    return workload(of_agents(**values))["template"]["spec"]["containers"][0]
+
+
+def configuration(objects):
+    (text,) = filter(None, (it.get("data", {}).get("rollcall.yml") for it in objects))
+    return text
 
 
 def selectors(tree):
@@ -49,13 +57,13 @@ def upgrade_from_9902d709():
     # What `helm upgrade --reuse-values` renders with.
     added = (
         "serviceAccount rbac networkPolicy commonLabels extraArgs nameOverride"
-        " namespaceOverride image.digest prometheusRule.disabled"
+        " namespaceOverride image.digest prometheusRule.disabled hub"
     )
     without = ",".join(f"{key}=null" for key in added.split())
     for values in BOTH:
         manifest = helm("template", **values)
         expect("the same", helm("template", "--set", without, **values) == manifest)
-        objects = [each for each in yaml.safe_load_all(manifest) if each]
+        objects = of_agents(**values)
         expect_selectors(objects, SELECTOR)
         names = {each["metadata"]["name"].split("-dashboard-")[0] for each in objects}
         expect("names", names - {"rollcall-probe"}, {"rollcall"})
@@ -67,23 +75,35 @@ def names_and_labels():
     """nameOverride, namespaceOverride and commonLabels reach every object, and labels no selector"""
     common = {"example.com/team": "sre", "tier": "1"}
     overrides = {"nameOverride": "health", "namespaceOverride": "elsewhere"}
-    for values in BOTH:
-        objects = rendered(**values, **POLICY, **overrides, commonLabels=common)
-        expect_selectors(objects, SELECTOR | {"app.kubernetes.io/name": "health"})
+    for part, values, name in (
+        (of_agents, AGENTS, "health"),
+        (rendered, CLUSTER, "health"),
+        (of_hub, AGENTS, "health-hub"),
+    ):
+        objects = part(**values, **POLICY, **overrides, commonLabels=common)
+        expect_selectors(objects, SELECTOR | {"app.kubernetes.io/name": name})
         for each in objects:
             kind, metadata = each["kind"], each["metadata"]
             is_global = kind.startswith(("Cluster", "Validating"))
             wanted = None if is_global else "elsewhere"
             expect(f"the namespace of {kind}", metadata.get("namespace"), wanted)
-            expect(metadata["name"], metadata["name"].startswith("rollcall-health"))
+            expect(metadata["name"], metadata["name"].startswith(f"rollcall-{name}"))
         for each in *objects, workload(objects)["template"]:
             labels = each["metadata"]["labels"]
             expect(f"common labels in {labels}", common.items() <= labels.items())
         # Kubernetes lets no upgrade change these.
         for claim in workload(objects).get("volumeClaimTemplates", []):
             expect("the volume claim", claim["metadata"], {"name": "data"})
-    objects = rendered(**overrides, fullnameOverride="agent")
-    expect("names", {each["metadata"]["name"] for each in objects}, {"agent"})
+
+    def names(part, name):
+        objects = part(**overrides, fullnameOverride=name)
+        return {each["metadata"]["name"] for each in objects}
+
+    expect("names", names(of_agents, "agent"), {"agent"})
+    for name, hub in ("agent", "agent-hub"), ("a" * 58 + "-long", "a" * 58 + "-hub"):
+        expect("the hub's names", names(of_hub, name), {hub, f"{hub}-state"})
+    labels = workload(of_hub(nameOverride="a" * 63))["selector"]["matchLabels"]
+    expect("the hub's label", labels["app.kubernetes.io/name"], "a" * 59 + "-hub")
 
 
 def accounts():
@@ -92,7 +112,7 @@ def accounts():
     annotations = {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/rollcall"}
     for create in True, False:
         account = {"create": create, "name": "mine", "annotations": annotations}
-        objects = rendered(serviceAccount=account, **gate)
+        objects = of_agents(serviceAccount=account, **gate)
         created = [
             (each["metadata"]["name"], each["metadata"]["annotations"])
             for each in objects
@@ -107,7 +127,7 @@ def accounts():
         expect(str(who), "'system:serviceaccount:elsewhere:mine'" in who["expression"])
 
     def kinds(**values):
-        return {each["kind"] for each in rendered(**gate, **values)}
+        return {each["kind"] for each in of_agents(**gate, **values)}
 
     left_out = kinds() - kinds(rbac={"create": False})
     expect("without RBAC", left_out, {"ClusterRole", "ClusterRoleBinding"})
@@ -130,10 +150,10 @@ def image_and_arguments():
 
 
 def network_policy():
-    """the NetworkPolicy opens the ports in use to those who are named, and to the other agents"""
+    """the NetworkPolicy opens the ports in use to those who are named, and to the other agents or hubs"""
 
-    def rules(values, **policy):
-        objects = rendered(**values, networkPolicy={"enabled": True, **policy})
+    def rules(values, part=of_agents, **policy):
+        objects = part(**values, networkPolicy={"enabled": True, **policy})
         spec = only("NetworkPolicy", objects)["spec"]
         return spec["ingress"], spec["egress"]
 
@@ -149,6 +169,11 @@ def network_policy():
     ingress, egress = rules(values, metricsFrom=[scraper], egress=[inside])
     expect("ingress", ingress, [{"ports": tcp(9999), "from": [agents, scraper]}])
     expect("egress", egress, [{"ports": tcp(9999), "to": [agents]}, inside])
+
+    hubs = {"podSelector": {"matchLabels": HUB_SELECTOR}}
+    ingress, egress = rules(values, of_hub, metricsFrom=[scraper], egress=[inside])
+    expect("a hub's ingress", ingress, [{"ports": tcp(9999), "from": [hubs, scraper]}])
+    expect("a hub's egress", egress, [{"ports": tcp(9999), "to": [hubs]}, inside])
 
     client = {"podSelector": {"matchLabels": {"app": "client"}}}
     config = CLUSTER["config"] | {"listen": {"dns": "0.0.0.0:8600"}}
@@ -181,6 +206,143 @@ def disabled_alerts():
     expect("recording rules stay", found == [it for it in every if "record" in it])
 
 
+def hub_on_and_off():
+    """the hub is on unless it is turned off, would lack its permissions, or there is a cluster"""
+    on, no_rbac = {"hub": {"enabled": True}}, {"rbac": {"create": False}}
+    note = "with rbac.create=false it would lack"
+    for values, wanted in (
+        ({}, True),
+        (NO_HUB, False),
+        (no_rbac, False),
+        (no_rbac | NO_HUB, False),
+        (no_rbac | on, True),
+        (CLUSTER, False),
+        (CLUSTER | on, False),
+    ):
+        objects = rendered(**values)
+        expect(f"a hub with {values}", any(map(is_of_hub, objects)), wanted)
+        expect("the agents know", "ROLLCALL_HAS_HUB" in str(objects), wanted)
+        said = helm("install", "--dry-run=client", **values).partition("NOTES:")[2]
+        expect(f"its commands in {said}", "deploy/rollcall-hub" in said, wanted)
+        expect(f"the reason in {said}", note in said, values == no_rbac)
+    kinds = {each["kind"] for each in of_hub(**no_rbac, **on)}
+    expect(
+        "without RBAC", kinds, {"ConfigMap", "Deployment", "Lease", "ServiceAccount"}
+    )
+
+
+def agents_beside_hub():
+    """the hub changes nothing in the agents' ConfigMap, and only two marks on their DaemonSet"""
+    chat = {"url": "https://chat.example.com", "format": "slack"}
+    values = AGENTS | POLICY | {"config": {"insecure": True, "webhooks": [chat]}}
+    beside = of_agents(**values, hub={"grace": "1m", "removal_taints": ["spot"]})
+    daemonset = only("DaemonSet", beside)
+    annotations = daemonset["metadata"].pop("annotations")
+    expect("the annotations", annotations, {"rollcall.dev/probe": "false"})
+    env = daemonset["spec"]["template"]["spec"]["containers"][0]["env"]
+    env.remove({"name": "ROLLCALL_HAS_HUB", "value": "true"})
+    expect("the rest is the same", beside == rendered(**values, **NO_HUB))
+
+
+def hub_configuration():
+    """the hub's configuration has the receivers, but no checks and no webhooks of transitions"""
+
+    def of(**values):
+        return yaml.safe_load(configuration(of_hub(**values)))
+
+    listen = {"dns": "off", "metrics": "[::]:9850"}
+    hub = {"name": "rollcall-hub", "grace": "5m", "removal_taints": []}
+    kubernetes = {"enabled": True, "pods": "all", "hub": hub}
+    default = {"listen": listen, "kubernetes": kubernetes}
+    expect("by default", of(), default)
+    expect("with hostNetwork", of(hostNetwork=True), default)
+
+    chat = {"url_file": "/secrets/chat/url", "format": "slack"}
+    transitions = [{"url": "http://a"}, {"url": "http://b", "format": "transitions"}]
+    expect("with transitions", of(config={"webhooks": transitions}), default)
+
+    shared = {
+        "insecure": True,
+        "alertmanagers": ["http://alertmanager:9093"],
+        "status_page": {"services": ["web.shop"]},
+    }
+    scope = {"exclude_namespaces": ["kube-system"], "label_selector": "team=shop"}
+    config = shared | {
+        "services": [{"name": "billing"}],
+        "service_files": ["/configmaps/services"],
+        "heartbeats": [{"name": "backup"}],
+        "webhooks": [*transitions, chat],
+        "alerting": {"check_down": False, "notify_after": "1m"},
+        "kubernetes": scope | {"peers": 1},
+    }
+    rules = {"grace": "45s", "removal_taints": ["example.com/spot"]}
+    wanted = shared | {
+        "listen": listen,
+        "webhooks": [chat],
+        "alerting": {"notify_after": "1m"},
+        "kubernetes": kubernetes | scope | {"hub": hub | rules},
+    }
+    expect("with all", of(config=config, hub=rules, probe={"enabled": True}), wanted)
+
+
+def hub_pods():
+    """the hub's pods have the agents' image and mounts, but their own place, size and account"""
+    shared = {
+        "secrets": ["chat"],
+        "imagePullSecrets": [{"name": "registry"}],
+        "extraArgs": ["--log-format=text"],
+        "podLabels": {"team": "sre"},
+    }
+    for_agents = {
+        "hostNetwork": True,
+        "priorityClassName": "system-node-critical",
+        "nodeSelector": {"pool": "a"},
+        "affinity": {"nodeAffinity": {}},
+        "resources": {"limits": {"memory": "100Mi"}},
+        "serviceAccount": {"create": False, "name": "agents"},
+    }
+    template = workload(of_hub(**shared))["template"]
+    same = workload(of_hub(**shared, **for_agents))["template"] == template
+    expect("the agents' own values change nothing", same)
+    labels = HUB_SELECTOR | {"team": "sre", "job": "rollcall"}
+    expect("the labels", template["metadata"]["labels"], labels)
+    annotations = template["metadata"]["annotations"]
+    expect("agents leave it alone", annotations["rollcall.dev/probe"], "false")
+
+    pod = template["spec"]
+    expect("it leaves a failed node", "tolerations" not in pod)
+    expect("its account", pod["serviceAccountName"], "rollcall-hub")
+    expect("its pull secrets", pod["imagePullSecrets"], shared["imagePullSecrets"])
+    expect("its ConfigMap", pod["volumes"][0]["configMap"], {"name": "rollcall-hub"})
+    (hub,), agent = pod["containers"], container(**shared)
+    differing = {key for key in hub | agent if hub.get(key) != agent.get(key)}
+    expect("what differs from an agent", differing, {"env", "resources"})
+    name = {"fieldRef": {"fieldPath": "metadata.name"}}
+    expect("its environment", hub["env"], [{"name": "NODE_NAME", "valueFrom": name}])
+
+    own = {
+        "serviceAccountName": "mine",
+        "priorityClassName": "high",
+        "tolerations": [{"key": "infra", "operator": "Exists"}],
+        "nodeSelector": {"kubernetes.io/os": "linux", "pool": "infra"},
+        "affinity": {"nodeAffinity": {}},
+    }
+    objects = of_hub(hub=own | {"replicas": 1})
+    expect("replicas", workload(objects)["replicas"], 1)
+    pod = workload(objects)["template"]["spec"]
+    expect("its own values", {key: pod.get(key) for key in own}, own)
+    expect("the token", pod["automountServiceAccountToken"])
+    expect("no account", all(each["kind"] != "ServiceAccount" for each in objects))
+    for kind in "ClusterRoleBinding", "RoleBinding":
+        expect(kind, [it["name"] for it in only(kind, objects)["subjects"]], ["mine"])
+
+
+def repeatable():
+    """rendering twice gives identical manifests"""
+    for values in {}, AGENTS | POLICY, CLUSTER:
+        expect("the same", helm("template", **values) == helm("template", **values))
+
+
 SCENARIOS = (
     upgrade_from_9902d709,
     names_and_labels,
@@ -188,4 +350,9 @@ SCENARIOS = (
     image_and_arguments,
     network_policy,
     disabled_alerts,
+    hub_on_and_off,
+    agents_beside_hub,
+    hub_configuration,
+    hub_pods,
+    repeatable,
 )
