@@ -58,6 +58,17 @@ route:
       group_by: [alertname, namespace, service_name]
       group_wait: 2s
       routes: *teams
+    # Nodes that are lost together are one page. Kubernetes notices each by its own heartbeat, up to
+    # 15 s apart.
+    - matchers:
+        - alertname="RollcallNodeLost"
+      receiver: page
+      group_by: [alertname, severity]
+      group_wait: 15s
+      routes:
+        - matchers:
+            - severity="warning"
+          receiver: ticket
     - matchers:
         - severity="critical"
       receiver: page
@@ -142,14 +153,15 @@ inhibit_rules:
       - daemon=~".+"
     equal: [alertname, service_name, check, protocol, target]
 
-  # A node that is cut off explains the alerts about its pods and its agent. Those about a
-  # whole workload have no `node`, and still reach its team.
+  # A node that is lost or cut off explains the alerts about its pods, its agent and its hub. Those
+  # about a whole workload have no `node`, and still reach its team. The two do not mute each other,
+  # or the end of a page could go untold.
   - source_matchers:
-      - alertname="RollcallNodeUnreachable"
+      - alertname=~"RollcallNodeLost|RollcallNodeUnreachable"
       - node=~".+"
     target_matchers:
       - alertname=~"Rollcall.*"
-      - alertname!="RollcallNodeUnreachable"
+      - alertname!~"RollcallNodeLost|RollcallNodeUnreachable"
       - node=~".+"
     equal: [job, node]
 
@@ -160,12 +172,13 @@ inhibit_rules:
       - alertname="RollcallReadinessGateUpdatesFailing"
     equal: [job]
 
-  # Without any daemon, all else that rollcall says is out of date.
+  # Without any daemon, all else that rollcall says is out of date. A hub needs no agents.
   - source_matchers:
       - alertname="RollcallDown"
     target_matchers:
       - alertname=~"Rollcall.*"
-      - alertname!~"RollcallWatchdog|RollcallDown"
+      - alertname!~"RollcallWatchdog|RollcallDown|RollcallNodeLost|RollcallWorkloadDegraded"
+      - protocol!="kubernetes"
     equal: [job]
 
 receivers:

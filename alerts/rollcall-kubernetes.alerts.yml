@@ -1,14 +1,94 @@
 # Alerts for rollcall as a Kubernetes DaemonSet. They go with rollcall.rules.yml and
 # rollcall.alerts.yml, whose conventions they follow, and are silent outside Kubernetes.
 #
-# The scrape must give every agent the label `node`, the name of its node.
+# The scrape must give every agent and hub the label `node`, the name of its node.
 
 groups:
   - name: rollcall-kubernetes.alerts
     rules:
+      # It ends 90 s after the node has returned or was deleted, since the alerts that it mutes end later.
+      - alert: RollcallNodeLost
+        expr: |
+          group by (job, service_name, node) (
+            label_replace(
+              service:rollcall_hub_due:group{condition="lost"}
+              or
+              max_over_time(service:rollcall_hub_verdict:group{condition="lost"}[90s])
+              and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"},
+            "node", "$1", "target_node", "(.+)")
+          )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node is lost.
+          description: Node {{ $labels.node }} has stopped being ready, and was not marked for removal.
+          cause: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='lost'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeLost.md'
+
+      - alert: RollcallNodeLost
+        expr: |
+          group by (job, service_name, node) (
+            label_replace(
+              service:rollcall_hub_due:group{condition="long_lost"}
+              or
+              max_over_time(service:rollcall_hub_verdict:group{condition="long_lost"}[90s])
+              and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="warning", alertstate="firing"},
+            "node", "$1", "target_node", "(.+)")
+          )
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is lost.
+          description: Node {{ $labels.node }} stopped being ready over an hour before the hub was installed.
+          cause: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='long_lost'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeLost.md'
+
+      - alert: RollcallHubAbsent
+        expr: group by (job) (rollcall_hub_expected == 1) unless on (job) rollcall_hub_ready == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: No hub is ready.
+          description: >-
+            The rollcall agents expect a hub, but Prometheus has seen none ready for 2 minutes. Missing
+            images, failing exec probes and other failures that only the hub sees may go unnoticed.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallHubAbsent.md'
+
       # Each agent is the target NODE.peer of a few others; `source_node` is who probes. A node is
       # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
       # witnesses must not be unreachable itself, unless no path at all works.
+      #
+      # It does not begin for a node that is lost or leaving. Kubernetes needs up to a minute to notice
+      # a dead node, so where a hub is ready, it waits that much longer.
       #
       # keep_firing_for: the node's pods, whose alerts this one inhibits, are seen to recover later.
       - alert: RollcallNodeUnreachable
@@ -31,6 +111,19 @@ groups:
               ),
               "node", "$1", "target", "(.+)\\.peer"
             )
+          )
+          unless on (job, node)
+          (
+            (
+              node:rollcall_left_to_hub:group
+              or
+              label_replace(
+                max by (job, target) (max_over_time(rollcall_target_healthy{service_name="rollcall-peers"}[1m])) == 1,
+                "node", "$1", "target", "(.+)\\.peer"
+              )
+              and on (job) rollcall_hub_ready == 1
+            )
+            unless on (job, node) ALERTS{alertname="RollcallNodeUnreachable", alertstate="firing"}
           )
         for: 1m
         keep_firing_for: 90s
@@ -62,11 +155,12 @@ groups:
             monitored, probably because of a NetworkPolicy.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallPodUnreachable.md'
 
-      # One alert for all agents. One whose node is cut off is left to RollcallNodeUnreachable.
+      # One alert for all agents and hubs. One whose node is cut off or lost is left to the node's alert.
       - alert: RollcallKubernetesApiUnreachable
         expr: |
           count by (job) (
             min by (job, instance, node) (rollcall_discovery_up{source=~"kubernetes-.+"}) == 0
+            unless on (job, node) node:rollcall_left_to_hub:group
             unless on (job, node)
             label_replace(
               max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0,
@@ -79,7 +173,8 @@ groups:
         annotations:
           summary: Agents cannot watch the Kubernetes API.
           description: >-
-            {{ $value }} of the rollcall agents cannot watch the Kubernetes API. They keep probing the
+            {{ $value }} of the rollcall agents{{ if printf "rollcall_hub_ready{job=%q}" $labels.job | query }} and
+            hubs{{ end }} cannot watch the Kubernetes API. They keep probing the
             targets they know, but see no new or deleted ones and leave readiness gates as they are.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallKubernetesApiUnreachable.md'
 

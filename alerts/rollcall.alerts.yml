@@ -17,6 +17,8 @@
 # - The Prometheus Operator attaches the agent's own `namespace`, `pod` and `container`
 #   to every series. No alert keeps them, or it would be routed like one about a target.
 # - The service rollcall-peers is left to RollcallNodeUnreachable.
+# - A hub is a daemon with `rollcall_hub_ready`. Its RollcallCheckDown has the protocol "kubernetes".
+#   What is left to it keeps an alert from beginning, but ends none: that would look like a recovery.
 
 groups:
   # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
@@ -33,6 +35,8 @@ groups:
   # - It takes three failures or a critical target: for a new check, two are a large share.
   # - It does not fire while RollcallCheckDown pages, nor soon after. Muting it would not do: a
   #   daemon resolves that alert before Prometheus has seen the recovery.
+  #
+  # None begins while its short window, or ten minutes, holds a failure that a hub has seen.
   - name: rollcall-slo.alerts
     rules:
       - alert: RollcallErrorBudgetBurn
@@ -59,7 +63,12 @@ groups:
             )
             and on (job, target_namespace, check, service_name)
             (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
-            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[10m]),
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[10m])
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[10m])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 0m
         labels:
@@ -111,7 +120,12 @@ groups:
             )
             and on (job, target_namespace, check, service_name)
             (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
-            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[30m]),
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[30m])
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[30m])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 0m
         labels:
@@ -135,7 +149,12 @@ groups:
             and
             check:rollcall_probe_failures_per_probes:ratio_rate2h
               > on (job, target_namespace, check, service_name)
-            (3 * (1 - check:rollcall_check_slo_objective:ratio)),
+            (3 * (1 - check:rollcall_check_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[2h])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1d", alertstate="firing"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 1h
         labels:
@@ -159,7 +178,12 @@ groups:
             and
             check:rollcall_probe_failures_per_probes:ratio_rate6h
               > on (job, target_namespace, check, service_name)
-            (1 * (1 - check:rollcall_check_slo_objective:ratio)),
+            (1 * (1 - check:rollcall_check_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[6h])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="3d", alertstate="firing"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 3h
         labels:
@@ -188,6 +212,117 @@ groups:
   # The recording rules are in this group, so that they are never an evaluation behind the alerts.
   - name: rollcall-checks.alerts
     rules:
+      # The hubs that are believed. One without the API server has frozen verdicts, so it counts only
+      # if no other has that.
+      - record: instance:rollcall_hub_believed:group
+        expr: |
+          group by (job, instance) (
+            rollcall_hub_ready == 1
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+            or on (job)
+            rollcall_hub_ready == 1
+          )
+
+      # The five minutes after the last hub was ready, in which its verdicts stand.
+      - record: job:rollcall_hub_away:group
+        expr: |
+          group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+          unless on (job) rollcall_hub_ready == 1
+
+      # The workloads that are degraded or down, and the nodes that are leaving, lost or long_lost.
+      - record: service:rollcall_hub_verdict:group
+        expr: |
+          group by (job, target_namespace, target_node, service_name, condition) (
+            (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            service:rollcall_hub_verdict:group and on (job) job:rollcall_hub_away:group
+          )
+
+      # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
+      # fail-over, a delivery is not exported for up to 40 s and a scrape.
+      - record: service:rollcall_hub_due:group
+        expr: |
+          service:rollcall_hub_verdict:group
+          unless on (job, service_name)
+          (
+            (
+              rollcall_service_muted
+              or
+              rollcall_service_delayed
+              or
+              rollcall_service_follows
+              and on (job, dependency)
+              label_replace(service:rollcall_hub_verdict:group{condition="down"}, "dependency", "$1", "service_name", "(.+)")
+            )
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
+          )
+          unless
+          (
+            service:rollcall_hub_verdict:group{condition="degraded"}
+            and on (job, service_name) last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+          )
+          and on (job) instance:rollcall_hub_believed:group
+          or
+          service:rollcall_hub_due:group and on (job) job:rollcall_hub_away:group
+
+      # For annotations: the last cause, pods and beginning of a verdict, kept while it has an alert.
+      - record: service:rollcall_hub_since:min
+        expr: |
+          bottomk by (job, service_name, condition) (1,
+            min by (job, service_name, condition, cause, pods) (
+              (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+              and on (job, instance) instance:rollcall_hub_believed:group
+            )
+          )
+          or on (job, service_name, condition)
+          service:rollcall_hub_since:min
+          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
+
+      # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
+      # the API server is away.
+      - record: service_state:rollcall_hub_pods:max
+        expr: |
+          max by (job, service_name, state) (
+            rollcall_workload_pods
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+          )
+
+      # The workloads whose failure a hub sees.
+      - record: service:rollcall_hub_failing:group
+        expr: |
+          group by (job, service_name) (
+            service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+            or
+            service_state:rollcall_hub_pods:max{state="failing"} > 0
+          )
+
+      # What is left to the hub is so for two more minutes, since agents see a recovery later. All of it
+      # returns to them when the hub's verdicts expire.
+      - record: node:rollcall_left_to_hub:group
+        expr: |
+          group by (job, node) (
+            label_replace(
+              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m]),
+              "node", "$1", "target_node", "(.+)"
+            )
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
+      # A pod that kubelet has only just called unready is starting.
+      - record: service:rollcall_tickets_left_to_hub:group
+        expr: |
+          group by (job, service_name) (
+            max_over_time(service:rollcall_hub_failing:group[2m])
+            or
+            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
       # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
       # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
       #
@@ -236,13 +371,15 @@ groups:
       # The services about which no outage alert begins: a window mutes them, `notify_after` has not
       # passed, their only critical targets are of instances that are starting, or they fail with a
       # declared dependency. That must not be one that only warns, as it is to an agent that sees one
-      # pod of many.
+      # pod of many. An agent on a node that is left to the hub begins none at all.
       - record: service:rollcall_withheld:group
         expr: |
           group by (job, instance, service_name) (
             rollcall_service_muted
             or
             rollcall_service_delayed
+            or
+            rollcall_targets and on (job, node) node:rollcall_left_to_hub:group
             or
             rollcall_service_instances{state="starting"} > 0
             and on (job, instance, service_name) rollcall_targets{state="critical"} > 0
@@ -315,6 +452,35 @@ groups:
           1 * service:rollcall_paging:bool{service_name="_node"}
           unless on (job, service_name) service:rollcall_withheld:group
 
+      # The workloads for which no page of the agents begins:
+      # - The hub calls it down, or more of its pods start or fail than serve. If fewer do, the agents
+      #   see a failure that kubelet does not.
+      # - It fails intermittently after an outage. An agent needs 40 good probes to see the end of that.
+      # - Its page has been due for less than a minute. Kubelet needs several periods for what an agent
+      #   sees in a second.
+      - record: service:rollcall_page_left_to_hub:group
+        expr: |
+          group by (job, service_name) (
+            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[2m])
+            or
+            max_over_time((
+              sum by (job, service_name) (service_state:rollcall_hub_pods:max{state=~"starting|failing"})
+                > on (job, service_name)
+              service_state:rollcall_hub_pods:max{state="serving"}
+            )[2m:15s])
+            or
+            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[15m])
+            and on (job, service_name) service:rollcall_intermittent_majority:sum
+            and on (job, service_name) service:rollcall_paging:bool == 0
+            and on (job) rollcall_hub_ready == 1
+            or
+            service:rollcall_page_due:bool == 1
+            unless service:rollcall_page_due:bool offset 1m == 1
+            and on (job) rollcall_hub_ready == 1
+            and on (job, service_name) rollcall_targets{target_node!=""}
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
       # The check under which a service pages if none is critical at most of its targets: the one
       # with the most critical targets. A service that fails intermittently always pages under one
       # check, that with the most failed probes.
@@ -327,7 +493,7 @@ groups:
           group by (job, target_namespace, check, service_name, protocol) (
             topk by (job, service_name) (1,
               Inf * group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", alertstate="pending"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="pending"}
               )
               or
               sum by (job, target_namespace, check, service_name, protocol) (
@@ -353,9 +519,9 @@ groups:
               )
               unless on (job, service_name) service:rollcall_intermittent_majority:sum
               or
-              ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               or
-              rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+              rollcall_alert_delivered{alert="RollcallCheckDown", protocol!="kubernetes"} == 1
             )
           )
 
@@ -388,7 +554,7 @@ groups:
               or
               instance_check:rollcall_critical_unobserved:group
             )
-            unless on () up{job="rollcall"} == 1
+            unless on () (up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
           )
           unless on (job, check, service_name) rollcall_targets{state!="unknown"} > 0
 
@@ -452,16 +618,17 @@ groups:
               check:rollcall_chosen_to_page:group
             )
             unless on (job, service_name) service:rollcall_page_due:bool == 0
+            unless on (job, service_name) service:rollcall_page_left_to_hub:group
             or
             (
               check:rollcall_targets_healthy:ratio
               or
               0 * group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes"}
               )
             )
             and on (job, target_namespace, check, service_name, protocol)
-            ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+            ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
             and
             (
               # It goes on while the check has critical targets and the service has paged within 90 s,
@@ -489,7 +656,7 @@ groups:
               # while the service pages, and only checks without a page of their own are critical;
               or
               group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               )
               and on (job, service_name) service:rollcall_paging:bool == 1
               and on (job, service_name) rollcall_targets{state="critical"} > 0
@@ -497,12 +664,12 @@ groups:
               (
                 rollcall_targets{state="critical"} > 0
                 and on (job, check, service_name, protocol)
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               )
               # for 150 s while the failing instances have no verdict,
               or
               group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               )
               and on (job, service_name)
               (
@@ -532,13 +699,13 @@ groups:
               # while the service fails intermittently;
               or
               group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               )
               and on (job, service_name) service:rollcall_intermittent_majority:sum
               # while its daemon is away;
               or
               group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
               )
               and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
               # and until the tickets of targets that have recovered have ended.
@@ -572,17 +739,106 @@ groups:
           cause: >-
             {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
             $labels.job $labels.service_name
-            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | label "cause" }}{{ end }}
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
             {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
             $labels.job $labels.service_name
-            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | value | humanizeTimestamp
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
             {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
             $labels.job $labels.service_name
-            | printf "bottomk(1, %[1]s or on () last_over_time(%[1]s[150s]))" | query }}{{ first . | label "link" }}{{ end }}
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # The hub's page. Like the direct one, it ends 90 s after the recovery. It is in this file, so that
+      # nobody loads the rules that leave a workload to the hub without it.
+      - alert: RollcallCheckDown
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="down"}
+              or
+              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              and on (job, service_name)
+              ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: critical
+          check: available
+          protocol: kubernetes
+        annotations:
+          summary: A workload is down.
+          description: Most pods of workload {{ $labels.service_name }} are failing, or none serves.
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
+      # evaluations then give the resolved alert its `closed_by`.
+      - alert: RollcallWorkloadDegraded
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="degraded"}
+              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              or
+              service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+              and on (job, service_name) ALERTS{alertname="RollcallWorkloadDegraded", alertstate="firing"}
+              unless on (job, service_name)
+              (
+                ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"} offset 1m
+                or
+                rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"} offset 1m
+              )
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload is degraded.
+          description: >-
+            Pods of workload {{ $labels.service_name }} are failing or cannot start, or its rollout or
+            job has failed.
+          closed_by: >-
+            {{ if printf "job=%q, service_name=%q, protocol='kubernetes'" $labels.job $labels.service_name
+            | printf "ALERTS{%[1]s, alertstate='firing'} or rollcall_alert_delivered{%[1]s, alert='RollcallCheckDown'}"
+            | query }}page{{ end }}
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
 
       # The tickets that maintenance ends. They go on for this one evaluation, whose annotations are
       # those of the resolved alert.
@@ -605,6 +861,8 @@ groups:
       # `for` is that of RollcallCheckDown, so that Prometheus sends and repeats them together.
       # The alert outlasts 150 s without a verdict, unless maintenance is the reason, or healthy
       # targets have replaced all those for which RollcallCheckDown fires.
+      #
+      # Where a hub is ready, a pod's ticket waits one more minute for its verdict, as the page does.
       - alert: RollcallTargetDown
         expr: |
           label_replace(label_replace(
@@ -613,6 +871,12 @@ groups:
               unless on (job, instance, service_name) service:rollcall_withheld:group
               unless on (job, instance, check, service_name, protocol, target)
               rollcall_alert_delivered{alert="RollcallTargetDown"} == 1
+              unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              unless
+              (
+                rollcall_target_healthy{target_node!=""} and on (job) rollcall_hub_ready == 1
+                unless rollcall_target_healthy offset 1m == 0
+              )
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
@@ -639,7 +903,7 @@ groups:
                   rollcall_targets{state!="unknown"}
                 )
                 and on (job, target_namespace, check, service_name, protocol)
-                ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
                 unless on (job, target_namespace, check, service_name, protocol)
                 rollcall_targets{state="critical"} > 0
               )
@@ -710,6 +974,8 @@ groups:
               )
               unless on (job, instance, check, service_name, protocol)
               rollcall_alert_delivered{alert="RollcallCheckUnknown"} == 1
+              unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              unless on (job, node) node:rollcall_left_to_hub:group
             )
             or
             sum by (job, target_namespace, check, service_name, protocol) (
@@ -738,7 +1004,12 @@ groups:
           label_replace(label_replace(
             max by (job, target_namespace, target_node, check, service_name, protocol, target) (
               round(increase(rollcall_target_state_changes_total{service_name!="rollcall-peers"}[30m]))
-            ) > 5,
+            ) > 5
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[30m])
+              unless on (job, service_name) ALERTS{alertname="RollcallTargetFlapping"}
+            ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
         for: 0m
         labels:
@@ -774,6 +1045,11 @@ groups:
               min_over_time(check:rollcall_targets_healthy:ratio[5m]) < 0.5
               unless on (job, target_namespace, check, service_name, protocol)
               ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
+            )
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[5m])
+              unless on (job, service_name) ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
         for: 10m
@@ -890,9 +1166,9 @@ groups:
   # The daemon's own health: without it, nothing above means anything.
   - name: rollcall-daemon.alerts
     rules:
-      # absent() of a comparison yields no labels, hence `job` below.
+      # absent() of a comparison yields no labels, hence `job` below. A hub probes nothing, so it does not count.
       - alert: RollcallDown
-        expr: absent(up{job="rollcall"} == 1)
+        expr: absent(up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
         for: 5m
         labels:
           severity: critical
@@ -900,13 +1176,16 @@ groups:
         annotations:
           summary: No rollcall daemon can be scraped.
           description: >-
+            {{ if query "rollcall_hub_ready{job='rollcall'} == 1" }}Prometheus has not been able to scrape any
+            rollcall agent for 5 minutes. Only the hub's alerts about workloads and nodes can be trusted.{{ else -}}
             Prometheus has not been able to scrape any rollcall daemon for 5 minutes. The health of
-            all services is unknown, and no other rollcall alert can be trusted.
+            all services is unknown, and no other rollcall alert can be trusted.{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
 
       - alert: RollcallInstanceUnreachable
         expr: |
           max without (namespace, pod, container) (up{job="rollcall"}) == 0
+          unless on (job, node) node:rollcall_left_to_hub:group
         for: 5m
         labels:
           severity: warning
@@ -1089,7 +1368,7 @@ groups:
             count by (job, instance, node) (rollcall_build_info) unless on (job, instance) rollcall_targets
           )
           unless on (job, instance)
-          rollcall_discovery_up{source=~"kubernetes-.+"}
+          (rollcall_discovery_up{source=~"kubernetes-.+"} or rollcall_hub_ready)
         for: 15m
         labels:
           severity: warning
@@ -1224,6 +1503,7 @@ groups:
 
       # A hold may be shorter than the time between two scrapes: the counter does not miss it. But a
       # short one belongs to any outage of several instances, whose own alerts say all there is to say.
+      # So does whatever a hub holds back or calls flapping.
       - alert: RollcallGuardHolding
         expr: |
           (
@@ -1237,6 +1517,7 @@ groups:
             unless on (job, instance)
             (rollcall_guard_active > 0 and rollcall_guard_active offset 2m > 0)
           )
+          unless on (job, instance) last_over_time(rollcall_hub_ready[5m])
         for: 0m
         labels:
           severity: warning
@@ -1250,7 +1531,9 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallGuardHolding.md'
 
       - alert: RollcallCheckFlapping
-        expr: sum by (job, instance, node) (rollcall_checks_flapping) > 0
+        expr: |
+          sum by (job, instance, node) (rollcall_checks_flapping) > 0
+          unless on (job, instance) rollcall_hub_ready
         for: 10m
         labels:
           severity: warning

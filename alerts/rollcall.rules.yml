@@ -289,8 +289,8 @@ groups:
       # or a dependency keeps the page from beginning.
       #
       # The last three terms keep the burn alerts to the verdict of the service, which
-      # rollcall.alerts.yml records. Its page stands for all its failing checks. And a check that is
-      # critical at most of its targets does not page through them for a service that does not.
+      # rollcall.alerts.yml records. Its page, or a hub's, stands for all its failing checks. And a check
+      # that is critical at most of its targets does not page through them for a service that does not.
       - record: check:rollcall_down:group
         expr: |
           group by (job, check, service_name) (

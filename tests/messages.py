@@ -47,7 +47,7 @@ messages, refusals = inbox.messages, inbox.refusals
 
 def pagerduty(body: bytes) -> Message:
     message = receivers.pagerduty(body)
-    is_end = message.title.startswith(("[resolved]", "[maintenance]"))
+    is_end = message.title.startswith(("[resolved]", "[maintenance]", "[escalated]"))
     require((message.level == "resolve") == is_end, "event_action")
     message.text = json.loads(body)["payload"]["custom_details"]["firing"]
     require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
@@ -287,6 +287,65 @@ def tickets() -> None:
     require(all("db-1" not in it.text for it in got.values()), "a resolved target is listed")
 
 
+def of_hub(name: str, severity: str, service: str, labels: Json, **annotations: str) -> Json:
+    labels = labels | {"alertname": name, "severity": severity, "service_name": service}
+    return {
+        "labels": labels | {"job": "hub"},
+        "annotations": annotations,
+        "startsAt": START.isoformat(),
+    }
+
+
+AVAILABLE = {"check": "available", "protocol": "kubernetes"}
+
+
+def workloads() -> None:
+    """A ticket that a page replaces does not end as a recovery."""
+    why, team = "1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
+    said = {"cause": why, "pods": "till-1, till-2"}
+    ticket = ("RollcallWorkloadDegraded", "warning", "till.shop", team)
+    post([of_hub(*ticket, **said)])
+    expect("[warning] shop/till.shop is degraded", "Why: 1 of 3 pods", "Pods: ", "till-1, till-2")
+    down = of_hub("RollcallCheckDown", "critical", "till.shop", team | AVAILABLE, **said)
+    post([down, ended(of_hub(*ticket, closed_by="page", **said), 60)])
+    got = expect("[critical] shop/till.shop is down", f"Why: {why}", "till-1, till-2")
+    require(got["slack"].title.endswith("is down"), "the hub's only check is in the title")
+    got = expect("[escalated] shop/till.shop was degraded for 1m0s")
+    require(got["slack"].level == "warning", "a page has the colour of a recovery")
+
+    post([of_hub("RollcallCheckDown", "critical", "odd.shop", AVAILABLE, cause=MARKUP, pods=MARKUP)])
+    got = expect("[critical] odd.shop is down", links=[])
+    require(all(it.text.count("<!channel> <@U1>") == 2 for it in got.values()), "cause and pods")
+
+
+def nodes() -> None:
+    """Lost nodes are one page, which mutes their agents. No alert about agents mutes the hub's."""
+    lost = [of_hub("RollcallNodeLost", "critical", f"{n}.node", {"node": n}) for n in ("n1", "n2")]
+    for alert in lost:
+        # Alertmanager skips `group_wait` for an old alert.
+        del alert["startsAt"]
+    others = [
+        {"labels": {"alertname": "RollcallNodeUnreachable", "node": "n2"}},
+        {"labels": {"alertname": "RollcallAbstaining", "node": "n1"}},
+    ]
+    for alert in others:
+        alert["labels"] |= {"job": "hub", "severity": "critical"}
+    post([*lost, *others])
+    expect("[critical] 2 nodes are lost", "n1", "n2")
+    expect("[critical] n2: RollcallNodeUnreachable")
+    post([of_hub("RollcallNodeLost", "warning", "n0.node", {"node": "n0"})])
+    expect("[warning] node n0 is lost")
+    require(all("RollcallAbstaining" not in it.title for it in messages), "an agent is not muted")
+
+    post([{"labels": {"alertname": "RollcallDown", "job": "hub", "severity": "critical"}}])
+    expect("[critical] RollcallDown")
+    post([of_hub("RollcallCheckDown", "critical", "db.blog", AVAILABLE)])
+    post([of_hub("RollcallWorkloadDegraded", "warning", "web.blog", {})])
+    post([ended_now(alert) for alert in lost])
+    for title in ("db.blog is down", "web.blog is degraded", "[resolved] 2 nodes were lost for "):
+        expect(title)
+
+
 def rules() -> None:
     """Every shipped rule, with the link that Prometheus would give it."""
     expected = {}
@@ -310,6 +369,7 @@ def rules() -> None:
             alerts.append({"labels": labels, "annotations": said, "generatorURL": link})
             is_outage = name in ("RollcallCheckDown", "RollcallTargetDown")
             rest = " is down (check c)" if is_outage else f" (check c): {summary.rstrip('.')}"
+            rest = " is degraded" if name == "RollcallWorkloadDegraded" else rest
             short = link if len(link) <= 290 else f"{PROMETHEUS}/alerts?search={name}"
             expected[name] = (f"shop/{name}{rest}", short)
     require(len(expected) > 30, "the rules were not found")
@@ -348,7 +408,7 @@ def longest() -> None:
         long, url = fill * 2000, "https://" + "x" * 282
         alerts: list[Json] = []
         for n in range(count):
-            keys = ("description", "cause", "since", "link", "reason", "detail", "address")
+            keys = ("description", "cause", "since", "link", "reason", "detail", "address", "pods")
             said = dict.fromkeys(keys, f"{n}{long}")
             alert: Json = direct(long, f"{n}{long}", runbook_url=url, **said) | {
                 "generatorURL": url
@@ -397,7 +457,7 @@ def main() -> int:
         try:
             wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
             require(alertmanager.poll() is None, "Alertmanager does not start")
-            pages = (page, cause, checks, incidents, intermittent)
+            pages = (page, cause, checks, incidents, intermittent, workloads, nodes)
             for scene in (*pages, tickets, rules, sparse, markup, longest, thousands):
                 scene()
             require(not refusals, "\n".join(refusals[:3]))
