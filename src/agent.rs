@@ -39,6 +39,8 @@ mod ttl_clock;
 mod undo;
 pub(crate) mod upkeep;
 mod validate;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod workloads;
 
 pub(crate) use self::{
     admission::Admission, delegate::Delegate, local::LocalNode, reconcile::Reconciler,

@@ -27,6 +27,8 @@ mod core;
 mod dns;
 mod filters;
 #[cfg(feature = "kubernetes")]
+mod hub;
+#[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod listeners;
 pub(crate) mod receivers;

@@ -39,6 +39,8 @@ pub mod self_health;
 pub(crate) mod service;
 #[cfg(test)]
 mod tests;
+#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]
+pub(crate) mod workload;
 
 pub use ahead::{Step, Turn};
 

@@ -35,6 +35,8 @@ pub mod checks;
 pub(crate) mod cluster;
 pub(crate) mod election;
 pub mod events;
+#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]
+pub(crate) mod hub;
 pub(crate) mod incidents;
 pub(crate) mod latency;
 pub(crate) mod mutes;

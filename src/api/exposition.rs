@@ -15,6 +15,7 @@ use std::{sync::Arc, time::Duration};
 mod answer;
 mod class;
 mod failures;
+mod hub;
 mod registry;
 mod target;
 
@@ -112,6 +113,7 @@ pub struct Scrape {
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
+    hub: Option<hub::Series>,
     services: Arc<Sampled>,
     info_labels: Vec<(String, String)>,
     per_target: PerTarget,
@@ -151,7 +153,9 @@ impl Scrape {
         config: &Settings,
         format: Format,
     ) -> Self {
+        let hub = hub::Series::of(registry);
         let (rows, checks) = match config.per_target {
+            _ if hub.is_some() => (Vec::new(), Vec::new()),
             PerTarget::Off => (class::rows(registry.walk().flatten()), Vec::new()),
             PerTarget::State | PerTarget::Full => {
                 let checks = registry.checks();
@@ -165,6 +169,7 @@ impl Scrape {
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             failures: Failures::default(),
+            hub,
             services: Arc::default(),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
@@ -179,8 +184,12 @@ impl Scrape {
     /// The same scrape with the counts of services, the open incidents and the failing targets.
     fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
-        let failures =
-            Failures::new(targets, &view.incidents.present(), view.reload.links.load_full());
+        let failures = Failures::new(
+            targets,
+            &view.incidents.present(),
+            view.reload.links.load_full(),
+            self.hub.is_some(),
+        );
         Self { failures, services: view.services.sampled(), ..self }
     }
 
@@ -284,6 +293,9 @@ impl Scrape {
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
         self.failures.write_services(writer);
+        if let Some(hub) = &self.hub {
+            hub.write(writer);
+        }
         writer.family(&catalogue::SERIES);
         for (family, series) in shown {
             let mut label = String::new();

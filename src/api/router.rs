@@ -27,7 +27,10 @@ use super::{
     view::{DaemonView, Readiness},
     web,
 };
-use crate::runtime::build;
+use crate::{
+    monitor::hub::{Hub, Role},
+    runtime::build,
+};
 
 /// The whole HTTP API.
 pub(crate) fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
@@ -173,9 +176,16 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
 async fn ready(State(app): State<Arc<App>>) -> Response {
     let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
+    let hub = app.view.check_table.hub().unwrap_or_default();
+    if let Some(why) = hub.obstacle() {
+        return ApiError::unavailable(format!("{why}\n")).into_response();
+    }
     match readiness {
         Readiness::Ready => match app.view.cluster_obstacle() {
             Some(why) => ApiError::unavailable(format!("{why}\n")).into_response(),
+            None if hub.role == Role::Leader => {
+                format!("rollcall is ready{}\n", Hub::LEADS).into_response()
+            }
             None => "rollcall is ready\n".into_response(),
         },
         Readiness::Recalling | Readiness::Resuming => {

@@ -5,7 +5,9 @@ use std::{path::Path, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{COMMAND_DEPTH, Fault, reload::Reloaded, sources, state, stops::Stops};
+use super::{
+    COMMAND_DEPTH, Fault, receivers::Switch, reload::Reloaded, sources, state, stops::Stops,
+};
 use crate::{
     agent::{
         Admission, Agent, LocalNode, Setup,
@@ -69,6 +71,7 @@ pub(super) struct Core {
     pub(super) check_table: Arc<CheckTable>,
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
+    pub(super) receivers: Switch,
     pub(super) services: Arc<Services>,
     pub(super) metrics: metrics::Daemon,
     pub(super) outbound: Outbound,
@@ -95,6 +98,9 @@ impl Core {
         let (probed, commands) = mpsc::channel(COMMAND_DEPTH);
         let (pushed, passive) = mpsc::channel(COMMAND_DEPTH);
         let check_table = Arc::new(CheckTable::new(remembered, CommandSenders { probed, pushed }));
+        if config.kubernetes.is_hub() {
+            check_table.change_hub(|_| {});
+        }
         let (metrics, events) = (metrics::Daemon::new(), events::Log::new(config.event_history));
         let outbound = Outbound::new(&config.outbound, &metrics).map_err(Fault::of("outbound"))?;
         let node = config.node_name.as_str().into();
@@ -122,6 +128,7 @@ impl Core {
         let agent = Arc::new(agent);
         let core = Self {
             services: Arc::default(),
+            receivers: Switch::new(!config.kubernetes.is_hub()),
             incidents: Incidents::new(maintenance.mutes.clone(), has_pods),
             maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),

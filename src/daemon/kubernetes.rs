@@ -28,10 +28,17 @@ pub(super) async fn start(
         name: "kubernetes",
         said: format!("`kubernetes.enabled` is set, but no cluster was found: {error}"),
     })?;
+    if let Some(own) = &config.kubernetes.hub {
+        super::hub::start(sources, (config, own), (client, peer_port), tasks);
+        return Ok(());
+    }
     if peer_port.is_none() && config.kubernetes.peers > 0 {
         warn!("Other agents are not probed, because `listen.metrics` is off");
     }
     let (node, metrics) = (core.agent.node().clone(), Metrics::register(&core.metrics));
+    if config.kubernetes.has_hub {
+        metrics.expect_hub();
+    }
     let (gated, gated_pods) = watch::channel(Vec::new());
     if config.kubernetes.readiness_gate {
         let gate = ReadinessGate {

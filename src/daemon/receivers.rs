@@ -77,10 +77,33 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     Ok(all)
 }
 
+/// Whether the receivers run. Those of a hub do only while it leads.
+#[derive(Debug, Clone)]
+pub(super) struct Switch {
+    wanted: watch::Sender<bool>,
+    actual: watch::Sender<bool>,
+}
+
+impl Switch {
+    pub(super) fn new(is_on: bool) -> Self {
+        Self { wanted: watch::Sender::new(is_on), actual: watch::Sender::new(is_on) }
+    }
+
+    /// Returns once all tasks have been started, or have ended and saved their files.
+    #[cfg(feature = "kubernetes")]
+    pub(super) async fn turn(&self, is_on: bool) {
+        self.wanted.send_replace(is_on);
+        drop(self.actual.subscribe().wait_for(|it| *it == is_on).await);
+    }
+}
+
 /// The tasks, and what all of them share.
 #[derive(Debug)]
 pub(super) struct Receivers {
     running: Vec<Running>,
+    /// Those of the configuration, which run while the switch is on.
+    configured: Vec<Receiver>,
+    switch: Switch,
     observed: Arc<Observed>,
     incidents: Incidents,
     events: events::Log,
@@ -113,6 +136,8 @@ impl Receivers {
     ) -> Self {
         Self {
             running: Vec::new(),
+            configured: Vec::new(),
+            switch: core.receivers.clone(),
             observed,
             incidents: core.incidents.clone(),
             events: core.events.clone(),
@@ -124,20 +149,26 @@ impl Receivers {
             outbound: core.outbound.clone(),
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),
-            sees_all: !config.kubernetes.enabled,
+            sees_all: !config.kubernetes.enabled || config.kubernetes.is_hub(),
             stop,
         }
     }
 
     /// Applies every new list until the daemon stops, and then waits for all tasks.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<Receiver>>) {
+        let mut turns = self.switch.wanted.subscribe();
+        turns.mark_changed();
         loop {
             let ended = self.running.iter_mut().map(|it| it.task.join_next().boxed());
             let ended = select_all(ended.chain([std::future::pending().boxed()]));
             let ended = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
-                Ok(()) = wanted.changed() => None,
+                Ok(()) = wanted.changed() => {
+                    self.configured.clone_from(&wanted.borrow_and_update());
+                    None
+                }
+                Ok(()) = turns.changed() => None,
                 (ended, index, _) = ended => Some((ended, index)),
             };
             // Ending this task stops the daemon: it must not run on without a receiver.
@@ -149,8 +180,7 @@ impl Receivers {
                 }
                 return;
             }
-            let receivers = wanted.borrow_and_update().clone();
-            self.apply(receivers).await;
+            self.apply(self.configured.clone()).await;
         }
         for mut running in self.running {
             pass_on_panic(running.task.join_next().await);
@@ -158,7 +188,10 @@ impl Receivers {
     }
 
     /// The tasks follow the events from the moment that this returns.
-    pub(super) async fn apply(&mut self, mut wanted: Vec<Receiver>) {
+    pub(super) async fn apply(&mut self, configured: Vec<Receiver>) {
+        let is_on = *self.switch.wanted.borrow();
+        let mut wanted = if is_on { configured.clone() } else { Vec::new() };
+        self.configured = configured;
         let gone: Vec<_> =
             self.running.extract_if(.., |it| !wanted.contains(&it.receiver)).collect();
         for running in &gone {
@@ -177,6 +210,7 @@ impl Receivers {
             task.spawn(self.task(receiver.clone(), &mut names, stop.clone()));
             self.running.push(Running { receiver, names, stop, task });
         }
+        self.switch.actual.send_replace(is_on);
     }
 
     fn task(

@@ -11,8 +11,11 @@ use crate::runtime::tasks::Tasks;
 /// How long tasks may take to end after they have been told to.
 const WIND_UP: Duration = Duration::from_secs(2);
 
-/// Names of the tasks that run probes; all others serve clients or save data.
-const PROBING: &[&str] = &["prober", "dealer"];
+/// The task of a hub that hands over to its successor.
+pub(super) const LEADERSHIP: &str = "leadership";
+
+/// Names of the tasks that have the grace period to finish; all others serve clients or save data.
+const PROBING: &[&str] = &["prober", "dealer", LEADERSHIP];
 
 /// Tokens that tell the parts to stop.
 #[derive(Debug, Default)]

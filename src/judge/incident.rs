@@ -120,12 +120,19 @@ pub(crate) struct Description {
     /// The percentage of intermittent errors, if these were the worst.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) errors: Option<u8>,
+    /// Whether a hub has found it to be only degraded, and whether it is a node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_minor: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_node: bool,
     facts: Vec<Fact>,
 }
 
 impl Description {
     pub(crate) fn counts(&self) -> Counts {
-        Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0))
+        let counts =
+            Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
+        if self.is_minor { counts.without_page() } else { counts }
     }
 }
 

@@ -94,6 +94,8 @@ pub(crate) struct Counts {
     states: [u32; State::COUNT],
     /// The percentage of intermittent errors at those that serve; zero unless `error_rate` has found them.
     errors: u8,
+    /// Whether `workload` has found these failures to be no outage, from more than their number.
+    is_minor: bool,
 }
 
 impl Counts {
@@ -103,6 +105,17 @@ impl Counts {
         counts.states[State::Critical as usize] = small(failing);
         counts.states[State::Passing as usize] = small(total.saturating_sub(failing));
         counts
+    }
+
+    /// One instance.
+    pub(crate) fn of(state: State) -> Self {
+        let mut counts = Self::default();
+        counts.count(state);
+        counts
+    }
+
+    pub(crate) const fn without_page(self) -> Self {
+        Self { is_minor: true, ..self }
     }
 
     pub(crate) const fn count(&mut self, state: State) {
@@ -155,7 +168,9 @@ impl Counts {
 
     /// Whether it would page if so many of the failing instances served.
     pub(crate) fn pages_without(&self, recovered: usize) -> bool {
-        self.errors > 0 || self.failing().saturating_sub(recovered) > self.may_serve() + recovered
+        let is_outnumbered =
+            self.failing().saturating_sub(recovered) > self.may_serve() + recovered;
+        self.errors > 0 || (is_outnumbered && !self.is_minor)
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
@@ -165,6 +180,7 @@ impl Counts {
             (true, false) if bad == 0 => Condition::Up,
             (true, _) => Condition::Degraded,
             (false, true) => Condition::Down,
+            (false, false) if self.is_minor => Condition::Degraded,
             _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
                 Condition::Maintenance
             }
@@ -195,7 +211,11 @@ impl Add for Counts {
 
     fn add(self, other: Self) -> Self {
         let states = std::array::from_fn(|at| self.states[at] + other.states[at]);
-        Self { states, errors: self.errors.max(other.errors) }
+        Self {
+            states,
+            errors: self.errors.max(other.errors),
+            is_minor: self.is_minor || other.is_minor,
+        }
     }
 }
 
@@ -269,7 +289,7 @@ mod tests {
     proptest! {
         #[test]
         fn what_the_public_reads_as_down_pages(own: [u8; 8], public: [u8; 8]) {
-            let [own, public] = [own, public].map(|all| Counts { states: all.map(|n| u32::from(n % 3)), errors: 0 });
+            let [own, public] = [own, public].map(|all| Counts { states: all.map(|n| u32::from(n % 3)), ..Counts::default() });
             let verdict = own.public_verdict(&public);
             prop_assert!(verdict.condition != Down || own.verdict().pages);
         }

@@ -34,7 +34,8 @@ use crate::{
         sync::{Mutex, RwLock},
     },
     monitor::{
-        checks::checkpoint::log::Recent, latency::Latencies, recording::Recorder, state::ClassState,
+        checks::checkpoint::log::Recent, hub::Hub, latency::Latencies, recording::Recorder,
+        state::ClassState,
     },
     probe::{Endpoint, Probe},
 };
@@ -189,6 +190,7 @@ pub struct CheckTable {
     dirty: DirtySet,
     recent: Recent,
     graces: Graces,
+    hub: Mutex<Option<Arc<Hub>>>,
     outbox: Outbox,
     latencies: Latencies,
     recorder: Recorder,
@@ -206,6 +208,7 @@ impl CheckTable {
             dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
+            hub: Mutex::default(),
             outbox: Outbox::new(commands),
             latencies: Latencies::default(),
             recorder: Recorder::default(),
@@ -370,6 +373,21 @@ impl CheckTable {
     /// The checks whose failures do not count yet.
     pub(crate) const fn graces(&self) -> &Graces {
         &self.graces
+    }
+
+    /// The verdicts on workloads and nodes, if this daemon is a hub.
+    pub(crate) fn hub(&self) -> Option<Arc<Hub>> {
+        self.hub.lock().clone()
+    }
+
+    pub(crate) fn change_hub(&self, change: impl FnOnce(&mut Hub)) {
+        let mut hub = self.hub.lock();
+        let mut next = hub.as_deref().cloned().unwrap_or_default();
+        change(&mut next);
+        if hub.as_deref() != Some(&next) {
+            *hub = Some(Arc::new(next));
+            self.changed.notify();
+        }
     }
 
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. This

@@ -87,6 +87,8 @@ impl IncidentState {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Incidents {
     present: watch::Sender<Arc<IncidentState>>,
+    /// The incidents of another daemon, from which the next sample goes on.
+    adopted: watch::Sender<Option<Arc<History>>>,
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
@@ -114,6 +116,22 @@ impl Incidents {
         self.publish(IncidentState { history, is_starting: true, ..IncidentState::default() });
     }
 
+    /// Replaces the incidents by those that another daemon has told people of, with the next sample.
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn adopt(&self, history: Arc<History>) {
+        self.adopted.send_replace(Some(history));
+    }
+
+    /// Waits for that sample.
+    #[cfg(feature = "kubernetes")]
+    pub(crate) async fn adopted(&self) {
+        drop(self.adopted.subscribe().wait_for(Option::is_none).await);
+    }
+
+    pub(super) fn awaits_sample(&self) -> bool {
+        self.adopted.borrow().is_some()
+    }
+
     /// Writes every change to a data directory, until `stop`.
     pub(crate) async fn save(&self, directory: &Path, stop: &CancellationToken) {
         let save = |file: &StateFile, history: &History| file.save(Saved { history });
@@ -129,7 +147,8 @@ impl Incidents {
         metrics: &IncidentMetrics,
     ) {
         let (last, has_delay) = (self.present(), sample.delay > 0);
-        let mut history = History::clone(&last.history);
+        let adopted = self.adopted.borrow().clone();
+        let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
         let findings = history.observe(sample, clock::now().millis(), is_starting);
         let mut problems = findings.problems;
         problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
@@ -158,6 +177,8 @@ impl Incidents {
             is_sampled: true,
             has_delay,
         });
+        self.adopted
+            .send_if_modified(|next| next.take_if(|it| Some(&*it) == adopted.as_ref()).is_some());
     }
 
     pub(crate) fn publish(&self, new: IncidentState) {

@@ -150,6 +150,7 @@ impl Services {
             // Another daemon's finding may make a page wait for this daemon's probes.
             let tick = if present.standings.is_empty() { TICK } else { MIN_PAUSE };
             while !population.has_changed()
+                && !incidents.awaits_sample()
                 && population.is_stale() == present.is_stale
                 && self.windows(incidents) == windows
                 && began.elapsed() < present.valid_for()

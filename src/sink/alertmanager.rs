@@ -37,6 +37,7 @@ mod template;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 pub(crate) use self::rules::{Place, Rules};
 use self::{
@@ -193,7 +194,9 @@ impl Alerter {
             ledger.firing().partition(|alert| delivered.contains(&alert.labels));
         receipts.show(&arrived, &missing, &self.metrics);
         let is_accepted = peers.iter().any(Peer::is_accepting);
-        for &name in self.rules.names() {
+        // A hub sends no alert about the agents' checks.
+        for &name in self.rules.names().iter().filter(|_| self.observed.check_table.hub().is_none())
+        {
             // Without the statuses of other daemons, it may not know that a whole check is down.
             let is_blind = name == alert::CHECK_DOWN && self.observed.snapshot().is_catalog_stale;
             let is_missing = missing.iter().any(|alert| label(&alert.labels, "alertname") == name);
@@ -358,9 +361,12 @@ impl Alerter {
             let errors = standing.and_then(|it| it.erring_check.as_deref().zip(it.counts.errors()));
             let (snapshot, paged) = (&snapshot, &paged[..]);
             let seen = Service { instances, shared, snapshot, doubts, graces, paged, errors };
-            let mut hold = None;
+            let (mut hold, hub) = (None, self.observed.check_table.hub());
             let mut take = |recovered: &[CheckKey]| {
-                let mut findings = self.rules.evaluate(seen, recovered, now);
+                let mut findings = match hub.as_ref().map(|it| it.of(service.as_str())) {
+                    Some(reports @ [_, ..]) => self.rules.evaluate_reports(reports, seen, now),
+                    Some([]) | None => self.rules.evaluate(seen, recovered, now),
+                };
                 let context = Context {
                     service: &service,
                     instances,

@@ -40,7 +40,7 @@ pub(crate) struct AlertingConfig {
     /// daemon's own targets also has the label `daemon`, which is `node_name` unless it is set here.
     pub(crate) labels: BTreeMap<String, String>,
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
-    /// in a cluster those in the catalog, for all of their service. Default: true, unless `kubernetes.enabled` is.
+    /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
     pub(crate) check_down: Option<bool>,
     /// How long an outage must last before chats, pagers and alerts [tell of it](concepts.md#short-outages), at
     /// most 1d. A service can set its own.

@@ -3,7 +3,7 @@
 //!
 //! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress`, `route` and
 //! `agents` make and turn into instances, without any I/O. `targets` follows what belongs to no node,
-//! whoever probes it. `discovery` ties them together for one agent.
+//! whoever probes it. `discovery` ties them together for one agent, and `hub` follows the whole cluster.
 
 // An agent keeps its last list until it has a complete new one. `rollcall_discovery_up` turns 0
 // within about 45 seconds if the API server is silent. A 429 or a broken connection is first
@@ -11,6 +11,8 @@
 
 mod config;
 
+#[cfg(feature = "kubernetes")]
+pub(crate) use config::HubConfig;
 pub(crate) use config::PEERS;
 pub use config::{Config, Pods};
 
@@ -30,6 +32,8 @@ mod events;
 pub(crate) mod gate;
 #[cfg(feature = "kubernetes")]
 mod gateway;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod hub;
 #[cfg(feature = "kubernetes")]
 mod ingress;
 #[cfg(feature = "kubernetes")]

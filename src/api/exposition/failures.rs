@@ -54,12 +54,20 @@ impl Failures {
         targets: Option<&Targets>,
         present: &IncidentState,
         links: Arc<Links>,
+        is_hub: bool,
     ) -> Self {
+        // Dashboards would count an outage twice, in the words of the hub and in those of its agents.
+        let is_own = |incident: &&Incident| {
+            let mut failing =
+                incident.services.keys().filter_map(|it| present.standings.get(it)).peekable();
+            failing.peek().is_none() || failing.any(|it| !it.is_left_to_hub)
+        };
         Self {
             targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
-            incidents: open(present.history.incidents()),
+            incidents: open(present.history.incidents().filter(is_own)),
             services: Arc::clone(&present.standings),
-            unsteady: Arc::clone(&present.unsteady),
+            // The rules take a hub's crash loops from its verdicts.
+            unsteady: if is_hub { Arc::default() } else { Arc::clone(&present.unsteady) },
             links,
         }
     }
@@ -100,7 +108,7 @@ impl Failures {
 }
 
 /// Each series has the values of the family's labels.
-fn write(
+pub(super) fn write(
     to: &mut Writer,
     family: &'static Family,
     series: impl Iterator<Item = (Vec<String>, u64)>,

@@ -144,6 +144,7 @@ impl Settings {
         if file.kubernetes.enabled {
             // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
             file.guard.exempt_services.push(kubernetes::PEERS.to_owned());
+            file.kubernetes.read_environment();
         }
         file.data_dir = over.data_dir.unwrap_or(file.data_dir);
         file.listen.http = over.http.unwrap_or(file.listen.http);

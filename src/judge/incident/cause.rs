@@ -12,14 +12,14 @@ use super::{
     Description, Incident, Member,
     sample::{Failing, KEYS},
 };
-use crate::judge::{error_rate::Errors, service::Counts};
+use crate::judge::{error_rate::Errors, service::Counts, workload::Evidence};
 use crate::model::{Reason, closed_set};
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
 
 /// Most components of a service, and most dependents, that are named.
-const MAX_NAMED: usize = 3;
+pub(super) const MAX_NAMED: usize = 3;
 
 closed_set! {
     /// What a statement is about.
@@ -37,6 +37,8 @@ closed_set! {
         Attribute = "attribute",
         /// How many instances fail, and for what reason.
         Failure = "failure",
+        /// What Kubernetes says of a workload or a node.
+        Kubernetes = "kubernetes",
     }
 }
 
@@ -50,6 +52,9 @@ pub(crate) struct Fact {
 impl Fact {
     /// The text up to what a target has written about a component, which may differ at every probe.
     pub(super) fn brief(&self) -> &str {
+        if self.kind == Kind::Kubernetes {
+            return &self.text;
+        }
         self.text.split(" (").next().unwrap_or_default()
     }
 }
@@ -76,6 +81,9 @@ impl Member {
         if let Some(errors) = found.filter(|_| counts.errors().is_some()) {
             return self.describe_errors(errors, counts.in_service());
         }
+        if let Some((evidence, is_node)) = &failing.judged {
+            return self.describe_verdict(service, evidence, *is_node, counts);
+        }
         // Some of them may be back, and this would stay on record as its worst moment.
         if self.page.is_verifying() && self.description.failing > 0 {
             return;
@@ -100,8 +108,33 @@ impl Member {
                 total,
                 instances,
                 detail,
-                errors: None,
                 facts,
+                ..Description::default()
+            };
+        }
+    }
+
+    fn describe_verdict(
+        &mut self,
+        service: &str,
+        evidence: &Evidence,
+        is_node: bool,
+        counts: Counts,
+    ) {
+        let (failing, old) = (counts.failing(), &self.description);
+        self.peak = self.peak.max(failing);
+        // Of an outage, the worst moment stays on record. What is only degraded may be so for weeks, for changing reasons.
+        if old.failing == 0 || old.is_minor || (counts.pages() && failing >= old.failing) {
+            let cause = &evidence.cause;
+            let text = if is_node { cause.clone() } else { format!("{service}: {cause}") };
+            self.description = Description {
+                failing,
+                total: counts.in_service(),
+                instances: evidence.pods.clone(),
+                is_minor: !counts.pages(),
+                is_node,
+                facts: vec![Fact { kind: Kind::Kubernetes, text }],
+                ..Description::default()
             };
         }
     }

@@ -101,6 +101,11 @@ impl History {
         self.active.iter().chain(self.closed.iter().map(Arc::as_ref))
     }
 
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn forget_closed(&mut self) {
+        self.closed.clear();
+    }
+
     /// Whether any incident can still change.
     pub(crate) const fn is_active(&self) -> bool {
         !self.active.is_empty()

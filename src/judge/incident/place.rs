@@ -9,6 +9,7 @@ use arcstr::ArcStr;
 
 use super::{
     Millis, Sample,
+    cause::{MAX_NAMED, list},
     grouping::TOGETHER,
     sample::{KEYS, PLACES},
 };
@@ -29,6 +30,38 @@ pub(super) struct Place {
 /// The places of these failing services, which come with the beginnings of their failures. No service
 /// is in two.
 pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
+    let mut places = lost_nodes(sample, services);
+    places.extend(silent_places(sample, services));
+    places
+}
+
+/// The nodes that a hub has found lost, each with the workloads that it has taken down.
+fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
+    let mut nodes = BTreeMap::<&ArcStr, (Option<(&ArcStr, Millis)>, Vec<_>)>::new();
+    for (&service, &since) in services {
+        let Some((evidence, is_node)) = &sample.failing[service].judged else { continue };
+        match evidence.node.as_ref().map(|node| nodes.entry(node).or_default()) {
+            Some((own, _)) if *is_node => *own = Some((service, since)),
+            Some((_, workloads)) => workloads.push((service, since)),
+            None => {}
+        }
+    }
+    let places = nodes.into_iter().filter_map(|(node, (own, workloads))| {
+        let (own, lost) = own?;
+        let taken = workloads.into_iter().filter(|(_, since)| since + TOGETHER >= lost);
+        let mut services: Vec<_> = taken.map(|(name, _)| name.clone()).collect();
+        let names = Some(list(&services, MAX_NAMED)).filter(|_| !services.is_empty())?;
+        let evidence = Some(format!("node {node} is lost, and with it pods of {names}"));
+        services.push(own.clone());
+        services.sort_unstable();
+        let instances = services.iter().map(|name| sample.failing[name].count).sum();
+        Some(Place { services, instances, evidence })
+    });
+    places.collect()
+}
+
+/// The places where probes get no response.
+fn silent_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
     let mut candidates = BTreeMap::<(usize, &ArcStr), Vec<(&ArcStr, Millis)>>::new();
     for (&service, &since) in services {
         let Some(failing) = sample.failing.get(service).filter(|it| !it.has_responded) else {

@@ -16,6 +16,7 @@ use crate::{
     judge::{
         error_rate::Errors,
         service::{Condition, Counts, State},
+        workload::{self, Evidence},
     },
     model::Reason,
 };
@@ -59,6 +60,8 @@ pub(crate) struct Failure {
     pub(crate) is_recovering: bool,
     /// Whether a window mutes it.
     pub(crate) is_muted: bool,
+    /// Whether a hub tells people of it.
+    pub(crate) is_left_to_hub: bool,
     pub(crate) reason: Option<Reason>,
     pub(crate) detail: String,
     /// The failing components that it reports: each name, and the whole report of it.
@@ -106,6 +109,7 @@ pub(super) struct Service {
 pub(super) struct Failing {
     pub(super) count: usize,
     muted: usize,
+    pub(super) left_to_hub: usize,
     pub(super) unconfirmed: usize,
     pub(super) recovering: usize,
     /// Each has been seen to fail at this moment or later.
@@ -130,6 +134,8 @@ pub(super) struct Failing {
     pub(super) others: Others,
     pub(super) errors: Option<Errors>,
     has_audible_errors: bool,
+    /// What a hub knows of it, and whether it is a node.
+    pub(super) judged: Option<(Evidence, bool)>,
 }
 
 /// How the passing instances of a service differ from the failing ones.
@@ -158,6 +164,7 @@ impl Failure {
             last_passed: self.last_passed.min(other.last_passed),
             is_unconfirmed,
             is_recovering: self.is_recovering && other.is_recovering,
+            is_left_to_hub: self.is_left_to_hub && other.is_left_to_hub,
             ..if says(&other) > says(&self) { other } else { self }
         }
     }
@@ -182,6 +189,36 @@ impl Sample {
             }
         }
         failing.add(failure);
+    }
+
+    /// Adds a workload or a node that a hub has judged, in place of the instances of a service.
+    pub(crate) fn add_verdict(
+        &mut self,
+        service: &ArcStr,
+        (verdict, is_node): (&workload::Verdict, bool),
+        is_muted: bool,
+        now: Millis,
+    ) {
+        let (counts, known) = (verdict.counts(), self.services.entry(service.clone()).or_default());
+        known.counts = counts;
+        // A pod that is starting may be about to count as failing.
+        known.last_passed = (counts.serving() > 0 && verdict.pods.starting == 0).then_some(now);
+        let (count, since) = (counts.failing(), verdict.since);
+        if count > 0 {
+            let failing = Failing {
+                count,
+                muted: if is_muted { count } else { 0 },
+                oldest_evidence: now,
+                first: (since, since),
+                latest: since,
+                last_failed: (!verdict.is_recovering).then_some(now),
+                has_responded: true,
+                instances: verdict.evidence.pods.clone(),
+                judged: Some((verdict.evidence.clone(), is_node)),
+                ..Failing::default()
+            };
+            self.failing.insert(service.clone(), failing);
+        }
     }
 
     /// Adds how long an outage of its service must last, according to an instance.
@@ -309,6 +346,7 @@ impl Failing {
         self.recovering += usize::from(failure.is_recovering);
         self.oldest_evidence = self.oldest_evidence.min(evidence);
         self.muted += usize::from(failure.is_muted);
+        self.left_to_hub += usize::from(failure.is_left_to_hub);
         self.first = self.first.min((since, stamp));
         self.latest = self.latest.max(since);
         self.last_failed = self.last_failed.max(failure.last_failed);

@@ -45,6 +45,8 @@ pub(crate) struct FailingService {
     pub(crate) follows: Option<ArcStr>,
     /// Whether a window mutes all its failing instances.
     pub(crate) is_muted: bool,
+    /// Whether a hub tells people of all its failures.
+    pub(crate) is_left_to_hub: bool,
     /// Whether it has not failed for long enough to be told.
     pub(crate) is_delayed: bool,
     /// Whether it is only known to have failed before a restart.
@@ -100,6 +102,7 @@ pub(super) fn all(
                 brief: joined(Fact::brief),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
                 is_muted: is_muted(sample, name),
+                is_left_to_hub: failing.count > 0 && failing.left_to_hub == failing.count,
                 is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
                 is_unsettled: member.page.is_verifying()

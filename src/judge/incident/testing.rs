@@ -8,7 +8,7 @@ use super::{
     sample::{Attributes, Failure},
 };
 use crate::{
-    judge::{error_rate::Errors, service::State},
+    judge::{error_rate::Errors, service::State, workload::Verdict},
     model::Reason,
 };
 
@@ -32,6 +32,8 @@ pub(crate) struct World {
     pub(crate) standings: FailingServices,
     pub(crate) unsteady: Unsteady,
     pub(crate) errors: Vec<Errors>,
+    /// Those of a hub, by service.
+    pub(crate) verdicts: BTreeMap<&'static str, Verdict>,
     pub(crate) delay: Millis,
     pub(crate) now: Millis,
     pub(crate) probed: Option<Millis>,
@@ -158,6 +160,10 @@ impl World {
             if let Some(list) = depends_on {
                 sample.declare(service, list);
             }
+        }
+        for (&service, verdict) in &self.verdicts {
+            let is_node = service.strip_suffix(".node").is_some();
+            sample.add_verdict(&service.into(), (verdict, is_node), false, self.now);
         }
         sample.delay = self.delay;
         for errors in self.errors.chunks(1) {

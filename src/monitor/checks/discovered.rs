@@ -11,6 +11,9 @@ pub(crate) const UID: &str = "uid";
 /// Until when a pod asks to be in maintenance (RFC 3339).
 pub(crate) const MAINTENANCE_UNTIL: &str = "rollcall_maintenance_until";
 
+/// The ids of the checks whose failures the hub tells people of, separated by commas.
+pub(crate) const LEFT_TO_HUB: &str = "rollcall_left_to_hub";
+
 pub(crate) const NAMESPACE: &str = "target_namespace";
 pub(crate) const NODE: &str = "target_node";
 pub(crate) const SOURCE_NODE: &str = "source_node";
@@ -30,6 +33,12 @@ pub(crate) const INFO_LABELS: &[&str] = &[KIND, WORKLOAD, WORKLOAD_KIND, POD, PE
 /// The name of the source that owns an instance, if any does.
 pub(crate) fn source(meta: &Pairs) -> Option<&str> {
     meta.get(SOURCE).map(|name| &**name)
+}
+
+/// Whether this check of an instance is one of [`LEFT_TO_HUB`].
+pub(crate) fn is_left_to_hub(meta: &Pairs, check: &str) -> bool {
+    let ids = meta.get(LEFT_TO_HUB).filter(|_| source(meta).is_some());
+    ids.is_some_and(|ids| ids.split(',').any(|id| id == check))
 }
 
 /// Refuses a client's metadata if it names a source, which would let it choose the labels by which

@@ -19,7 +19,10 @@ use crate::{
         hash,
         sync::Mutex,
     },
-    monitor::checks::{Changes, Check, CheckTable, InstanceRef},
+    monitor::{
+        checks::{Changes, Check, CheckTable, InstanceRef, discovered},
+        hub::Hub,
+    },
     probe::http::reported_components,
 };
 
@@ -63,7 +66,11 @@ impl Population for Local {
     }
 
     fn is_incomplete(&self) -> bool {
-        !self.unread_sources.is_empty()
+        !self.unread_sources.is_empty() || self.hub().is_some_and(|it| it.reports.is_none())
+    }
+
+    fn hub(&self) -> Option<Arc<Hub>> {
+        self.check_table.hub()
     }
 }
 
@@ -139,8 +146,14 @@ fn failure(check: &Check) -> Option<Failure> {
     let is_unconfirmed = !check.slot.is_shared()
         && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
     let last_passed = stats.last_success.map(Timestamp::millis);
-    let failure =
-        Failure { since, stamp: since, last_passed, is_unconfirmed, ..Failure::default() };
+    let failure = Failure {
+        since,
+        stamp: since,
+        last_passed,
+        is_unconfirmed,
+        is_left_to_hub: discovered::is_left_to_hub(&check.meta, check.definition.id.as_str()),
+        ..Failure::default()
+    };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {
         let is_recovering =
             matches!(stats.last_outcome, Some(Outcome::Success | Outcome::Warning(_)));

@@ -1,5 +1,7 @@
 //! The instances that services are judged by, wherever they are held.
 
+use std::sync::Arc;
+
 use arcstr::ArcStr;
 
 use crate::{
@@ -9,6 +11,7 @@ use crate::{
         service::State,
     },
     model::compact::Pairs,
+    monitor::hub::Hub,
 };
 
 /// All instances: those of the check table, or those of a cluster.
@@ -30,6 +33,11 @@ pub(crate) trait Population: Send + Sync {
     /// Whether instances may be missing because their source cannot be read.
     fn is_incomplete(&self) -> bool {
         false
+    }
+
+    /// The verdicts that stand for the instances of a hub.
+    fn hub(&self) -> Option<Arc<Hub>> {
+        None
     }
 }
 

@@ -18,11 +18,12 @@ use crate::{
     judge::{
         error_rate::Errors,
         incident::{History, Millis, Sample, dependencies, sample::Failure},
-        service::State,
+        service::{Counts, State},
     },
     model::duration::Period,
     monitor::{
         checks::{NODE_INSTANCE, discovered},
+        hub::{self, Hub, Report},
         mutes::{Selector, Windows},
     },
 };
@@ -102,7 +103,15 @@ impl Sampler {
         for errors in population.errors(&setting.history.errors(setting.now)) {
             pass.errors.entry(errors.service.clone()).or_insert((Vec::new(), true)).0.push(errors);
         }
-        population.each(&mut |subject| pass.add(subject));
+        let mut hub = None;
+        population.each(&mut |subject| {
+            if is_of_hub(subject) {
+                // Asked only now, so that a later verdict counts as a change of the population.
+                pass.add_verdict(subject, hub.get_or_insert_with(|| population.hub()).as_deref());
+            } else {
+                pass.add(subject);
+            }
+        });
         pass.add_newcomers();
         pass.add_errors();
         let Pass { after, services, mut sample, .. } = pass;
@@ -162,6 +171,26 @@ impl Pass<'_> {
         self.count(&name, state, public);
     }
 
+    /// Adds a workload or a node. Of several with the same name, the worst counts.
+    fn add_verdict(&mut self, subject: &dyn Subject, hub: Option<&Hub>) {
+        let (name, Setting { windows, now, .. }) = (subject.service(), self.setting);
+        let is_in = |all: &[Selector]| all.iter().any(|it| it.covers(&name, || subject.tags()));
+        self.add_settings(&name, subject);
+        let is_in_maintenance = subject.state(true) == State::Maintenance;
+        let report = hub.and_then(|it| it.of(&name).first()).filter(|_| !is_in_maintenance);
+        let service = self.services.entry(name.clone()).or_default();
+        if let Some(Report { verdict, node, .. }) = report {
+            (service.counts, service.public) = (verdict.counts(), verdict.counts());
+            self.sample.add_verdict(&name, (verdict, node.is_some()), is_in(&windows.all), now);
+            if is_in(&windows.announced) {
+                service.public = Counts::of(State::Maintenance);
+            }
+        } else {
+            let state = if is_in_maintenance { State::Maintenance } else { State::Pending };
+            self.count(&name, state, state);
+        }
+    }
+
     /// Adds what an instance declares about its service.
     fn add_settings(&mut self, service: &ArcStr, subject: &dyn Subject) {
         if let Some(list) = subject.meta().get(dependencies::KEY) {
@@ -213,6 +242,10 @@ impl Pass<'_> {
     }
 }
 
+fn is_of_hub(subject: &dyn Subject) -> bool {
+    discovered::source(subject.meta()) == Some(hub::SOURCE)
+}
+
 /// Whether an instance is new that the last sample lacks. `failing` is whether its service paged, if it failed.
 fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool {
     // Kubernetes says itself which pods are starting.
@@ -225,7 +258,7 @@ fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool
 /// Adds what an instance is like, if it passes or is about to be judged.
 fn compare(sample: &mut Sample, subject: &dyn Subject) {
     let state = subject.state(true);
-    if !matches!(state, State::Passing | State::Warning | State::Pending) {
+    if !matches!(state, State::Passing | State::Warning | State::Pending) || is_of_hub(subject) {
         return;
     }
     let (passed, attributes) =

@@ -128,6 +128,22 @@ families! {
         "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload.";
     READINESS_GATE_UPDATES = "rollcall_readiness_gate_updates_total" Counter Process ["result"]
         "Attempts to change the readiness gate of a pod, by result.";
+    HUB_EXPECTED = "rollcall_hub_expected" Gauge Process []
+        "1 at an agent that leaves kubelet's probes to a [hub](hub.md); otherwise absent.";
+    HUB_READY = "rollcall_hub_ready" Gauge Process []
+        "Only at a hub: 1 once it has judged the cluster, 0 before. It stays 1 while the API server is away.";
+    HUB_LEADER = "rollcall_hub_leader" Gauge Process []
+        "Only at a hub: 1 if this replica sends the notifications, otherwise 0.";
+    WORKLOADS = "rollcall_workloads" Gauge Check ["target_namespace", "condition"]
+        "Workloads by the hub's verdict: fine, degraded, down or maintenance.";
+    WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods"]
+        "Since when a workload is not fine, whether it is degraded or down, and why; otherwise absent. At most 10,000 series.";
+    WORKLOAD_PODS = "rollcall_workload_pods" Gauge Check ["service_name", "target_namespace", "workload_kind", "state"]
+        "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve.";
+    NODES = "rollcall_nodes" Gauge Process ["condition"]
+        "Nodes by the hub's verdict: ready, joining, leaving, lost, `long_lost` or maintenance.";
+    NODE_CONDITION = "rollcall_node_condition_timestamp_seconds" Gauge Check ["service_name", "target_node", "condition"]
+        "Since when a node is leaving, lost, or `long_lost`: lost an hour before the hub was installed; otherwise absent.";
 }
 
 families! {

@@ -2,7 +2,7 @@
 
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec};
 
-use super::{Daemon, catalogue};
+use super::{Daemon, catalogue, registry::Registry};
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
@@ -17,12 +17,25 @@ pub(crate) struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// Adds the families to those of a daemon, which must not have them yet.
+    /// Adds the families of an agent to those of a daemon, which must not have them yet.
     pub(crate) fn register(daemon: &Daemon) -> Self {
-        let r = &daemon.registry;
+        Self::new(daemon, &daemon.registry)
+    }
+
+    /// The same for a hub, which exports only those of its watches.
+    pub(crate) fn register_for_hub(daemon: &Daemon) -> Self {
+        Self::new(daemon, &Registry::default())
+    }
+
+    /// Says that a hub belongs to this agent.
+    pub(crate) fn expect_hub(&self) {
+        self.daemon.registry.gauge(&catalogue::HUB_EXPECTED).set(1);
+    }
+
+    fn new(daemon: &Daemon, r: &Registry) -> Self {
         Self {
             daemon: daemon.clone(),
-            discovery_up: r.gauges(&catalogue::DISCOVERY_UP),
+            discovery_up: daemon.registry.gauges(&catalogue::DISCOVERY_UP),
             pods: r.gauges(&catalogue::KUBERNETES_PODS),
             agents: r.gauge(&catalogue::KUBERNETES_AGENTS),
             invalid_annotations: r.gauges(&catalogue::KUBERNETES_INVALID_ANNOTATIONS),

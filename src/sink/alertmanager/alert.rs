@@ -15,6 +15,8 @@ pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 pub(super) const TARGET_DOWN: &str = "RollcallTargetDown";
 pub(super) const CHECK_UNKNOWN: &str = "RollcallCheckUnknown";
 pub(super) const CERTIFICATE: &str = "RollcallCertificateExpiry";
+pub(super) const WORKLOAD_DEGRADED: &str = "RollcallWorkloadDegraded";
+pub(super) const NODE_LOST: &str = "RollcallNodeLost";
 
 pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 
@@ -91,7 +93,8 @@ impl Alert {
 
     /// Whether it says that a service pages.
     pub(super) fn is_page(&self) -> bool {
-        label(&self.labels, "alertname") == CHECK_DOWN
+        matches!(label(&self.labels, "alertname"), CHECK_DOWN | NODE_LOST)
+            && self.severity() == "critical"
     }
 
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
@@ -111,7 +114,8 @@ impl Alert {
     pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
         let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
         // A ticket that any daemon may continue is not worth the longer wait for its expiry.
-        let is_lasting = self.daemon.is_some() || self.severity() == "critical";
+        let is_of_hub = matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST);
+        let is_lasting = self.daemon.is_some() || self.severity() == "critical" || is_of_hub;
         let absence = if is_lasting { ABSENCE_REPORTED } else { Duration::ZERO };
         resend_interval + takeover.max(absence).max(resend_interval * 3)
     }

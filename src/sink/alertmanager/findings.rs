@@ -25,6 +25,8 @@ pub(super) struct Findings {
     pub(super) recovering: BTreeSet<Labels>,
     /// Alerts that are over because of maintenance, which is no recovery.
     pub(super) in_maintenance: BTreeSet<Labels>,
+    /// Tickets that are over because a page has taken their place.
+    pub(super) replaced: BTreeSet<Labels>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
     pub(super) elsewhere: Elsewhere,

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
-    alert::{Alert, CAUSE, CHECK_DOWN, TARGET_DOWN, label},
+    alert::{Alert, CAUSE, CHECK_DOWN, NODE_LOST, TARGET_DOWN, WORKLOAD_DEGRADED, label},
     findings::Findings,
     ledger::Ledger,
 };
@@ -209,5 +209,8 @@ impl Context<'_> {
 }
 
 fn is_of_outage(alert: &Alert) -> bool {
-    matches!(label(&alert.labels, "alertname"), CHECK_DOWN | TARGET_DOWN)
+    matches!(
+        label(&alert.labels, "alertname"),
+        CHECK_DOWN | TARGET_DOWN | WORKLOAD_DEGRADED | NODE_LOST
+    )
 }

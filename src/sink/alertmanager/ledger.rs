@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    alert::{Alert, CHECK_DOWN, CLOSED_BY, DAEMON, Labels, TARGET_DOWN, label},
+    alert::{Alert, CHECK_DOWN, CLOSED_BY, DAEMON, Labels, TARGET_DOWN, WORKLOAD_DEGRADED, label},
     findings::{Elsewhere, Findings, Outcome},
 };
 use crate::{
@@ -188,7 +188,7 @@ impl Ledger {
             return false;
         };
         let has = |name| alerts.keys().any(|labels| label(labels, "alertname") == name);
-        has(TARGET_DOWN) && !has(CHECK_DOWN)
+        (has(TARGET_DOWN) || has(WORKLOAD_DEGRADED)) && !has(CHECK_DOWN)
     }
 
     /// Takes over what the rules say about a service, and returns the alerts that have begun, ended or
@@ -246,10 +246,12 @@ impl Ledger {
                 }
                 after.insert(labels, alert);
             } else {
-                if findings.in_maintenance.contains(&labels) {
+                let reasons =
+                    [(&findings.in_maintenance, "maintenance"), (&findings.replaced, "page")];
+                if let Some((_, reason)) = reasons.iter().find(|(all, _)| all.contains(&labels)) {
                     Arc::make_mut(&mut alert)
                         .annotations
-                        .insert(CLOSED_BY.to_owned(), "maintenance".to_owned());
+                        .insert(CLOSED_BY.into(), (*reason).into());
                 }
                 changed.push(self.end(&alert, now));
             }

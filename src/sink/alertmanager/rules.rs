@@ -14,13 +14,15 @@ use super::{
     findings::{Elsewhere, Findings},
     page::{self, Candidate, Stage, Tally},
     template::Template,
+    workloads,
 };
 use crate::{
     judge::service::{self, State},
     model::{CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::{
-        checks::{Check, InstanceView, NODE_INSTANCE, grace::Graces},
+        checks::{Check, InstanceView, NODE_INSTANCE, discovered, grace::Graces},
         cluster::SharedCheck,
+        hub::{self, Report},
     },
     sink::{
         AlertingConfig,
@@ -116,6 +118,12 @@ impl<'a> Targets<'a> {
     }
 }
 
+/// Whether its alerts follow from the verdicts of a hub, be that this daemon or another.
+fn is_of_hub(check: &Check) -> bool {
+    discovered::source(&check.meta) == Some(hub::SOURCE)
+        || discovered::is_left_to_hub(&check.meta, check.definition.id.as_str())
+}
+
 impl Rules {
     pub(crate) fn new(config: &AlertingConfig, place: Place<'_>) -> Self {
         Self {
@@ -140,7 +148,9 @@ impl Rules {
         let Service { instances, shared, snapshot, doubts, graces, .. } = service;
         let failing: HashSet<_> = failing.iter().collect();
         let mut findings = Findings {
-            exists: !instances.is_empty(),
+            exists: instances
+                .iter()
+                .any(|it| discovered::source(&it.instance.meta) != Some(hub::SOURCE)),
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
@@ -150,7 +160,7 @@ impl Rules {
             let unchecked =
                 if view.maintenance.is_some() { State::Maintenance } else { State::Passing };
             let mut states = vec![(unchecked, false)];
-            for check in &view.checks {
+            for check in view.checks.iter().filter(|it| !is_of_hub(it)) {
                 let key =
                     (check.definition.id.as_str(), check.definition.probe.probe_type().as_str());
                 let condition = if !failing.is_empty() && failing.contains(&check.key()) {
@@ -186,6 +196,16 @@ impl Rules {
             }
         }
         findings
+    }
+
+    /// What follows from a hub's verdicts on a service.
+    pub(super) fn evaluate_reports(
+        &self,
+        reports: &[Report],
+        service: Service<'_>,
+        now: Timestamp,
+    ) -> Findings {
+        workloads::evaluate(&self.template, reports, service, now)
     }
 
     /// The page for intermittent errors. It has the name of the page that the service has already, if it can.

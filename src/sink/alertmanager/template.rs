@@ -5,11 +5,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::alert::{
-    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, Labels, SEVERITIES, TARGET_DOWN,
+    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, Labels, NODE_LOST, SEVERITIES,
+    TARGET_DOWN,
 };
 use crate::{
     model::{Outcome, clock::Timestamp},
-    monitor::checks::{Check, NODE_INSTANCE, discovered},
+    monitor::{
+        checks::{Check, NODE_INSTANCE, discovered},
+        hub::{self, Report, Subject},
+    },
     sink::{AlertingConfig, links::Links},
 };
 
@@ -124,6 +128,60 @@ impl Template {
         let (target, service) = (&check.instance, &check.service);
         let description = format!("Renew the certificate of target {target} of service {service}.");
         self.alert(CERTIFICATE, check, description, now)
+    }
+
+    /// An alert about a workload or a node. Pods and causes are annotations, since another label would page again.
+    pub(super) fn of_report(
+        &self,
+        (name, severity): (&str, &str),
+        report: &Report,
+        now: Timestamp,
+    ) -> Alert {
+        let Report { subject, verdict, .. } = report;
+        let Subject { service, kind, namespace, .. } = &**subject;
+        let mut own =
+            vec![("alertname", name), ("severity", severity), ("service_name", service.as_str())];
+        let (summary, what) = if name == NODE_LOST {
+            own.push(("node", &subject.name));
+            ("A node has stopped being ready.", String::new())
+        } else {
+            own.extend([("namespace", &**namespace), (discovered::NAMESPACE, namespace)]);
+            let what =
+                format!("{kind} {namespace}/{} is {}: ", subject.name, verdict.condition.as_str());
+            (
+                if name == CHECK_DOWN { "A workload is down." } else { "A workload is degraded." },
+                what,
+            )
+        };
+        if name == CHECK_DOWN {
+            own.extend([("check", hub::CHECK), ("protocol", "kubernetes")]);
+        }
+        let mut labels = self.labels.clone();
+        labels.extend(own.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let (link, pods) = (self.links.service(service.as_str()), &verdict.evidence.pods);
+        let annotations = [
+            ("link", link.clone()),
+            ("summary", Some(summary.to_owned())),
+            (
+                "description",
+                Some(format!("{what}{}.", verdict.evidence.cause.trim_end_matches('.'))),
+            ),
+            ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
+            ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
+        ];
+        Alert {
+            labels: Arc::new(labels),
+            annotations: annotations
+                .into_iter()
+                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .collect(),
+            link,
+            daemon: self.daemon.1.then(|| self.daemon.0.clone()),
+            incident: None,
+            since_ms: now.millis(),
+            ended_ms: None,
+            is_shared: false,
+        }
     }
 
     /// The label `daemon`, unless other daemons may have to continue or end the alert.

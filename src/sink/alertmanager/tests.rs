@@ -24,6 +24,7 @@ use crate::{
 
 mod evidence;
 mod verdict;
+mod workloads;
 
 const ALONE: Place<'static> =
     Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };

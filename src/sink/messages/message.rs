@@ -96,6 +96,8 @@ pub(super) struct Service {
     /// Only needed for the order and the title, while the message is written.
     #[serde(skip)]
     verdict: Verdict,
+    #[serde(skip)]
+    is_node: bool,
 }
 
 /// What decides whether a further message is news.
@@ -158,7 +160,10 @@ impl Message {
             incident: incident.id.clone(),
             event,
             severity,
-            title: inert(&format!("{prefix}{}{place}", headline(&services, ended.is_some()))),
+            title: inert(&format!(
+                "{prefix}{}{place}",
+                headline(&services, ended.is_some(), incident.is_widespread)
+            )),
             cause: cause.iter().map(|text| inert(text)).collect(),
             more_services: services.len().saturating_sub(MAX_SERVICES) + incident.omitted,
             services: services.into_iter().take(MAX_SERVICES).map(Service::into_inert).collect(),
@@ -191,7 +196,8 @@ impl Message {
     pub(super) fn closed(&self, event: Event) -> Self {
         let how =
             if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
-        let title = inert(&format!("{how}: {}", headline(&self.services, true)));
+        let title =
+            inert(&format!("{how}: {}", headline(&self.services, true, self.memory.is_widespread)));
         Self { event, title, cause: Vec::new(), is_unresolved: true, ..self.clone() }
     }
 
@@ -229,6 +235,7 @@ impl Message {
                 instances: vec!["example-1".into()],
                 detail: "status 503".to_owned(),
                 verdict: Verdict::default(),
+                is_node: false,
             }],
             more_services: 0,
             began: whole_seconds(now),
@@ -278,7 +285,7 @@ impl Service {
 
 /// What messages call an incident, for those who show it elsewhere.
 pub(crate) fn title(incident: &Incident, standings: &FailingServices) -> String {
-    headline(&services(incident, standings), incident.last_end().is_some())
+    headline(&services(incident, standings), incident.last_end().is_some(), incident.is_widespread)
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.
@@ -306,19 +313,25 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
             instances,
             detail: worst.detail.clone(),
             verdict: counts.verdict(),
+            is_node: worst.is_node,
         }
     };
     let shown =
         members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
     let mut all: Vec<_> = shown.map(describe).collect();
-    all.sort_by_key(|it| (it.follows.is_some(), !it.verdict.pages, Reverse(it.failing)));
+    all.sort_by_key(|it| {
+        (it.follows.is_some(), !it.is_node, !it.verdict.pages, Reverse(it.failing))
+    });
     all
 }
 
 /// Such as `redis is down, and with it api and web`.
-fn headline(services: &[Service], is_past: bool) -> String {
-    let (independent, dependent) =
-        services.split_at(services.partition_point(|it| it.follows.is_none()));
+fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
+    let leading = match services.partition_point(|it| it.is_node) {
+        1 if !is_widespread => 1,
+        _ => services.partition_point(|it| it.follows.is_none()),
+    };
+    let (independent, dependent) = services.split_at(leading);
     let short = |name: &str| match name.char_indices().nth(MAX_NAME) {
         Some((end, _)) => format!("{}…", &name[..end]).into(),
         None => ArcStr::from(name),
@@ -340,6 +353,7 @@ fn headline(services: &[Service], is_past: bool) -> String {
         [Service { error_percent: Some(percent), .. }] => {
             format!("about {percent} % of the requests to {} {}", names(independent), fail(2))
         }
+        [Service { total: 1, .. }] => format!("{} {}", names(independent), fail(1)),
         [Service { failing, total, .. }] => {
             format!("{failing} of {total} instances of {} {}", names(independent), fail(*failing))
         }

@@ -19,6 +19,7 @@ use crate::{
 };
 
 mod takeover;
+mod workloads;
 
 /// A world, and a receiver that follows it.
 struct Rig {

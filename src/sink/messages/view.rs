@@ -127,7 +127,8 @@ impl View<'_> {
     fn is_alarming(&self, standing: &FailingService) -> bool {
         let is_in_grace =
             standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root));
-        !(standing.is_muted || standing.is_delayed || standing.is_unconfirmed || is_in_grace)
+        let is_withheld = standing.is_muted || standing.is_delayed || standing.is_left_to_hub;
+        !(is_withheld || standing.is_unconfirmed || is_in_grace)
     }
 
     fn severity(&self, standing: &FailingService) -> Severity {

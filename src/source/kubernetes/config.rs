@@ -1,6 +1,6 @@
 //! The `kubernetes` section of the configuration.
 
-use std::num::NonZeroU8;
+use std::{num::NonZeroU8, time::Duration};
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,6 +10,7 @@ use crate::{
         duration::Period,
         section::{Flaw, Section, flaws},
     },
+    monitor::hub,
     source::SourceId,
 };
 
@@ -68,6 +69,33 @@ pub struct Config {
     pub peers: u8,
     /// Whether to set the condition `rollcall.dev/ready` of pods that have it as a readiness gate.
     pub readiness_gate: bool,
+    /// Makes this daemon the [hub](hub.md) instead of an agent. It heeds `namespaces`, `exclude_namespaces`,
+    /// `label_selector` and `pods`, and `node_name` must be the name of its pod. Default: none.
+    pub(crate) hub: Option<HubConfig>,
+    /// Whether a hub tells people of kubelet's probes; see [`Config::read_environment`].
+    #[serde(skip)]
+    pub(crate) has_hub: bool,
+}
+
+/// The settings of the [hub](hub.md).
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Hub")]
+pub(crate) struct HubConfig {
+    /// The name of the hub's Deployment and of its Lease, in its own namespace. Its state is in the
+    /// `ConfigMap` with this name and `-state`.
+    pub(crate) name: String,
+    /// How long pods may take to start, 1s to 1d, unless their startup probe or annotation allows another time.
+    pub(crate) grace: Period,
+    /// The keys of further taints that announce the removal of a node.
+    pub(crate) removal_taints: Vec<String>,
+}
+
+impl Default for HubConfig {
+    fn default() -> Self {
+        let (name, grace) = ("rollcall-hub".to_owned(), Period::from_secs(300));
+        Self { name, grace, removal_taints: Vec::new() }
+    }
 }
 
 /// Which pods are probed.
@@ -100,13 +128,34 @@ impl Default for Config {
             agents_per_target: NonZeroU8::MIN,
             peers: 3,
             readiness_gate: false,
+            hub: None,
+            has_hub: false,
         }
     }
 }
 
 impl Config {
+    /// An agent learns of its hub from `ROLLCALL_HAS_HUB`. In the file, that would be refused by the
+    /// agents of an earlier release, which reload it while an upgrade replaces them.
+    pub(crate) fn read_environment(&mut self) {
+        self.has_hub = std::env::var("ROLLCALL_HAS_HUB").is_ok_and(|it| it == "true");
+    }
+
+    pub(crate) const fn is_hub(&self) -> bool {
+        self.enabled && self.hub.is_some()
+    }
+
+    /// Whether a pod is watched, given whether it opts in or out.
+    #[cfg(feature = "kubernetes")]
+    pub(super) fn watches(&self, opts_in: Option<bool>) -> bool {
+        self.pods != Pods::Off && opts_in.unwrap_or(self.pods == Pods::All)
+    }
+
     /// The sources that run.
     pub(crate) fn sources(&self) -> Vec<SourceId> {
+        if self.is_hub() {
+            return vec![SourceId(hub::SOURCE)];
+        }
         let routes = self.routes.unwrap_or(self.ingresses);
         let all = [
             (PODS, self.pods != Pods::Off || self.readiness_gate),
@@ -129,6 +178,14 @@ impl Section for Config {
     fn problems(&self) -> Vec<Flaw> {
         let flaw = Flaw::error("enabled", "this build of rollcall does not include Kubernetes")
             .help("build it with the feature `kubernetes`, which is on by default");
-        flaws([(self.enabled && !cfg!(feature = "kubernetes")).then_some(flaw)])
+        let graces = Duration::from_secs(1)..=Duration::from_secs(86_400);
+        let hub = self.hub.as_ref();
+        flaws([
+            (self.enabled && !cfg!(feature = "kubernetes")).then_some(flaw),
+            hub.filter(|_| !self.enabled)
+                .map(|_| Flaw::error("hub", "`hub` needs `enabled: true`")),
+            hub.filter(|it| !graces.contains(&it.grace.get()))
+                .map(|_| Flaw::error("hub", "`grace` must be between 1s and 1d")),
+        ])
     }
 }

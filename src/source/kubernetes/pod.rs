@@ -39,7 +39,10 @@ use crate::{
     model::clock::Timestamp,
     monitor::checks::{
         CheckSpec,
-        discovered::{KIND, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD, WORKLOAD_KIND},
+        discovered::{
+            KIND, LEFT_TO_HUB, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD,
+            WORKLOAD_KIND,
+        },
         grace::Grace,
     },
     probe::{Host, kubernetes::Destination},
@@ -58,6 +61,8 @@ pub(super) struct Pod {
     startup_grace: Duration,
     maintenance_until: Option<String>,
     depends_on: Option<String>,
+    /// The ids of the checks that are kubelet's probes, if a hub tells people of those.
+    left_to_hub: Option<String>,
     gate: Option<Gated>,
     pub(super) problems: Option<Problems>,
 }
@@ -109,9 +114,13 @@ impl Pod {
         let namespace = pod.namespace()?;
         let mut annotations = Annotations::read(Kind::Pod, pod.annotations());
         let is_watched = config.selects(&namespace) && config.pods != Pods::Off;
-        let is_probed = is_watched && annotations.probe.unwrap_or(config.pods == Pods::All);
+        let is_probed = is_watched && config.watches(annotations.probe);
         let checks = if is_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
+        let inherited =
+            checks.iter().flatten().filter(|it| config.has_hub && it.role != Role::Other);
+        let inherited: Vec<_> = inherited.map(|it| it.assigned.definition.id.as_str()).collect();
         Some(Self {
+            left_to_hub: (!inherited.is_empty()).then(|| inherited.join(",")),
             depends_on: annotations.depends_on(&namespace),
             namespace,
             name: pod.name_any(),
@@ -153,6 +162,7 @@ impl Pod {
         ];
         meta.extend(self.maintenance_until.as_deref().map(|end| (MAINTENANCE_UNTIL, end)));
         meta.extend(self.depends_on.as_deref().map(|names| (dependencies::KEY, names)));
+        meta.extend(self.left_to_hub.as_deref().map(|ids| (LEFT_TO_HUB, ids)));
         let id = format!("{}.{}", self.name, self.namespace);
         let service = format!("{}.{}", self.workload.name, self.namespace);
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);
@@ -242,7 +252,7 @@ fn has_ended(pod: &core::Pod) -> bool {
         || (may_complete(spec) && spec.containers.iter().all(|it| exit_code(it).is_some()))
 }
 
-fn may_complete(spec: &core::PodSpec) -> bool {
+pub(super) fn may_complete(spec: &core::PodSpec) -> bool {
     matches!(spec.restart_policy.as_deref(), Some("Never" | "OnFailure"))
 }
 
@@ -315,7 +325,7 @@ fn spec_containers(spec: &core::PodSpec) -> impl Iterator<Item = &core::Containe
     spec.containers.iter().chain(init.filter(|container| is_sidecar(container)))
 }
 
-fn is_sidecar(container: &core::Container) -> bool {
+pub(super) fn is_sidecar(container: &core::Container) -> bool {
     container.restart_policy.as_deref() == Some("Always")
 }
 

@@ -15,7 +15,7 @@ mod targets;
 mod watch;
 
 /// An object from a base with a merge patch (RFC 7386) applied.
-fn object<K: DeserializeOwned>(mut base: Value, patch: &Value) -> K {
+pub(super) fn object<K: DeserializeOwned>(mut base: Value, patch: &Value) -> K {
     fn merge(base: &mut Value, patch: &Value) {
         match (base, patch) {
             (Value::Object(base), Value::Object(patch)) => {

@@ -52,15 +52,30 @@ pub(super) struct Cache<T> {
     pub(super) has_failed: bool,
     /// Whether the cluster is known not to offer an optional kind.
     is_absent: bool,
+    /// Whether changes arrive.
+    is_watched: bool,
+    /// What the API server has said, if it does not allow the list or the watch.
+    refusal: Option<String>,
 }
 
 impl<T> Default for Cache<T> {
     fn default() -> Self {
-        Self { objects: None, has_failed: false, is_absent: false }
+        Self {
+            objects: None,
+            has_failed: false,
+            is_absent: false,
+            is_watched: false,
+            refusal: None,
+        }
     }
 }
 
 impl<T> Cache<T> {
+    /// Whether it is up to date, and which permission is missing.
+    pub(super) fn state(&self) -> (bool, Option<String>) {
+        (self.is_watched && self.objects.is_some(), self.refusal.clone())
+    }
+
     pub(super) fn list(&self) -> Option<Vec<Arc<T>>> {
         self.objects.as_ref().map(|objects| objects.values().cloned().collect())
     }
@@ -86,6 +101,26 @@ fn is_resumable(error: &watcher::Error) -> bool {
     }
 }
 
+/// What the server has said, if the error is a missing permission.
+fn refusal(error: &watcher::Error) -> Option<String> {
+    let (InitialListFailed(kube::Error::Api(status))
+    | WatchStartFailed(kube::Error::Api(status))
+    | WatchFailed(kube::Error::Api(status))
+    | WatchError(status)) = error
+    else {
+        return None;
+    };
+    (status.code == 403).then(|| status.message.clone())
+}
+
+/// Changes what is known about a cache. Its objects are the same, so nobody is woken.
+fn note<T>(cache: &watch::Sender<Cache<T>>, change: impl FnOnce(&mut Cache<T>)) {
+    cache.send_if_modified(|cache| {
+        change(cache);
+        false
+    });
+}
+
 fn set_up(metrics: &Metrics, SourceId(source): SourceId) {
     let up = metrics.discovery_up.with_label_values(&[source]);
     if up.get() == 0 {
@@ -101,9 +136,10 @@ pub(super) struct Watch<'a, T, F> {
     cache: watch::Sender<Cache<T>>,
     metrics: &'a Metrics,
     is_optional: bool,
+    page_size: u32,
 }
 
-impl<'a, T: PartialEq, F> Watch<'a, T, F> {
+impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
     /// Also returns the reader of its cache.
     pub(super) fn new(
         source: SourceId,
@@ -111,7 +147,20 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         metrics: &'a Metrics,
     ) -> (watch::Receiver<Cache<T>>, Self) {
         let (cache, reader) = watch::channel(Cache::default());
-        (reader, Self { source, summarise, cache, metrics, is_optional: false })
+        (
+            reader,
+            Self { source, summarise, cache, metrics, is_optional: false, page_size: PAGE_SIZE },
+        )
+    }
+
+    /// Like [`Self::new`], for a hub. It has memory for larger pages, and judges nothing while it reads a list again.
+    pub(super) fn of_hub(
+        source: SourceId,
+        summarise: F,
+        metrics: &'a Metrics,
+    ) -> (watch::Receiver<Cache<T>>, Self) {
+        let (reader, watch) = Self::new(source, summarise, metrics);
+        (reader, Self { page_size: 10 * PAGE_SIZE, ..watch })
     }
 
     /// Makes it no failure if the cluster lacks this kind, or has never allowed it to be listed. The
@@ -130,10 +179,13 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
         F: Fn(&K) -> Option<T>,
     {
-        let config = config.timeout(WATCH_SECONDS).page_size(PAGE_SIZE);
-        let (source, metrics) = (self.source, self.metrics.clone());
+        let config = config.timeout(WATCH_SECONDS).page_size(self.page_size);
+        let (source, metrics, cache) = (self.source, self.metrics.clone(), self.cache.clone());
         // A watch that is resumed may have nothing to say for hours.
-        let api = api(retry::patient(client.clone(), move || set_up(&metrics, source)));
+        let api = api(retry::patient(client.clone(), move || {
+            set_up(&metrics, source);
+            note(&cache, |it| (it.is_watched, it.refusal) = (true, None));
+        }));
         let restart = || Box::pin(watcher::watcher(api.clone(), config.clone()));
         let (mut events, mut backoff) = (restart(), DefaultBackoff::default());
         if !self.is_optional {
@@ -144,6 +196,10 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         loop {
             let began = Instant::now();
             let error = self.follow(&mut events).await;
+            note(&self.cache, |it| {
+                it.is_watched = false;
+                it.refusal = error.as_ref().and_then(refusal).or(it.refusal.take());
+            });
             if self.finds_absent(error.as_ref()) {
                 events = restart();
                 sleep(ABSENT_WAIT).await;
@@ -185,8 +241,8 @@ impl<'a, T: PartialEq, F> Watch<'a, T, F> {
         self.forget();
         self.cache.send_replace(Cache {
             objects: Some(BTreeMap::new()),
-            has_failed: false,
             is_absent: true,
+            ..Cache::default()
         });
         true
     }

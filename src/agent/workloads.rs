@@ -1,0 +1,50 @@
+//! Gives the checks of a hub's workloads and nodes the status and the output of their verdicts.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{StreamExt as _, stream};
+use tokio::time::sleep;
+
+use super::{Agent, rows};
+use crate::{
+    judge::workload::Condition,
+    model::{CheckKey, Status},
+    monitor::hub::{CHECK, Report},
+    store::row::Health,
+};
+
+/// The pause between two rounds.
+const EVERY: Duration = Duration::from_millis(500);
+
+/// Results that are recorded at the same time, so that they share a write to the disk.
+const AT_ONCE: usize = 256;
+
+/// Never returns. What cannot be recorded, as for an instance that is not registered yet, is left to the next round.
+pub(crate) async fn follow(agent: Arc<Agent>) {
+    loop {
+        let hub = agent.local.check_table.hub().unwrap_or_default();
+        let due: Vec<_> = hub.all().filter_map(|report| change(&agent, report)).collect();
+        let record = |(id, health, output): (String, Health, String)| {
+            let agent = Arc::clone(&agent);
+            async move { drop(agent.heartbeats.record(&id, health, &output).await) }
+        };
+        stream::iter(due).for_each_concurrent(AT_ONCE, record).await;
+        sleep(EVERY).await;
+    }
+}
+
+/// The id of a report's check with its result, unless it has that already.
+fn change(agent: &Agent, report: &Report) -> Option<(String, Health, String)> {
+    let key = CheckKey { instance: report.subject.id.clone(), check: CHECK.parse().ok()? };
+    let check = agent.local.check_table.check(&key)?;
+    let health = match report.verdict.condition {
+        Condition::Fine => Health::Passing,
+        Condition::Degraded => Health::Warning,
+        Condition::Down => Health::Critical,
+    };
+    let (stats, output) = (check.slot.read(), report.output());
+    let is_same = rows::health(stats.verdict) == Some(health)
+        && stats.detail.as_deref() == Some(&output)
+        && stats.status != Status::Unknown;
+    (!is_same).then(|| (check.public_id().into_owned(), health, output))
+}

@@ -1,0 +1,54 @@
+//! Starts the parts of a daemon that is the hub of a Kubernetes cluster.
+
+use std::sync::Arc;
+
+use kube::Client;
+use tokio::sync::watch;
+
+mod leadership;
+
+use self::leadership::Leadership;
+use super::{config::Settings, sources::Sources, stops};
+use crate::{
+    agent::workloads,
+    monitor::hub::SOURCE,
+    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
+    source::{
+        SourceId,
+        feed::Feed,
+        kubernetes::{
+            HubConfig,
+            hub::{Hub, lease::Election, state::Store},
+        },
+    },
+};
+
+/// The other replicas answer at the same `port` as this one.
+pub(super) fn start(
+    sources: &mut Sources<'_>,
+    (config, own): (&Settings, &HubConfig),
+    (client, port): (Client, Option<u16>),
+    tasks: &mut Tasks,
+) {
+    let (core, feed) = (sources.core, Feed::new(SourceId(SOURCE)));
+    let (metrics, contact) = (Metrics::register_for_hub(&core.metrics), watch::Sender::default());
+    let hub = Hub {
+        config: config.kubernetes.clone(),
+        own: own.clone(),
+        client: client.clone(),
+        metrics: metrics.clone(),
+        check_table: Arc::clone(&core.check_table),
+        verdicts: Arc::default(),
+        contact: contact.subscribe(),
+        subjects: watch::Sender::default(),
+        listed: feed.listed.subscribe(),
+    };
+    let store = Store::new(client.clone(), &own.name);
+    let (name, identity) = (own.name.clone(), config.node_name.clone());
+    let election = Election { client, name, identity, port, metrics, contact };
+    let leadership = Leadership::new(core, &config.data_dir, store, Arc::clone(&hub.verdicts));
+    tasks.spawn(stops::LEADERSHIP, Box::pin(leadership.run(election, core.readiness.subscribe())));
+    sources.follow(feed, hub.source(), tasks);
+    tasks.spawn_until(&sources.stop, "workloads", workloads::follow(Arc::clone(&core.agent)));
+    tasks.spawn_until(&sources.stop, "kubernetes", hub.run());
+}

@@ -1,0 +1,237 @@
+//! Runs the receivers of a hub while it leads, and passes on what they have been told.
+//!
+//! A receiver goes on from its file in the data directory, as after a restart. So the leader copies these files
+//! to the API server, with its verdicts and incidents, and its successor puts them into its own data directory.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use serde_json::Value;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tracing::{info, warn};
+
+use crate::{
+    api::Readiness,
+    daemon::{core::Core, receivers::Switch},
+    model::sync::Mutex,
+    monitor::{checks::CheckTable, hub::Role, incidents::Incidents},
+    runtime::{files, tasks::blocking},
+    source::kubernetes::hub::{
+        Verdicts,
+        lease::{Contact, Election},
+        state::{Error, State, Store},
+    },
+};
+
+/// How often the role and the receivers' files are looked at.
+const TICK: Duration = Duration::from_millis(500);
+
+/// How often a standby reads the state, and a leader writes it if nothing has been delivered.
+const FOLLOW_EVERY: Duration = Duration::from_secs(10);
+
+/// The longest wait for a sample of the incidents that have been taken over.
+const SAMPLE_WAIT: Duration = Duration::from_secs(15);
+
+/// How the names of the receivers' files begin.
+const FILES: [&str; 3] = ["alerts.", "alertmanager-", "messages-"];
+
+pub(super) struct Leadership {
+    store: Store,
+    verdicts: Arc<Mutex<Option<Verdicts>>>,
+    incidents: Incidents,
+    check_table: Arc<CheckTable>,
+    receivers: Switch,
+    data_dir: PathBuf,
+    is_leading: bool,
+    /// What was last written in this term, and when the store was last used.
+    written: Option<State>,
+    used: Option<Instant>,
+    /// Why that has failed.
+    problem: Option<Error>,
+}
+
+impl Leadership {
+    pub(super) fn new(
+        core: &Core,
+        data_dir: &Path,
+        store: Store,
+        verdicts: Arc<Mutex<Option<Verdicts>>>,
+    ) -> Self {
+        Self {
+            store,
+            verdicts,
+            incidents: core.incidents.clone(),
+            check_table: Arc::clone(&core.check_table),
+            receivers: core.receivers.clone(),
+            data_dir: data_dir.to_owned(),
+            is_leading: false,
+            written: None,
+            used: None,
+            problem: None,
+        }
+    }
+
+    /// Returns when the daemon stops, and a successor can go on at once.
+    pub(super) async fn run(
+        mut self,
+        election: Election,
+        mut readiness: watch::Receiver<Readiness>,
+    ) {
+        let (check_table, contact) = (Arc::clone(&self.check_table), election.contact.subscribe());
+        let is_able =
+            || check_table.hub().is_some_and(|it| it.reports.is_some() && !it.is_outdated);
+        tokio::select! {
+            () = election.run(is_able) => {}
+            () = self.follow(contact) => {}
+            _ = readiness.wait_for(|now| *now == Readiness::Stopping) => {}
+        }
+        if self.is_leading {
+            self.receivers.turn(false).await;
+            self.used = None;
+            self.save().await;
+        }
+        election.resign().await;
+    }
+
+    async fn follow(&mut self, contact: watch::Receiver<Contact>) {
+        loop {
+            let role = contact.borrow().role;
+            match (role, self.is_leading) {
+                (Role::Standby, true) => {
+                    self.receivers.turn(false).await;
+                    self.is_leading = false;
+                }
+                (Role::Standby, false) if self.is_due() || self.problem.is_some() => {
+                    self.adopt().await;
+                }
+                (Role::Leader, false) => self.take_over().await,
+                (Role::Leader, true) => self.save().await,
+                (Role::Standby | Role::LastLeader, _) => {}
+            }
+            let refusal = self.problem.as_ref().and_then(Error::refusal);
+            self.check_table.change_hub(|hub| {
+                hub.role = if self.is_leading { role } else { Role::Standby };
+                hub.state_refusal.clone_from(&refusal);
+            });
+            sleep(if self.problem.is_some() { TICK * 4 } else { TICK }).await;
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        self.used.is_none_or(|at| at.elapsed() >= FOLLOW_EVERY)
+    }
+
+    fn note<T>(&mut self, result: Result<T, Error>) -> Option<T> {
+        if let (Err(error), None) = (&result, &self.problem) {
+            warn!(%error, "Cannot use the hub's state in its ConfigMap; will retry");
+        }
+        (self.used, self.problem) = (Some(Instant::now()), None);
+        result.map_err(|error| self.problem = Some(error)).ok()
+    }
+
+    /// Takes over the leader's verdicts and incidents, and returns its files.
+    async fn adopt(&mut self) -> Option<BTreeMap<String, Value>> {
+        let read = self.store.read().await;
+        let Some(State { verdicts, incidents, files, .. }) = self.note(read)? else {
+            self.verdicts.lock().get_or_insert_with(Verdicts::at_installation);
+            return Some(BTreeMap::new());
+        };
+        self.verdicts.lock().get_or_insert_default().adopt(verdicts);
+        self.incidents.adopt(incidents);
+        Some(files)
+    }
+
+    async fn take_over(&mut self) {
+        let Some(files) = self.adopt().await else { return };
+        let directory = self.data_dir.clone();
+        if let Err(error) = blocking(move || replace_files(&directory, &files)).await {
+            warn!(%error, "Cannot store the files of the last leader; notifications may be repeated");
+        }
+        // The verdicts that were taken over are judged again first.
+        sleep(TICK * 2).await;
+        drop(timeout(SAMPLE_WAIT, self.incidents.adopted()).await);
+        (self.is_leading, self.written) = (true, None);
+        self.receivers.turn(true).await;
+        info!("This hub sends the notifications");
+    }
+
+    /// Writes the state at once if a receiver's file has changed, and otherwise now and then.
+    async fn save(&mut self) {
+        let directory = self.data_dir.clone();
+        let files = blocking(move || read_files(&directory)).await;
+        if !self.is_due() && self.written.as_ref().is_some_and(|it| it.files == files) {
+            return;
+        }
+        let verdicts = self.verdicts.lock().as_ref().map(Verdicts::open).unwrap_or_default();
+        let state = State::new(verdicts, Arc::clone(&self.incidents.present().history), files);
+        if self.written.as_ref() != Some(&state) {
+            let result = self.store.write(state.clone()).await;
+            self.written = self.note(result).map(|()| state);
+        }
+    }
+}
+
+fn is_of_receiver(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+    FILES.iter().any(|it| name.starts_with(it))
+        && Path::new(name).extension().is_some_and(|it| it == "json")
+        && name.chars().all(is_plain)
+}
+
+fn names(directory: &Path) -> impl Iterator<Item = String> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter_map(|it| it.file_name().into_string().ok()).filter(|it| is_of_receiver(it))
+}
+
+fn read_files(directory: &Path) -> BTreeMap<String, Value> {
+    let read = |name: String| {
+        let contents = serde_json::from_slice(&fs::read(directory.join(&name)).ok()?).ok()?;
+        Some((name, contents))
+    };
+    names(directory).filter_map(read).collect()
+}
+
+fn replace_files(directory: &Path, all: &BTreeMap<String, Value>) -> io::Result<()> {
+    for name in names(directory) {
+        fs::remove_file(directory.join(name))?;
+    }
+    for (name, contents) in all.iter().filter(|(name, _)| is_of_receiver(name)) {
+        io::Write::write_all(
+            &mut files::create(&directory.join(name))?,
+            contents.to_string().as_bytes(),
+        )?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_successor_has_the_files_of_the_leaders_receivers_and_no_others() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("data");
+        fs::create_dir(&path).unwrap();
+        for name in ["messages-old.json", "incidents.json", "alerts.new"] {
+            fs::write(path.join(name), "1").unwrap();
+        }
+        let told =
+            ["alerts.json", "messages-1f.json", "messages-/../../escaped.json", "incidents.json"];
+        replace_files(&path, &told.map(|name| (name.to_owned(), json!([2]))).into()).unwrap();
+        let expected =
+            ["alerts.json", "messages-1f.json"].map(|name| (name.to_owned(), json!([2])));
+        assert_eq!(read_files(&path), expected.into());
+        assert_eq!(fs::read_to_string(path.join("incidents.json")).unwrap(), "1");
+    }
+}

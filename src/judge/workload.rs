@@ -1,0 +1,288 @@
+//! How a Kubernetes workload is doing, from summaries of its objects, its last verdict and the time.
+//!
+//! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/hub.md` has both tables.
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+mod cause;
+pub(crate) mod node;
+pub(crate) mod pod;
+mod stopwatch;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use self::{node::Nodes, pod::Pod, stopwatch::Stopwatch, survey::Survey};
+use super::{
+    incident::Millis,
+    service::{self, Counts},
+};
+use crate::model::closed_set;
+
+const MINUTE: Millis = 60_000;
+
+/// How long pods must serve, or a node be ready, to count as recovered.
+const STEADY: Millis = 10_000;
+
+/// For how long a Job that has failed is degraded.
+const FAILED_JOB: Millis = 60 * MINUTE;
+
+/// What has been down for so long when the hub is installed pages nobody.
+const LONG_AGO: Millis = 60 * MINUTE;
+
+/// Kubernetes cuts its times to whole seconds.
+const PRECISION: Millis = 2000;
+
+closed_set! {
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub(crate) Condition {
+        #[default]
+        Fine = "fine",
+        Degraded = "degraded",
+        Down = "down",
+    }
+}
+
+/// Which rules apply to a workload.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Kind {
+    #[default]
+    Replicas,
+    /// Its pods come and go with their nodes.
+    PerNode,
+    /// A pod without an owner, which has not asked for pages.
+    BarePod,
+    Job,
+    CronJob,
+}
+
+/// What the controller of a workload says.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Controller {
+    pub(crate) kind: Kind,
+    /// `None` if only its pods tell.
+    pub(crate) wanted: Option<usize>,
+    pub(crate) created: Millis,
+    pub(crate) is_deleted: bool,
+    /// Since when pods cannot be created, and why.
+    pub(crate) replica_failure: Option<(Millis, ArcStr)>,
+    pub(crate) is_past_deadline: bool,
+    /// The Job, or the newest that has finished.
+    pub(crate) run: Option<Run>,
+}
+
+/// A Job that has finished.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Run {
+    pub(crate) name: ArcStr,
+    pub(crate) ended: Millis,
+    pub(crate) failure: Option<ArcStr>,
+}
+
+/// What holds for all workloads at one moment.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Setting<'a> {
+    pub(crate) nodes: &'a Nodes,
+    /// How long pods may take to start, unless they say otherwise.
+    pub(crate) grace: Millis,
+    /// Whether no hub has judged this cluster before.
+    pub(crate) is_installation: bool,
+    /// When the API server last came back.
+    pub(crate) outage_ended: Option<Millis>,
+    pub(crate) now: Millis,
+}
+
+/// Numbers of pods. Those that are missing count as starting or blocked.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Tally {
+    pub(crate) wanted: usize,
+    pub(crate) serving: usize,
+    pub(crate) starting: usize,
+    pub(crate) failing: usize,
+    pub(crate) blocked: usize,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Verdict {
+    pub(crate) condition: Condition,
+    /// Since when it is not fine.
+    pub(crate) since: Millis,
+    /// Why it is not. While it recovers, this stays as it was.
+    pub(crate) evidence: Evidence,
+    #[serde(skip)]
+    pub(crate) is_recovering: bool,
+    /// Whether it is meant to have no pod.
+    #[serde(skip)]
+    pub(crate) is_scaled_to_zero: bool,
+    #[serde(skip)]
+    pub(crate) pods: Tally,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Evidence {
+    pub(crate) cause: String,
+    /// The first of the pods that do not serve.
+    pub(crate) pods: Vec<ArcStr>,
+    /// The lost node that has taken pods with it.
+    pub(crate) node: Option<ArcStr>,
+    pub(crate) serving: usize,
+    pub(crate) failing: usize,
+}
+
+/// A verdict, with what the next one needs to know. A successor of the hub reads it: a new field needs a default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Memory {
+    pub(crate) verdict: Verdict,
+    has_served: bool,
+    /// Whether its outage is far older than the hub.
+    is_old_news: bool,
+    /// After a crash loop: how much longer than [`STEADY`] pods must serve.
+    probation: Millis,
+    /// When a Job of it last succeeded. Kubernetes may delete that Job before an older one that has failed.
+    succeeded: Option<Millis>,
+    /// How many pods it wanted, and a clock that runs while it has fewer and no controller says how many it wants.
+    wanted: usize,
+    vacancy: Stopwatch,
+    /// Runs while a pod is missing or does not serve.
+    shortfall: Stopwatch,
+    /// Runs while an image or the configuration of a container is missing.
+    stuck: Stopwatch,
+    /// Runs while a pod is failing or blocked.
+    trouble: Stopwatch,
+}
+
+impl Tally {
+    const fn troubled(&self) -> usize {
+        self.failing + self.blocked
+    }
+
+    /// Whether so many failing pods are an outage beside so many that serve.
+    fn is_outnumbered(&self, failing: usize, serving: usize) -> bool {
+        Counts::failing_of(failing, failing + serving).pages() && 2 * serving < self.wanted
+    }
+
+    fn is_down(&self) -> bool {
+        self.is_outnumbered(self.failing, self.serving) || self.serving + self.starting == 0
+    }
+}
+
+impl Verdict {
+    /// The same verdict for those who count instances.
+    pub(crate) fn counts(&self) -> Counts {
+        let Evidence { serving, failing, .. } = self.evidence;
+        match self.condition {
+            Condition::Down => Counts::failing_of(failing, failing + serving),
+            Condition::Degraded => Counts::failing_of(failing, failing + serving).without_page(),
+            Condition::Fine if self.pods.serving > 0 => Counts::failing_of(0, self.pods.serving),
+            Condition::Fine if self.is_scaled_to_zero => Counts::of(service::State::Maintenance),
+            Condition::Fine if self.pods.wanted > 0 => Counts::of(service::State::Starting),
+            Condition::Fine => Counts::of(service::State::Passing),
+        }
+    }
+}
+
+impl Memory {
+    /// The next verdict on a workload. There is no `last` one when it is first seen.
+    pub(crate) fn judge(
+        last: Option<Self>,
+        controller: &Controller,
+        pods: &[&Pod],
+        setting: Setting<'_>,
+    ) -> Self {
+        let (is_new, now) = (last.is_none(), setting.now);
+        let mut memory = last.unwrap_or_default();
+        let survey = memory.survey(controller, pods, setting, is_new);
+        let tally = survey.tally;
+        if controller.is_deleted || (tally.wanted == 0 && !survey.is_batch) {
+            let verdict = Verdict { is_scaled_to_zero: true, ..Verdict::default() };
+            return Self { verdict, has_served: memory.has_served, ..Self::default() };
+        }
+        let since = if is_new && tally.is_down() { survey.down_since(now) } else { now };
+        memory.is_old_news |= setting.is_installation && now - since > LONG_AGO;
+        memory.is_old_news &= !survey.is_up_again();
+        let found = memory.present_condition(&survey, now);
+        let condition = found.max(memory.lasting_condition(&survey, now));
+        let verdict = &mut memory.verdict;
+        if verdict.condition == Condition::Fine {
+            verdict.since = since;
+        }
+        (verdict.condition, verdict.is_recovering) = (condition, found < condition);
+        (verdict.pods, verdict.is_scaled_to_zero) = (tally, false);
+        if condition == Condition::Fine {
+            *verdict = Verdict { pods: tally, ..Verdict::default() };
+        } else if found == condition {
+            verdict.evidence = cause::evidence(&survey, setting.nodes);
+        }
+        if condition == Condition::Fine && !memory.trouble.is_running() {
+            memory.probation = 0;
+        }
+        memory
+    }
+
+    /// Takes over what another hub has told people, unless this one knows of worse.
+    pub(crate) fn adopt(&mut self, told: Self) {
+        if self.verdict.condition <= told.verdict.condition || told.is_old_news {
+            *self = told;
+        }
+    }
+
+    /// Whether a successor would page for it if it did not know this verdict.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.verdict.condition == Condition::Down || self.is_old_news
+    }
+
+    /// Takes a time in which nothing was seen off the clocks.
+    pub(crate) fn skip(&mut self, time: Millis) {
+        for stopwatch in
+            [&mut self.vacancy, &mut self.shortfall, &mut self.stuck, &mut self.trouble]
+        {
+            stopwatch.skip(time);
+        }
+    }
+
+    /// What the workload is, whatever it was before.
+    fn present_condition(&mut self, survey: &Survey<'_>, now: Millis) -> Condition {
+        let Survey { controller, tally, .. } = survey;
+        if survey.is_batch {
+            let is_degraded = self.has_failed_run(controller, now) || tally.blocked > 0;
+            return if is_degraded { Condition::Degraded } else { Condition::Fine };
+        }
+        let is_young = !self.has_served && now - controller.created < survey.allowance;
+        let may_page = !is_young && !self.is_old_news && controller.kind != Kind::BarePod;
+        let has_lasted = self.is_old_news || self.trouble.shows(MINUTE, now);
+        if tally.is_down() && may_page {
+            Condition::Down
+        } else if (tally.troubled() > 0 && has_lasted) || controller.is_past_deadline {
+            Condition::Degraded
+        } else {
+            Condition::Fine
+        }
+    }
+
+    fn has_failed_run(&mut self, controller: &Controller, now: Millis) -> bool {
+        let Some(Run { ended, failure, .. }) = &controller.run else { return false };
+        if failure.is_none() {
+            self.succeeded = self.succeeded.max(Some(*ended));
+        }
+        self.succeeded < Some(*ended)
+            && (controller.kind == Kind::CronJob || now - ended < FAILED_JOB)
+    }
+
+    /// What it remains of the last verdict, until enough pods have proved to serve.
+    fn lasting_condition(&self, survey: &Survey<'_>, now: Millis) -> Condition {
+        let is_replaced =
+            self.trouble.ended().is_none_or(|it| survey.progress >= Some(it - PRECISION));
+        let has_recovered =
+            !self.trouble.is_running() && (survey.steady >= survey.tally.wanted || is_replaced);
+        // Pods come back one by one. Until the last has, or has failed for long enough, it is neither of the others.
+        let is_undecided = survey.tally.troubled() > 0 && !self.trouble.shows(MINUTE, now);
+        match self.verdict.condition {
+            _ if survey.is_batch => Condition::Fine,
+            Condition::Down if !survey.is_up_again() || is_undecided => Condition::Down,
+            Condition::Degraded if !has_recovered => Condition::Degraded,
+            Condition::Fine | Condition::Degraded | Condition::Down => Condition::Fine,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Whether a node is lost, or was meant to go.
+
+use std::collections::BTreeMap;
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{Evidence, LONG_AGO, Millis, STEADY, Verdict};
+use crate::model::closed_set;
+
+/// How long a node may call itself not ready. A kubelet that starts does so until it has heard from its runtime.
+const KUBELET_START: Millis = 20_000;
+
+/// What is kept of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Node {
+    pub(crate) status: Status,
+    pub(crate) since: Millis,
+    pub(crate) mark: Mark,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Status {
+    #[default]
+    Ready,
+    /// It has not been ready since it was created.
+    New,
+    /// With kubelet's message.
+    NotReady(ArcStr),
+    Silent,
+}
+
+/// What says that a node is meant to go.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Mark {
+    #[default]
+    None,
+    /// It is cordoned or being deleted. That excuses the node, but not the pods that die with it.
+    Cordon,
+    RemovalTaint,
+}
+
+closed_set! {
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub(crate) Condition {
+        #[default]
+        Ready = "ready",
+        Joining = "joining",
+        Leaving = "leaving",
+        Lost = "lost",
+        /// Lost long before the hub was installed.
+        LongLost = "long_lost",
+    }
+}
+
+/// What a node means for its pods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Ready,
+    Joining,
+    /// It is not ready, but may be again in a moment.
+    Doubtful,
+    Failed,
+    Removed,
+}
+
+/// The verdict on a node. A successor of the hub reads it: a new field needs a default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Memory {
+    pub(crate) condition: Condition,
+    since: Millis,
+    /// The mark that it had when it stopped being ready; `None` while it is ready.
+    mark: Option<Mark>,
+    cause: String,
+}
+
+/// The verdicts on all nodes, by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Nodes(pub(crate) BTreeMap<ArcStr, Memory>);
+
+/// What holds for all nodes at one moment.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Setting {
+    /// Whether the API server has only just returned, so that kubelets may not have reached it yet.
+    pub(crate) is_after_outage: bool,
+    pub(crate) is_installation: bool,
+    pub(crate) now: Millis,
+}
+
+impl Memory {
+    /// The next verdict on a node. There is no `last` one when it is first seen.
+    pub(crate) fn judge(last: Option<Self>, node: &Node, setting: Setting) -> Self {
+        let Setting { is_after_outage, is_installation, now } = setting;
+        let last = last.unwrap_or_default();
+        let is_lost = matches!(last.condition, Condition::Lost | Condition::LongLost);
+        let lasted = (now - node.since).abs();
+        let is_joining =
+            last.condition == Condition::Joining || (!is_lost && node.status == Status::New);
+        let (cause, may_return) = match &node.status {
+            Status::Ready if is_lost && lasted < STEADY => return last,
+            Status::Ready => return Self { since: node.since.min(now), ..Self::default() },
+            _ if is_joining => return Self { condition: Condition::Joining, ..Self::default() },
+            _ if is_lost => return last,
+            Status::NotReady(message) => {
+                (format!("its kubelet reports: {message}"), lasted < KUBELET_START)
+            }
+            Status::New | Status::Silent => ("its kubelet has stopped reporting".to_owned(), false),
+        };
+        // A mark that is set after the loss excuses nothing, and neither does one that is taken back.
+        let mark = match node.mark {
+            Mark::Cordon => last.mark.unwrap_or(Mark::Cordon),
+            // A cloud may taint a node a moment after its kubelet has begun to shut down.
+            mark @ (Mark::None | Mark::RemovalTaint) => mark,
+        };
+        let condition = match mark {
+            _ if last.condition == Condition::Ready && (may_return || is_after_outage) => {
+                Condition::Ready
+            }
+            Mark::Cordon | Mark::RemovalTaint => Condition::Leaving,
+            Mark::None if is_installation && lasted > LONG_AGO => Condition::LongLost,
+            Mark::None => Condition::Lost,
+        };
+        Self { condition, since: node.since.min(now), mark: Some(mark), cause }
+    }
+
+    /// Takes over what another hub has told people.
+    pub(crate) fn adopt(&mut self, told: Self) {
+        if self.condition != Condition::Lost || told.condition >= Condition::Lost {
+            *self = told;
+        }
+    }
+
+    /// The same verdict in the form of those on workloads.
+    pub(crate) fn verdict(&self, name: &ArcStr) -> Verdict {
+        let condition = match self.condition {
+            Condition::Lost => super::Condition::Down,
+            Condition::LongLost => super::Condition::Degraded,
+            Condition::Ready | Condition::Joining | Condition::Leaving => {
+                return Verdict { since: self.since, ..Verdict::default() };
+            }
+        };
+        let (cause, node) = (format!("node {name} is lost: {}", self.cause), Some(name.clone()));
+        let evidence = Evidence { cause, node, failing: 1, ..Evidence::default() };
+        Verdict { condition, since: self.since, evidence, ..Verdict::default() }
+    }
+}
+
+impl Nodes {
+    /// Since when a node that is ready has been so.
+    pub(super) fn ready_since(&self, name: &str) -> Millis {
+        self.0.get(name).map_or(Millis::MIN, |node| node.since)
+    }
+
+    pub(super) fn effect_of(&self, name: &str) -> Effect {
+        // Kubernetes takes a minute to delete the pods of a node that has been deleted.
+        let Some(node) = self.0.get(name) else { return Effect::Removed };
+        match (node.condition, node.mark) {
+            (Condition::Ready, None) => Effect::Ready,
+            (Condition::Ready, Some(_)) => Effect::Doubtful,
+            (Condition::Joining, _) => Effect::Joining,
+            (Condition::Leaving, Some(Mark::RemovalTaint)) => Effect::Removed,
+            (Condition::Leaving | Condition::Lost | Condition::LongLost, _) => Effect::Failed,
+        }
+    }
+}

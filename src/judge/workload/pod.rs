@@ -1,0 +1,200 @@
+//! What a pod contributes to the verdict on its workload.
+
+use arcstr::ArcStr;
+
+use super::{
+    MINUTE, Millis, Setting,
+    node::{self, Nodes},
+};
+
+/// A container that has been restarted so often, and ran for less than that, is in a crash loop.
+const LOOP_RESTARTS: u32 = 2;
+const LOOP_RUN: Millis = 10 * MINUTE;
+
+/// kubelet's longest wait before it restarts a container.
+const BACK_OFF: Millis = 5 * MINUTE;
+
+/// After so many restarts a crash loop has lasted for an hour.
+const HOUR_OF_RESTARTS: u32 = 17;
+
+/// How long a container has to come back after any other exit.
+const RESTART: Millis = 30_000;
+
+/// How long kubelet may take to report the result of a probe.
+const REPORT: Millis = 3000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    /// It has to be replaced.
+    Ignored,
+    /// It does not count, and neither does its place.
+    Excused,
+    Serving,
+    Starting,
+    Failing,
+    Blocked,
+}
+
+impl State {
+    pub(super) const fn is_trouble(self) -> bool {
+        matches!(self, Self::Failing | Self::Blocked)
+    }
+}
+
+/// What is kept of a pod.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Pod {
+    pub(crate) name: ArcStr,
+    pub(crate) node: Option<ArcStr>,
+    pub(crate) created: Millis,
+    /// Tells apart the pods of different templates.
+    pub(crate) revision: Option<ArcStr>,
+    /// Whether it has ended, is being deleted, or is about to be.
+    pub(crate) is_ending: bool,
+    /// Until when its owner wants it left out.
+    pub(crate) excused_until: Option<Millis>,
+    /// Whether it is meant to end. It counts as ready once any container has run.
+    pub(crate) may_complete: bool,
+    pub(crate) readiness: Readiness,
+    /// How long its readiness probe needs to find it ready.
+    pub(crate) probe_period: Millis,
+    /// How long kubelet lets it take to start, and how long its annotation does.
+    pub(crate) startup_budget: Millis,
+    pub(crate) startup_grace: Option<Millis>,
+    /// The end of a container that has not been ready since.
+    pub(crate) exit: Option<Exit>,
+    pub(crate) obstacle: Option<Obstacle>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    #[default]
+    Never,
+    Ready {
+        since: Millis,
+    },
+    /// It was ready until then.
+    Lost {
+        since: Millis,
+    },
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Exit {
+    pub(crate) container: ArcStr,
+    pub(crate) code: i32,
+    pub(crate) is_out_of_memory: bool,
+    pub(crate) restarts: u32,
+    pub(crate) at: Millis,
+    /// For how long it had run.
+    pub(crate) run: Millis,
+}
+
+/// What keeps a pod from being ready, besides an exit. The first explains most.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Obstacle {
+    Image(ArcStr),
+    /// A container, and kubelet's message.
+    Configuration(ArcStr, ArcStr),
+    /// A container, and any other reason for which it waits.
+    Waiting(ArcStr, ArcStr),
+    /// The scheduler's message.
+    Unschedulable(ArcStr),
+    /// A container that runs.
+    StartupProbe(ArcStr),
+    ReadinessProbe(ArcStr),
+    Init(ArcStr),
+    /// The type of a condition.
+    Gate(ArcStr),
+}
+
+impl Exit {
+    pub(crate) const fn is_loop(&self) -> bool {
+        self.restarts >= LOOP_RESTARTS && self.run < LOOP_RUN
+    }
+}
+
+impl Pod {
+    /// `None` if it is starting or blocked, according to how long it has waited.
+    pub(super) fn state(&self, setting: Setting<'_>, is_per_node: bool) -> Option<State> {
+        use node::Effect::{Doubtful, Failed, Joining, Ready, Removed};
+        let Setting { nodes, outage_ended, now, .. } = setting;
+        let node = self.node.as_ref().map_or(Ready, |name| nodes.effect_of(name));
+        let node_ready = self.node.as_ref().map_or(Millis::MIN, |name| nodes.ready_since(name));
+        let is_excused = !self.is_ending && self.excused_until.is_some_and(|until| now < until);
+        let state = match (node, self.readiness) {
+            _ if is_excused || (is_per_node && node != Ready) => State::Excused,
+            _ if self.is_ending || node == Removed => State::Ignored,
+            // Its controller tries again elsewhere.
+            (Failed, _) if self.may_complete => State::Ignored,
+            (Failed, _) => State::Failing,
+            _ if self.may_complete && self.is_stuck() => return None,
+            (_, Readiness::Ready { .. }) => State::Serving,
+            (Doubtful, _) => State::Starting,
+            _ if self.may_complete => return None,
+            // It starts with its node.
+            (_, Readiness::Lost { since }) if is_per_node && since <= node_ready => return None,
+            // Controllers exit when they lose the API server, and wait for kubelet to try them again.
+            _ if self.exit.as_ref().zip(outage_ended).is_some_and(|(exit, ended)| {
+                exit.at <= ended && now - ended < BACK_OFF + RESTART
+            }) =>
+            {
+                State::Starting
+            }
+            _ if self.run_in_crash_loop().is_some() => State::Failing,
+            _ if self.exit.as_ref().is_some_and(|exit| now - exit.at < RESTART) => State::Starting,
+            // A kubelet that has been restarted calls pods unready until it has probed them.
+            (_, Readiness::Lost { since })
+                if now - since.max(node_ready) < self.probe_period + REPORT =>
+            {
+                State::Starting
+            }
+            (_, Readiness::Lost { .. }) => State::Failing,
+            (Ready | Joining | Removed, Readiness::Never) => return None,
+        };
+        Some(state)
+    }
+
+    /// Its node, if that has failed.
+    pub(super) fn lost_node(&self, nodes: &Nodes) -> Option<&ArcStr> {
+        self.node.as_ref().filter(|name| nodes.effect_of(name) == node::Effect::Failed)
+    }
+
+    /// Its node, if that has come back and nothing else is known to keep the pod from being ready.
+    pub(super) fn awaited_node(&self, nodes: &Nodes) -> Option<&ArcStr> {
+        let Readiness::Lost { since } = self.readiness else { return None };
+        let is_unexplained = self.exit.is_none() && self.obstacle.is_none();
+        self.node.as_ref().filter(|name| is_unexplained && since <= nodes.ready_since(name))
+    }
+
+    /// For how long its container ran before the last crash of a loop.
+    pub(super) fn run_in_crash_loop(&self) -> Option<Millis> {
+        self.exit.as_ref().filter(|exit| exit.is_loop()).map(|exit| exit.run)
+    }
+
+    /// Whether it waits for something that seldom comes by itself.
+    pub(super) const fn is_stuck(&self) -> bool {
+        matches!(self.obstacle, Some(Obstacle::Image(_) | Obstacle::Configuration(..)))
+    }
+
+    /// Whether it has not begun to run in time.
+    pub(super) fn is_late(&self, allowance: Millis, now: Millis) -> bool {
+        self.readiness == Readiness::Never && now - self.created >= allowance
+    }
+
+    pub(super) fn allowance(&self, grace: Millis) -> Millis {
+        let budget = if self.startup_budget > 0 { self.startup_budget + MINUTE } else { 0 };
+        self.startup_grace.unwrap_or(grace.max(budget))
+    }
+
+    /// Since when it has not served, as far as that is known.
+    pub(super) fn out_since(&self) -> Millis {
+        // Without a readiness probe it is ready between all crashes.
+        let has_looped =
+            self.exit.as_ref().is_some_and(|it| it.is_loop() && it.restarts >= HOUR_OF_RESTARTS);
+        match self.readiness {
+            Readiness::Lost { since } | Readiness::Ready { since } if !has_looped => since,
+            Readiness::Lost { .. } | Readiness::Ready { .. } | Readiness::Never => self.created,
+        }
+    }
+}

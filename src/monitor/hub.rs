@@ -1,0 +1,106 @@
+//! What the Kubernetes hub has found: a verdict on every workload and node.
+//!
+//! Each is an instance of the check table, with the one check [`CHECK`]. That gives it a place in the registry, and
+//! lets it be put into maintenance. Incidents, alerts and metrics read the verdict itself, which says more.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use arcstr::ArcStr;
+
+use crate::{
+    judge::workload::{Condition, Tally, Verdict, node},
+    model::{InstanceId, ServiceName},
+};
+
+/// The source of these instances, and the id of their check.
+pub(crate) const SOURCE: &str = "kubernetes-workloads";
+pub(crate) const CHECK: &str = "available";
+
+/// The verdicts by service, each with the worst first. Workloads of different kinds may have the same name.
+pub(crate) type Reports = BTreeMap<ArcStr, Vec<Report>>;
+
+/// A hub at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Hub {
+    /// `None` until it has judged the cluster.
+    pub(crate) reports: Option<Arc<Reports>>,
+    /// Whether it has long been unable to renew them.
+    pub(crate) is_outdated: bool,
+    pub(crate) role: Role,
+    /// What the API server says when it refuses a watch or the Lease, and the state.
+    pub(crate) refusal: Option<String>,
+    pub(crate) state_refusal: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Standby,
+    Leader,
+    /// It has lost the API server, or cannot judge. It repeats its alerts until another replica leads.
+    LastLeader,
+}
+
+/// What a report is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Subject {
+    pub(crate) id: InstanceId,
+    pub(crate) service: ServiceName,
+    pub(crate) kind: ArcStr,
+    /// Empty for a node.
+    pub(crate) namespace: ArcStr,
+    pub(crate) name: ArcStr,
+    pub(crate) depends_on: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Report {
+    pub(crate) subject: Arc<Subject>,
+    pub(crate) verdict: Verdict,
+    /// `None` for a workload.
+    pub(crate) node: Option<node::Condition>,
+}
+
+impl Hub {
+    /// How the leader's answer at `/-/ready` ends. A replica that has lost the API server looks for it.
+    pub(crate) const LEADS: &str = ", and leads";
+
+    /// Why it cannot work.
+    pub(crate) fn obstacle(&self) -> Option<&str> {
+        self.refusal.as_deref().or(self.state_refusal.as_deref())
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Report> {
+        self.reports.iter().flat_map(|all| all.values().flatten())
+    }
+
+    pub(crate) fn of(&self, service: &str) -> &[Report] {
+        self.reports.as_ref().and_then(|all| all.get(service)).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Report {
+    /// The output of its check.
+    pub(crate) fn output(&self) -> String {
+        let Verdict { condition, evidence, is_recovering, is_scaled_to_zero, pods, .. } =
+            &self.verdict;
+        let Tally { wanted, serving, starting, .. } = *pods;
+        match (condition, self.node) {
+            (Condition::Fine, Some(node)) => format!("the node is {}", node.as_str()),
+            (Condition::Fine, None) if *is_scaled_to_zero => "no pod is wanted".to_owned(),
+            (Condition::Fine, None) if wanted == 0 => "no pod runs".to_owned(),
+            (Condition::Fine, None) if starting > 0 => {
+                format!("{serving} of {wanted} pods serve, {starting} starting")
+            }
+            (Condition::Fine, None) => format!("{serving} of {wanted} pods serve"),
+            (Condition::Degraded | Condition::Down, _) => {
+                let earlier = if *is_recovering { "waiting for it to recover from: " } else { "" };
+                let pods = match &evidence.pods[..] {
+                    [] => String::new(),
+                    names => format!(". Not serving, according to kubelet: {}", names.join(", ")),
+                };
+                format!("{earlier}{}{pods}", evidence.cause)
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The alerts of a hub, and those that an agent leaves to it.
+
+use super::*;
+use crate::{
+    judge::workload::{Condition, Evidence, Verdict, node},
+    monitor::{
+        checks::{Source, discovered},
+        hub::{self, Report, Subject},
+    },
+};
+
+impl Rig {
+    /// Registers an instance with this further metadata.
+    fn register_as(&self, source: &'static str, id: &str, more: &[(&str, &str)]) {
+        let mut registration = discovered(SourceId(source), id, "").registration;
+        let meta = [(discovered::SOURCE, source)].into_iter().chain(more.iter().copied());
+        registration.instance.meta =
+            Arc::new(meta.map(|(key, it)| (key.into(), it.into())).collect());
+        self.world.observed.check_table.put(registration, Source::Config);
+    }
+
+    /// What begins or ends within two seconds of this verdict.
+    async fn after(&self, condition: Condition, node: Option<node::Condition>) -> Vec<String> {
+        let subject = Arc::new(Subject {
+            id: "web".parse().unwrap(),
+            service: "web.shop".parse().unwrap(),
+            kind: "Deployment".into(),
+            namespace: "shop".into(),
+            name: "web".into(),
+            depends_on: None,
+        });
+        let evidence = Evidence { pods: vec!["web-1".into()], ..Evidence::default() };
+        let verdict = Verdict { condition, evidence, ..Verdict::default() };
+        let reports = [("web.shop".into(), vec![Report { subject, verdict, node }])].into();
+        self.world.observed.check_table.change_hub(|hub| hub.reports = Some(Arc::new(reports)));
+        self.observe("web", if condition == Condition::Fine { Outcome::Success } else { FAILS });
+        sleep(Duration::from_secs(2)).await;
+        let line = |alert: &Arc<Alert>| {
+            let labels = alert
+                .labels
+                .iter()
+                .filter(|(name, _)| *name != "job" && *name != "target_namespace");
+            let labels: Vec<_> = labels.map(|(_, value)| value.as_str()).collect();
+            let closed_by = alert.annotations.get("closed_by").map_or("", String::as_str);
+            format!("{}{} {closed_by}", if alert.is_end() { '-' } else { '+' }, labels.join(" "))
+                .trim()
+                .to_owned()
+        };
+        self.sent.take().iter().map(line).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_replaces_the_ticket_of_a_workload() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &[]);
+    rig.register_as(hub::SOURCE, "web", &[]);
+    let ticket = "RollcallWorkloadDegraded shop web.shop warning";
+    let page = "RollcallCheckDown available shop kubernetes web.shop critical";
+    rig.run(async {
+        assert_eq!(rig.after(Condition::Degraded, None).await, [format!("+{ticket}")]);
+        assert_eq!(
+            rig.after(Condition::Down, None).await,
+            [format!("+{page}"), format!("-{ticket} page")]
+        );
+        assert_eq!(rig.after(Condition::Fine, None).await, [format!("-{page}")]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_node_is_a_page_unless_it_was_lost_long_ago() {
+    for (condition, node, severity) in [
+        (Condition::Down, node::Condition::Lost, "critical"),
+        (Condition::Degraded, node::Condition::LongLost, "warning"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let rig = Rig::new(folder.path(), &[]);
+        rig.register_as(hub::SOURCE, "web", &[]);
+        let expected = [format!("+RollcallNodeLost web web.shop {severity}")];
+        rig.run(async { assert_eq!(rig.after(condition, Some(node)).await, expected) }).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
+    let folder = tempfile::tempdir().unwrap();
+    let rig = Rig::new(folder.path(), &[]);
+    rig.register_as("kubernetes-pods", "a", &[(discovered::LEFT_TO_HUB, "web,tcp")]);
+    rig.register_as("kubernetes-pods", "b", &[(discovered::LEFT_TO_HUB, "web")]);
+    rig.run(async {
+        rig.observe("a", FAILS);
+        rig.observe("b", FAILS);
+        assert_eq!(rig.sent_within(2000).await, "+b");
+    })
+    .await;
+}

@@ -1,0 +1,50 @@
+//! Which alerts follow from a hub's verdicts. `alerts/` has rules with the same names and labels.
+
+use super::{
+    alert::{Alert, CHECK_DOWN, NODE_LOST, WORKLOAD_DEGRADED},
+    findings::Findings,
+    rules::Service,
+    template::Template,
+};
+use crate::{
+    judge::workload::{Condition, node},
+    model::clock::Timestamp,
+    monitor::hub::Report,
+};
+
+/// What follows for the workloads or the node of one service, of which the worst comes first.
+pub(super) fn evaluate(
+    template: &Template,
+    reports: &[Report],
+    Service { instances, paged, .. }: Service<'_>,
+    now: Timestamp,
+) -> Findings {
+    let mut findings = Findings { exists: !reports.is_empty(), ..Findings::default() };
+    let mut is_paging = !paged.is_empty();
+    for report in reports {
+        let alert = |name, severity| template.of_report((name, severity), report, now);
+        let (page, ticket) = match report.node {
+            Some(_) => (alert(NODE_LOST, "critical"), alert(NODE_LOST, "warning")),
+            None => (alert(CHECK_DOWN, "critical"), alert(WORKLOAD_DEGRADED, "warning")),
+        };
+        let view = instances.iter().find(|it| it.instance.id == report.subject.id);
+        let is_in_maintenance = view.is_some_and(|it| it.maintenance.is_some());
+        let is_known = |alert: &Alert| findings.firing.iter().any(|it| it.labels == alert.labels);
+        match report.verdict.condition {
+            _ if is_in_maintenance => findings.in_maintenance.extend([page.labels, ticket.labels]),
+            Condition::Down if !is_known(&page) => {
+                findings.replaced.insert(ticket.labels);
+                findings.firing.push(page);
+                is_paging = true;
+            }
+            Condition::Degraded
+                if !is_known(&ticket)
+                    && (!is_paging || report.node == Some(node::Condition::LongLost)) =>
+            {
+                findings.firing.push(ticket);
+            }
+            Condition::Fine | Condition::Degraded | Condition::Down => {}
+        }
+    }
+    findings
+}

@@ -1,0 +1,64 @@
+//! The messages of a hub, and those that an agent leaves to it.
+
+use super::*;
+use crate::judge::workload::{
+    Condition::{self, Degraded, Down},
+    Evidence, Verdict,
+};
+
+impl Rig {
+    /// One pod of the service fails beside so many that serve, for a cause that may name the node `n3`.
+    fn judge(&mut self, service: &'static str, condition: Condition, serving: usize, cause: &str) {
+        let node = cause.contains("n3").then(|| "n3".into());
+        let evidence =
+            Evidence { cause: cause.into(), node, serving, failing: 1, pods: Vec::new() };
+        let verdict = Verdict { condition, since: self.world.now, evidence, ..Verdict::default() };
+        self.world.verdicts.insert(service, verdict);
+    }
+
+    fn recover(&mut self) {
+        self.world.verdicts.values_mut().for_each(|it| *it = Verdict::default());
+    }
+}
+
+#[test]
+fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("mail", Down, 0, "the image is missing");
+    assert_eq!(rig.within(1), ["mail is down"]);
+    rig.is_silent_for(100);
+    rig.judge("mail", Down, 0, "n3 is lost");
+    rig.world.verdicts.get_mut("mail").unwrap().since -= 100_000;
+    rig.judge("n3.node", Down, 0, "n3 is silent");
+    rig.judge("db", Down, 0, "n3 is lost");
+    assert_eq!(rig.within(1), ["n3.node is down, and with it db"]);
+    let cause = ["node n3 is lost, and with it pods of db", "db: n3 is lost", "n3 is silent"];
+    assert_eq!(
+        (rig.last().severity, &rig.last().cause[..]),
+        (Severity::Critical, &cause.map(String::from)[..])
+    );
+    assert_eq!(rig.world.standings["db"].follows, None, "its own page is not withheld");
+    rig.is_silent_for(60);
+    rig.judge("web", Degraded, 2, "n3 is lost");
+    assert_eq!(rig.within(1), ["Update: n3.node is down, and with it db and web"]);
+}
+
+#[test]
+fn a_workload_that_is_degraded_is_a_warning_even_if_no_pod_serves() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("backup", Degraded, 0, "its Job has failed (twice)");
+    assert_eq!(rig.within(1), ["backup fails"]);
+    assert_eq!(rig.last().severity, Severity::Warning);
+    assert_eq!(rig.world.standings["backup"].brief, "backup: its Job has failed (twice)");
+    rig.recover();
+    assert_eq!(rig.within(20), ["Resolved after 2s: backup failed"]);
+}
+
+#[test]
+fn an_agent_says_nothing_of_failures_that_it_leaves_to_the_hub() {
+    let mut rig = Rig::new(World::of(&["web-1", "web-2"]));
+    rig.world.fail_as("web-1", &Failure { is_left_to_hub: true, ..Failure::default() });
+    rig.is_silent_for(60);
+    rig.world.fail("web-2");
+    assert_eq!(rig.within(5), ["web is down"]);
+}

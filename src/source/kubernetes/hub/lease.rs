@@ -1,0 +1,192 @@
+//! The election among the replicas of a hub, on a Lease.
+//!
+//! A Lease counts as expired when it has been seen unchanged for its duration, so no two clocks are compared.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use k8s_openapi::{
+    api::{
+        coordination::v1::{Lease, LeaseSpec},
+        core::v1::Pod,
+    },
+    apimachinery::pkg::apis::meta::v1::MicroTime,
+};
+use kube::{Api, Client, ResourceExt as _, api::PostParams, runtime::watcher};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tracing::{info, warn};
+
+use crate::{
+    model::clock,
+    monitor::hub::{Hub, Role},
+    runtime::metrics::kubernetes::Kubernetes as Metrics,
+    source::{
+        SourceId,
+        kubernetes::{
+            watch::{Cache, Watch},
+            workload::Workload,
+        },
+    },
+};
+
+const DURATION_SECONDS: u16 = 15;
+const RENEW_EVERY: Duration = Duration::from_secs(2);
+
+/// After so long without an answer, a replica does not know who leads.
+const MAX_SILENCE: Duration = Duration::from_secs(10);
+
+/// The longest wait for an answer.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
+
+const REPLICAS: SourceId = SourceId("kubernetes-hubs");
+
+/// What a replica has last heard from the API server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Contact {
+    pub(crate) role: Role,
+    at: Option<Instant>,
+    /// Why it may not use the Lease.
+    pub(crate) refusal: Option<String>,
+}
+
+impl Contact {
+    pub(super) fn is_recent(&self) -> bool {
+        self.at.is_some_and(|at| at.elapsed() < MAX_SILENCE)
+    }
+}
+
+/// One replica's part in the election.
+pub(crate) struct Election {
+    pub(crate) client: Client,
+    /// That of the Lease, and of the replicas' Deployment.
+    pub(crate) name: String,
+    /// The name of this replica's pod.
+    pub(crate) identity: String,
+    /// The port at which replicas answer each other.
+    pub(crate) port: Option<u16>,
+    pub(crate) metrics: Metrics,
+    pub(crate) contact: watch::Sender<Contact>,
+}
+
+/// The version of the Lease, and since when it has been seen.
+type Seen = Option<(Option<String>, Instant)>;
+
+impl Election {
+    /// Campaigns for ever, but takes the Lease only while `is_able`.
+    pub(crate) async fn run(&self, is_able: impl Fn() -> bool) {
+        let address = |pod: &Pod| {
+            let is_twin = Workload::of(pod).name == self.name && pod.name_any() != self.identity;
+            pod.status.as_ref()?.pod_ip.as_ref()?.parse::<IpAddr>().ok().filter(|_| is_twin)
+        };
+        let (twins, of_twins) = Watch::new(REPLICAS, address, &self.metrics);
+        let watching =
+            of_twins.run(&self.client, Api::default_namespaced, watcher::Config::default());
+        tokio::join!(Box::pin(watching), Box::pin(self.campaign(is_able, twins)));
+    }
+
+    async fn campaign(&self, is_able: impl Fn() -> bool, twins: watch::Receiver<Cache<IpAddr>>) {
+        let mut seen = None;
+        loop {
+            let (began, last) = (Instant::now(), self.contact.borrow().clone());
+            let next = match timeout(TIMEOUT, self.attempt(&mut seen, last.role, is_able())).await {
+                Ok(Ok(role)) => Contact { role, at: Some(began), refusal: None },
+                Ok(Err(kube::Error::Api(status))) if status.code == 409 => last.clone(),
+                failure => {
+                    // Its holder has not been able to renew it either.
+                    seen = None;
+                    let refusal = failure.ok().and_then(|it| refusal(&it.err()?));
+                    let role = if last.role == Role::Standby || last.is_recent() {
+                        last.role
+                    } else if self.is_cut_off(&twins).await {
+                        Role::Standby
+                    } else {
+                        Role::LastLeader
+                    };
+                    Contact { role, at: last.at, refusal }
+                }
+            };
+            if next.role != last.role {
+                info!(role = ?next.role, "The role of this hub has changed");
+            }
+            if let Some(error) = next.refusal.as_ref().filter(|_| last.refusal.is_none()) {
+                warn!(error, "Cannot use the hub's Lease");
+            }
+            self.contact.send_replace(next);
+            sleep(RENEW_EVERY).await;
+        }
+    }
+
+    /// Renews the Lease, or takes it if it is free.
+    async fn attempt(&self, seen: &mut Seen, role: Role, is_able: bool) -> kube::Result<Role> {
+        let api = Api::<Lease>::default_namespaced(self.client.clone());
+        let mut lease = api.get(&self.name).await?;
+        let version = lease.resource_version();
+        seen.take_if(|(known, _)| *known != version);
+        let unchanged = seen.get_or_insert((version, Instant::now())).1.elapsed();
+        let spec = lease.spec.get_or_insert_default();
+        let holder = spec.holder_identity.as_deref().unwrap_or_default();
+        let is_own = holder == self.identity;
+        let is_free = holder.is_empty() || unchanged.as_secs() >= DURATION_SECONDS.into();
+        if is_own && !is_able && role != Role::Standby {
+            return Ok(Role::LastLeader);
+        }
+        // One that has been replaced unawares stands by first, and so reads what has been told meanwhile.
+        if !(is_able && (is_own || (is_free && role == Role::Standby))) {
+            return Ok(Role::Standby);
+        }
+        let now = jiff::Timestamp::from_millisecond(clock::now().millis()).ok().map(MicroTime);
+        *spec = LeaseSpec {
+            holder_identity: Some(self.identity.clone()),
+            lease_duration_seconds: Some(DURATION_SECONDS.into()),
+            acquire_time: if is_own { spec.acquire_time.take() } else { now.clone() },
+            renew_time: now,
+            ..LeaseSpec::default()
+        };
+        api.replace(&self.name, &PostParams::default(), &lease).await.map(|_| Role::Leader)
+    }
+
+    /// Lets another replica take over at once.
+    pub(crate) async fn resign(&self) {
+        let api = Api::<Lease>::default_namespaced(self.client.clone());
+        let releasing = async {
+            let mut lease = api.get(&self.name).await?;
+            let holder = lease.spec.as_mut().map(|it| &mut it.holder_identity);
+            if holder.and_then(|it| it.take_if(|it| *it == self.identity)).is_some() {
+                api.replace(&self.name, &PostParams::default(), &lease).await?;
+            }
+            Ok::<_, kube::Error>(())
+        };
+        if !matches!(timeout(TIMEOUT, releasing).await, Ok(Ok(()))) {
+            warn!("Cannot release the hub's Lease; it will expire");
+        }
+    }
+
+    /// Whether only this replica has lost the API server: another says that it leads, or none can be reached. What
+    /// this one went on to queue would be out of date by the time that it arrived.
+    async fn is_cut_off(&self, twins: &watch::Receiver<Cache<IpAddr>>) -> bool {
+        let leads = async |address: IpAddr| {
+            let url = format!("http://{}", SocketAddr::new(address, self.port?));
+            let client = Client::try_from(kube::Config::new(url.parse().ok()?)).ok()?;
+            let request = http::Request::get("/-/ready").body(Vec::new()).ok()?;
+            match timeout(RENEW_EVERY, client.request_text(request)).await.ok()? {
+                Ok(text) => Some(text.trim_end().ends_with(Hub::LEADS)),
+                Err(error) => matches!(error, kube::Error::Api(_)).then_some(false),
+            }
+        };
+        let addresses = twins.borrow().list().filter(|_| self.port.is_some()).unwrap_or_default();
+        let answers = join_all(addresses.iter().map(|it| leads(**it))).await;
+        answers.contains(&Some(true)) || !(answers.is_empty() || answers.contains(&Some(false)))
+    }
+}
+
+/// The API server's message, if it does not have the object or does not allow its use.
+pub(super) fn refusal(error: &kube::Error) -> Option<String> {
+    let kube::Error::Api(status) = error else { return None };
+    matches!(status.code, 403 | 404).then(|| status.message.clone())
+}

@@ -1,0 +1,220 @@
+//! What the hub keeps of a pod.
+
+use arcstr::ArcStr;
+use k8s_openapi::api::core::v1::{
+    self as core, Container, ContainerStateTerminated, ContainerStatus, PodCondition, PodSpec,
+    PodStatus, Probe,
+};
+use kube::ResourceExt as _;
+
+use super::summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis};
+use crate::{
+    judge::{
+        incident::Millis,
+        workload::pod::{Exit, Obstacle, Pod, Readiness},
+    },
+    source::kubernetes::{
+        Config,
+        annotations::{Annotations, Kind},
+        pod::{is_sidecar, may_complete},
+        workload::Workload,
+    },
+};
+
+/// Times that kubelet has taken at the same moment may differ by so much.
+const SAME_MOMENT: Millis = 1000;
+
+/// The period of a pod without a readiness probe, and the default of one.
+const DEFAULT_PERIOD: i32 = 10;
+
+const REVISION_LABELS: [&str; 3] =
+    ["pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash"];
+
+/// A pod, and whose it is.
+#[derive(Debug, PartialEq)]
+pub(super) struct Owned {
+    /// For the pod of a Job, that Job.
+    pub(super) owner: Key,
+    pub(super) is_watched: bool,
+    /// Whether it asks to be watched.
+    pub(super) opts_in: bool,
+    /// Whether it is only kept for its logs.
+    pub(super) has_ended: bool,
+    pub(super) depends_on: Option<String>,
+    pub(super) pod: Pod,
+}
+
+impl Owned {
+    pub(super) fn of(pod: &core::Pod, config: &Config) -> Option<Self> {
+        let namespace = pod.namespace().filter(|it| config.selects(it))?;
+        let (spec, no_status) = (pod.spec.as_ref()?, PodStatus::default());
+        let status = pod.status.as_ref().unwrap_or(&no_status);
+        let annotations = Annotations::read(Kind::Pod, pod.annotations());
+        let (is_watched, opts_in) =
+            (config.watches(annotations.probe), annotations.probe == Some(true));
+        let workload = Workload::of(pod);
+        let job = pod
+            .owner_references()
+            .iter()
+            .find(|it| it.kind == "Job" && it.controller == Some(true));
+        let owner = match job {
+            Some(job) => Key::new(&namespace, &job.name, "Job"),
+            None => Key::new(&namespace, &workload.name, &workload.kind),
+        };
+        let has_ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
+        let is_disrupted =
+            condition(status, "DisruptionTarget").is_some_and(|it| it.status == "True");
+        let may_complete = may_complete(spec) && !(workload.is_bare_pod() && opts_in);
+        let readiness = if may_complete { first_run(status) } else { readiness(status) };
+        let maintenance = annotations.maintenance_until.map(jiff::Timestamp::as_millisecond);
+        let longest = |of: fn(&Container) -> Option<i64>| containers(spec).filter_map(of).max();
+        let revision = REVISION_LABELS.iter().find_map(|it| pod.labels().get(*it));
+        let summary = Pod {
+            name: bounded(&pod.name_any(), MAX_NAME),
+            node: spec.node_name.as_deref().map(|it| bounded(it, MAX_NAME)),
+            created: millis(pod.metadata.creation_timestamp.as_ref()).unwrap_or_default(),
+            revision: revision.map(|it| bounded(it, MAX_NAME)),
+            is_ending: has_ended || is_disrupted || pod.metadata.deletion_timestamp.is_some(),
+            excused_until: if is_watched { maintenance } else { Some(Millis::MAX) },
+            may_complete,
+            readiness,
+            probe_period: longest(probe_period).unwrap_or(DEFAULT_PERIOD.into()) * 1000,
+            startup_budget: longest(startup_budget).unwrap_or(0) * 1000,
+            startup_grace: annotations.startup_grace.and_then(|it| it.as_millis().try_into().ok()),
+            exit: exit(spec, status, readiness),
+            obstacle: obstacle(spec, status),
+        };
+        let depends_on = annotations.depends_on(&namespace);
+        Some(Self { owner, is_watched, opts_in, has_ended, depends_on, pod: summary })
+    }
+}
+
+fn condition<'a>(status: &'a PodStatus, name: &str) -> Option<&'a PodCondition> {
+    status.conditions.iter().flatten().find(|it| it.type_ == name)
+}
+
+fn containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {
+    spec.init_containers.iter().flatten().chain(&spec.containers)
+}
+
+/// Whether a container has to end before the others start.
+fn is_init(spec: &PodSpec, name: &str) -> bool {
+    spec.init_containers.iter().flatten().any(|it| it.name == name && !is_sidecar(it))
+}
+
+fn statuses(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
+    [&status.init_container_statuses, &status.container_statuses].into_iter().flatten().flatten()
+}
+
+fn readiness(status: &PodStatus) -> Readiness {
+    let Some(ready) = condition(status, "Ready") else { return Readiness::Never };
+    let since = millis(ready.last_transition_time.as_ref()).unwrap_or_default();
+    match millis(status.start_time.as_ref()) {
+        _ if ready.status == "True" => Readiness::Ready { since },
+        // kubelet first says that a pod is not ready when it takes the pod on.
+        Some(started) if since > started + SAME_MOMENT => Readiness::Lost { since },
+        Some(_) | None => Readiness::Never,
+    }
+}
+
+/// A pod that is meant to end is not ready while it works through its containers.
+fn first_run(status: &PodStatus) -> Readiness {
+    let mut both = statuses(status).flat_map(|it| [&it.state, &it.last_state]).flatten();
+    let has_run = both.any(|it| it.running.is_some() || it.terminated.is_some());
+    let since = millis(status.start_time.as_ref()).unwrap_or_default();
+    if has_run { Readiness::Ready { since } } else { Readiness::Never }
+}
+
+fn times(probe: &Probe, count: Option<i32>, default: i32) -> i64 {
+    let product = i64::from(probe.period_seconds.unwrap_or(DEFAULT_PERIOD))
+        * i64::from(count.unwrap_or(default));
+    product.clamp(0, i32::MAX.into())
+}
+
+/// In seconds. After a restart of kubelet, a container may have to pass both probes.
+fn probe_period(container: &Container) -> Option<i64> {
+    let both = [&container.startup_probe, &container.readiness_probe].into_iter().flatten();
+    both.map(|it| times(it, it.success_threshold, 1)).reduce(|one, other| one + other)
+}
+
+/// In seconds.
+fn startup_budget(container: &Container) -> Option<i64> {
+    let delay = |probe: &Probe| i64::from(probe.initial_delay_seconds.unwrap_or(0));
+    let startup = container.startup_probe.as_ref();
+    let startup = startup.map(|it| delay(it) + times(it, it.failure_threshold, 3));
+    startup.max(container.readiness_probe.as_ref().map(delay))
+}
+
+/// The exit that explains most.
+fn exit(spec: &PodSpec, status: &PodStatus, readiness: Readiness) -> Option<Exit> {
+    let exits = statuses(status).filter(|it| !it.ready).filter_map(|container| {
+        let state = container.state.as_ref()?;
+        let started = state.running.as_ref().and_then(|it| millis(it.started_at.as_ref()));
+        let was_ready_since = match (readiness, started) {
+            (Readiness::Lost { since }, Some(started)) => since > started + SAME_MOMENT,
+            _ => false,
+        };
+        let last = state
+            .terminated
+            .as_ref()
+            .or(container.last_state.as_ref().and_then(|it| it.terminated.as_ref()))?;
+        let has_completed =
+            last.exit_code == 0 && (may_complete(spec) || is_init(spec, &container.name));
+        (!was_ready_since && !has_completed).then(|| exit_of(container, last))
+    });
+    exits.max_by_key(|it| (it.is_loop(), it.is_out_of_memory, it.at))
+}
+
+fn exit_of(container: &ContainerStatus, end: &ContainerStateTerminated) -> Exit {
+    let at = millis(end.finished_at.as_ref()).unwrap_or_default();
+    // A container that could not be started has no beginning, or one in 1970.
+    let started = millis(end.started_at.as_ref()).filter(|it| *it > 0).unwrap_or(at);
+    Exit {
+        container: bounded(&container.name, MAX_NAME),
+        code: end.exit_code,
+        is_out_of_memory: end.reason.as_deref() == Some("OOMKilled"),
+        restarts: container.restart_count.try_into().unwrap_or(0),
+        at,
+        run: (at - started).max(0),
+    }
+}
+
+/// The obstacle that explains most.
+fn obstacle(spec: &PodSpec, status: &PodStatus) -> Option<Obstacle> {
+    let is_false = |name: &str| condition(status, name).is_none_or(|it| it.status != "True");
+    let unscheduled = condition(status, "PodScheduled").filter(|it| it.status == "False");
+    let unscheduled = unscheduled.map(|it| Obstacle::Unschedulable(message(it.message.as_ref())));
+    let gates = spec.readiness_gates.iter().flatten().filter(|it| is_false(&it.condition_type));
+    let gates = gates.map(|it| Obstacle::Gate(bounded(&it.condition_type, MAX_NAME)));
+    let unready = statuses(status).filter(|it| !it.ready);
+    unready.filter_map(|it| obstacle_of(spec, it)).chain(unscheduled).chain(gates).min()
+}
+
+fn obstacle_of(spec: &PodSpec, status: &ContainerStatus) -> Option<Obstacle> {
+    let (state, name) = (status.state.as_ref()?, bounded(&status.name, MAX_NAME));
+    let container = containers(spec).find(|it| it.name == status.name)?;
+    let Some(waiting) = &state.waiting else {
+        state.running.as_ref()?;
+        return match (&container.startup_probe, &container.readiness_probe) {
+            _ if is_init(spec, &status.name) => Some(Obstacle::Init(name)),
+            (Some(_), _) if status.started != Some(true) => Some(Obstacle::StartupProbe(name)),
+            (_, Some(_)) => Some(Obstacle::ReadinessProbe(name)),
+            (_, None) => None,
+        };
+    };
+    Some(match waiting.reason.as_deref()? {
+        "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
+            Obstacle::Image(bounded(container.image.as_deref().unwrap_or(&status.image), MAX_NAME))
+        }
+        "CreateContainerConfigError" => {
+            Obstacle::Configuration(name, message(waiting.message.as_ref()))
+        }
+        // The exit says more, or the container that it waits for.
+        "CrashLoopBackOff" | "PodInitializing" => return None,
+        reason => Obstacle::Waiting(name, bounded(reason, MAX_NAME)),
+    })
+}
+
+fn message(text: Option<&String>) -> ArcStr {
+    bounded(text.map_or("no reason is given", String::as_str), MAX_MESSAGE)
+}

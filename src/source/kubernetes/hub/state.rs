@@ -1,0 +1,166 @@
+//! What the leader has told people, in a `ConfigMap`, so that its successor neither repeats nor forgets it.
+//!
+//! It is a gzipped JSON object with a `version`: a new field needs a default.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Read as _},
+    sync::Arc,
+};
+
+use flate2::{Compression, read::GzDecoder, write::GzEncoder};
+use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
+use kube::{Api, Client, api::PostParams};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::timeout;
+use tracing::{error, warn};
+
+use super::{
+    Verdicts,
+    lease::{self, TIMEOUT},
+};
+use crate::{judge::incident::History, runtime::tasks::blocking};
+
+const KEY: &str = "state.json.gz";
+const VERSION: u32 = 1;
+
+/// Most bytes of it. A `ConfigMap` holds 1 MiB.
+const MAX_SIZE: usize = 1000 << 10;
+
+/// Most bytes that are unpacked.
+const MAX_UNPACKED: u64 = 256 << 20;
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct State {
+    version: u32,
+    pub(crate) verdicts: Verdicts,
+    pub(crate) incidents: Arc<History>,
+    /// The files of the receivers in the data directory, by name.
+    pub(crate) files: BTreeMap<String, Value>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Api(#[from] kube::Error),
+    #[error("the API server does not answer")]
+    Timeout,
+    #[error("another replica has written it since")]
+    Overtaken,
+}
+
+impl Error {
+    /// The API server's message, if it lacks the `ConfigMap` or does not allow its use.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        if let Self::Api(error) = self { lease::refusal(error) } else { None }
+    }
+}
+
+/// The `ConfigMap`, as it was last read or written.
+pub(crate) struct Store {
+    api: Api<ConfigMap>,
+    name: String,
+    last: ConfigMap,
+}
+
+impl State {
+    pub(crate) const fn new(
+        verdicts: Verdicts,
+        incidents: Arc<History>,
+        files: BTreeMap<String, Value>,
+    ) -> Self {
+        Self { version: VERSION, verdicts, incidents, files }
+    }
+
+    /// Leaves out what matters least until it fits.
+    pub(super) fn pack(mut self, most: usize) -> Vec<u8> {
+        let mut savings =
+            [Self::drop_past, Self::drop_tickets, Self::drop_messages, Self::drop_all].into_iter();
+        loop {
+            let mut packed = io::BufWriter::new(GzEncoder::new(Vec::new(), Compression::default()));
+            serde_json::to_writer(&mut packed, &self).expect("it is JSON");
+            let packed =
+                packed.into_inner().ok().and_then(|it| it.finish().ok()).unwrap_or_default();
+            match savings.next() {
+                Some(save) if packed.len() > most => save(&mut self),
+                Some(_) | None => return packed,
+            }
+        }
+    }
+
+    fn drop_past(&mut self) {
+        Arc::make_mut(&mut self.incidents).forget_closed();
+    }
+
+    fn drop_tickets(&mut self) {
+        self.verdicts.drop_tickets();
+        for alerts in self.files.values_mut().filter_map(Value::as_array_mut) {
+            alerts.retain(|alert| alert["labels"]["severity"] == "critical");
+        }
+    }
+
+    fn drop_messages(&mut self) {
+        warn!("The hub's state is too large; a successor will repeat the open messages");
+        self.incidents = Arc::default();
+        self.files.retain(|_, file| file.is_array());
+    }
+
+    fn drop_all(&mut self) {
+        *self = Self { version: VERSION, ..Self::default() };
+    }
+
+    pub(super) fn unpack(packed: &[u8]) -> io::Result<Self> {
+        let json = io::BufReader::new(GzDecoder::new(packed).take(MAX_UNPACKED));
+        let state: Self = serde_json::from_reader(json)?;
+        if state.version != VERSION {
+            let text = format!("it has version {}; this release reads {VERSION}", state.version);
+            return Err(io::Error::other(text));
+        }
+        Ok(state)
+    }
+}
+
+impl Store {
+    pub(crate) fn new(client: Client, hub: &str) -> Self {
+        let (api, name) = (Api::default_namespaced(client), format!("{hub}-state"));
+        Self { api, name, last: ConfigMap::default() }
+    }
+
+    /// `None` if no hub has written it yet. One that cannot be used reads as empty, so that all outages page again.
+    pub(crate) async fn read(&mut self) -> Result<Option<State>, Error> {
+        let found = self.get().await?;
+        let is_known = found.binary_data == self.last.binary_data;
+        self.last = found;
+        let packed = self.last.binary_data.as_ref().and_then(|it| it.get(KEY)).cloned();
+        let Some(ByteString(packed)) = packed else { return Ok(None) };
+        let state = blocking(move || State::unpack(&packed)).await;
+        if let (false, Err(error)) = (is_known, &state) {
+            error!(name = self.name, %error, "Cannot use the state of the last hub");
+        }
+        Ok(Some(state.unwrap_or_default()))
+    }
+
+    /// Replaces what was last read or written, and nothing newer.
+    pub(crate) async fn write(&mut self, state: State) -> Result<(), Error> {
+        let packed = ByteString(blocking(move || state.pack(MAX_SIZE)).await);
+        let data = Some(BTreeMap::from([(KEY.to_owned(), packed)]));
+        let new = ConfigMap { binary_data: data, ..self.last.clone() };
+        let params = PostParams::default();
+        match timeout(TIMEOUT, self.api.replace(&self.name, &params, &new)).await {
+            Ok(Ok(stored)) => self.last = stored,
+            // Helm may have changed a label, or a write may have succeeded unseen. The caller knows whether it leads.
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
+                self.last = self.get().await?;
+                return Err(Error::Overtaken);
+            }
+            Ok(Err(error)) => return Err(error.into()),
+            Err(_) => return Err(Error::Timeout),
+        }
+        Ok(())
+    }
+
+    async fn get(&self) -> Result<ConfigMap, Error> {
+        Ok(timeout(TIMEOUT, self.api.get(&self.name)).await.map_err(|_| Error::Timeout)??)
+    }
+}

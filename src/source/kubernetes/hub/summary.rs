@@ -1,0 +1,200 @@
+//! What the hub keeps of controllers and nodes. All text from the API server is cut, and put on one line.
+
+use arcstr::ArcStr;
+use k8s_openapi::{
+    api::{
+        apps::v1::{DaemonSet, Deployment, StatefulSet},
+        batch::v1::Job,
+        core::v1::{self as core, PodTemplateSpec},
+    },
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
+};
+
+use crate::{
+    judge::{
+        incident::Millis,
+        workload::{
+            Controller, Kind, Run,
+            node::{Mark, Node, Status},
+        },
+    },
+    source::kubernetes::{
+        Config,
+        annotations::{self, Annotations},
+    },
+};
+
+/// Most bytes of a name, which is also Kubernetes' limit, of a kind, and of a message.
+pub(super) const MAX_NAME: usize = 253;
+const MAX_KIND: usize = 63;
+pub(super) const MAX_MESSAGE: usize = 300;
+
+/// A node that is not ready since it was younger than this has never been.
+const JOINING: Millis = 10_000;
+
+/// The taints by which the usual autoscalers and clouds announce that a node goes.
+const REMOVAL_TAINTS: [&str; 5] = [
+    "ToBeDeletedByClusterAutoscaler",
+    "karpenter.sh/disrupted",
+    "karpenter.sh/disruption",
+    "cloud.google.com/impending-node-termination",
+    "aws-node-termination-handler/spot-itn",
+];
+
+/// Names a workload.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) namespace: ArcStr,
+    pub(super) name: ArcStr,
+    pub(super) kind: ArcStr,
+}
+
+impl Key {
+    pub(super) fn new(namespace: &str, name: &str, kind: &str) -> Self {
+        Self {
+            namespace: bounded(namespace, MAX_KIND),
+            name: bounded(name, MAX_NAME),
+            kind: bounded(kind, MAX_KIND),
+        }
+    }
+}
+
+/// A Deployment, a `StatefulSet`, a `DaemonSet` or a Job.
+#[derive(Debug, PartialEq)]
+pub(super) struct Owner {
+    pub(super) key: Key,
+    /// The workload that it is, or that it is a run of.
+    pub(super) workload: Key,
+    pub(super) is_watched: bool,
+    pub(super) depends_on: Option<String>,
+    pub(super) controller: Controller,
+}
+
+impl Owner {
+    fn new(
+        kind: &str,
+        meta: &ObjectMeta,
+        template: &PodTemplateSpec,
+        config: &Config,
+    ) -> Option<Self> {
+        let namespace = meta.namespace.as_deref().filter(|it| config.selects(it))?;
+        let read = |meta: Option<&ObjectMeta>| {
+            let all = meta.and_then(|it| it.annotations.as_ref());
+            all.map(|it| Annotations::read(annotations::Kind::Pod, it)).unwrap_or_default()
+        };
+        let (own, of_pods) = (read(Some(meta)), read(template.metadata.as_ref()));
+        let key = Key::new(namespace, meta.name.as_deref()?, kind);
+        Some(Self {
+            workload: key.clone(),
+            key,
+            is_watched: own.probe != Some(false) && config.watches(of_pods.probe),
+            depends_on: of_pods.depends_on(namespace),
+            controller: Controller {
+                created: millis(meta.creation_timestamp.as_ref()).unwrap_or_default(),
+                is_deleted: meta.deletion_timestamp.is_some(),
+                ..Controller::default()
+            },
+        })
+    }
+
+    fn wanting(mut self, replicas: i32, config: &Config) -> Self {
+        // The hub cannot tell whether a pod is missing or has other labels.
+        let sees_all = config.label_selector.is_empty();
+        self.controller.wanted = sees_all.then(|| replicas.try_into().unwrap_or(0));
+        self
+    }
+
+    pub(super) fn of_deployment(it: &Deployment, config: &Config) -> Option<Self> {
+        let spec = it.spec.as_ref()?;
+        let mut owner = Self::new("Deployment", &it.metadata, &spec.template, config)?;
+        for condition in it.status.iter().flat_map(|it| it.conditions.iter().flatten()) {
+            let controller = &mut owner.controller;
+            controller.is_past_deadline |=
+                condition.reason.as_deref() == Some("ProgressDeadlineExceeded");
+            if condition.type_ == "ReplicaFailure" && condition.status == "True" {
+                let since = millis(condition.last_transition_time.as_ref()).unwrap_or_default();
+                let message =
+                    bounded(condition.message.as_deref().unwrap_or_default(), MAX_MESSAGE);
+                controller.replica_failure = Some((since, message));
+            }
+        }
+        Some(owner.wanting(spec.replicas.unwrap_or(1), config))
+    }
+
+    pub(super) fn of_stateful_set(it: &StatefulSet, config: &Config) -> Option<Self> {
+        let spec = it.spec.as_ref()?;
+        let owner = Self::new("StatefulSet", &it.metadata, &spec.template, config)?;
+        Some(owner.wanting(spec.replicas.unwrap_or(1), config))
+    }
+
+    pub(super) fn of_daemon_set(it: &DaemonSet, config: &Config) -> Option<Self> {
+        let mut owner = Self::new("DaemonSet", &it.metadata, &it.spec.as_ref()?.template, config)?;
+        owner.controller.kind = Kind::PerNode;
+        Some(owner.wanting(it.status.as_ref().map_or(0, |it| it.desired_number_scheduled), config))
+    }
+
+    pub(super) fn of_job(it: &Job, config: &Config) -> Option<Self> {
+        let mut owner = Self::new("Job", &it.metadata, &it.spec.as_ref()?.template, config)?;
+        owner.controller.kind = Kind::Job;
+        let mut owners = it.metadata.owner_references.iter().flatten();
+        if let Some(schedule) = owners.find(|it| it.kind == "CronJob") {
+            owner.workload = Key::new(&owner.key.namespace, &schedule.name, "CronJob");
+            // That one of its Jobs is being deleted says nothing about it.
+            (owner.controller.kind, owner.controller.is_deleted) = (Kind::CronJob, false);
+        }
+        let mut conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
+        let end = conditions
+            .find(|it| it.status == "True" && ["Complete", "Failed"].contains(&&*it.type_));
+        owner.controller.run = end.map(|end| {
+            let why = end.message.as_ref().or(end.reason.as_ref()).unwrap_or(&end.type_);
+            Run {
+                name: owner.key.name.clone(),
+                ended: millis(end.last_transition_time.as_ref()).unwrap_or_default(),
+                failure: (end.type_ == "Failed").then(|| bounded(why, MAX_MESSAGE)),
+            }
+        });
+        Some(owner)
+    }
+}
+
+/// A node with its name.
+pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<(ArcStr, Node)> {
+    let created = millis(it.metadata.creation_timestamp.as_ref()).unwrap_or_default();
+    let mut conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
+    let ready = conditions.find(|it| it.type_ == "Ready");
+    let since = ready.and_then(|it| millis(it.last_transition_time.as_ref())).unwrap_or(created);
+    let status = match ready {
+        Some(ready) if ready.status == "True" => Status::Ready,
+        Some(ready) if ready.reason.as_deref() == Some("NodeStatusNeverUpdated") => Status::New,
+        Some(ready) if ready.status == "Unknown" => Status::Silent,
+        Some(ready) if since > created + JOINING => {
+            Status::NotReady(bounded(ready.message.as_deref().unwrap_or("not ready"), MAX_MESSAGE))
+        }
+        Some(_) | None => Status::New,
+    };
+    let mut taints = it.spec.iter().flat_map(|it| it.taints.iter().flatten());
+    let is_cordoned = it.spec.as_ref().is_some_and(|it| it.unschedulable == Some(true));
+    let mark = if taints
+        .any(|it| REMOVAL_TAINTS.contains(&&*it.key) || removal_taints.contains(&it.key))
+    {
+        Mark::RemovalTaint
+    } else if is_cordoned || it.metadata.deletion_timestamp.is_some() {
+        Mark::Cordon
+    } else {
+        Mark::None
+    };
+    Some((bounded(it.metadata.name.as_deref()?, MAX_NAME), Node { status, since, mark }))
+}
+
+pub(super) fn millis(time: Option<&Time>) -> Option<Millis> {
+    time.map(|it| it.0.as_millisecond())
+}
+
+/// At most so many bytes of a text, on one line.
+pub(super) fn bounded(text: &str, most: usize) -> ArcStr {
+    let is_cut = text.len() > most;
+    let room = if is_cut { most - '…'.len_utf8() } else { most };
+    let kept = text.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room);
+    let kept = kept.map(|(_, c)| if c.is_control() { ' ' } else { c });
+    kept.chain(is_cut.then_some('…')).collect::<String>().into()
+}
