@@ -280,7 +280,12 @@ def measure_cost(
     binary: str, seconds: int
 ) -> tuple[dict[str, Cost], Counter[str], Counter[str]]:
     """The cost of each prober, and the agent's requests at its start and in the steady state."""
-    lab.helm("install", "--create-namespace", nodeSelector={"kubernetes.io/os": "none"})
+    lab.helm(
+        "install",
+        "--create-namespace",
+        nodeSelector={"kubernetes.io/os": "none"},
+        hub={"enabled": False},
+    )
     create_pod_objects()
     with ExitStack() as stack:
         start_targets(stack)
@@ -335,7 +340,7 @@ def time_removal(pod: Json) -> float:
 def measure_removal(rounds: int) -> dict[str, list[float]]:
     """One pod fails at a time, a different one in each round, so that none flaps."""
     api("DELETE", path("nodes", name=NODE))
-    lab.helm("upgrade", readinessGate={"enabled": True})
+    lab.helm("upgrade", readinessGate={"enabled": True}, hub={"enabled": False})
     lab.await_rollout("daemonset", "rollcall", "rollcall")
     lab.create_namespace("removal")
 

@@ -150,7 +150,7 @@ if for_stage live etcd consul; then
     step tests/live/clients/install.sh "$clients" "$venv/bin/python"
 fi
 ! for_stage browser || step tests/browser/run.sh --install
-! for_stage kubernetes package || step tests/kubernetes/run.sh --install
+! for_stage kubernetes hub hub-scenes package || step tests/kubernetes/run.sh --install
 if for_stage package; then
     step from_conda kubernetes-helm
     [[ ${PACKAGE_BINARY-} ]] || step musl_target

@@ -42,10 +42,12 @@ browser     default  80    the web page in Chromium
 messages    default  40    messages for people: Alertmanager's templates, and the daemon's formats
 manual      default  50    the examples, first commands and links of the manual
 demo        default  20    deploy/demo
+hub         default  100   the Kubernetes hub: the notifications for workloads that fail in the usual ways
 crash       default  40    kills, power cuts, failing and full disks
 systemd     default  30    the unit, under a systemd in a container
 compat      default  20    what earlier releases offered and stored
 faults      release  all   long rounds of kills, power cuts and faults in a cluster
+hub-scenes  release  all   the hub through lost nodes, fail-over and an upgrade, with direct alerts and without
 image       release  all   the container image, with an optimised build
 cost        release  all   instructions and system calls of a probe
 package     release  all   the files of a release, each installed and run
@@ -137,6 +139,10 @@ stage_rules() { alerts/check.sh; }
 stage_dashboards() { python3 dashboards/check.py; }
 
 stage_kubernetes() { tests/kubernetes/run.sh "$binary"; }
+
+stage_hub() { tests/kubernetes/hub.sh "$binary"; }
+
+stage_hub-scenes() { tests/kubernetes/hub.sh "$binary" --all; }
 
 stage_drill() {
     needs_namespace

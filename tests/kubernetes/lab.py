@@ -29,13 +29,16 @@ API = f"https://{ADDRESS}:6443"
 IMAGE = {"repository": "localhost/rollcall", "tag": "test"}
 
 GROUPS = {
+    "cronjobs": "apis/batch/v1",
     "daemonsets": "apis/apps/v1",
     "deployments": "apis/apps/v1",
     "endpointslices": "apis/discovery.k8s.io/v1",
     "gateways": "apis/gateway.networking.k8s.io/v1",
     "httproutes": "apis/gateway.networking.k8s.io/v1",
     "ingresses": "apis/networking.k8s.io/v1",
+    "jobs": "apis/batch/v1",
     "leases": "apis/coordination.k8s.io/v1",
+    "statefulsets": "apis/apps/v1",
 }
 
 AS_ADMIN = ssl.create_default_context(cafile=RUN / "pki/ca.crt")

@@ -1,9 +1,11 @@
 """Prometheus and Alertmanager with the shipped rules and routing, and the receivers of alerts."""
 
 import json
+import shutil
 import threading
 import time
 from contextlib import contextmanager
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlencode
 
@@ -24,8 +26,6 @@ from lab import (
 
 URL = "http://127.0.0.1:9090"
 ALERTMANAGER = "127.0.0.1:9093"
-# Where the receivers of alerts/alertmanager.yml point.
-RECEIVERS = ("127.0.0.1", 9099)
 
 # The usual job for pods with prometheus.io annotations, which knows nothing of rollcall.
 ANNOTATED_PODS = """
@@ -44,11 +44,14 @@ relabel_configs:
 
 # The receiver and the labels of every firing alert that Alertmanager has sent.
 notifications = []
+# Every message of an Alertmanager, with the time of its arrival and the namespace of its release.
+messages = []
 
 
 class Receiver(BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        messages.append(message | {"at": time.time(), "release": self.server.release})
         firing = [
             alert["labels"]
             for alert in message["alerts"]
@@ -78,43 +81,50 @@ def write_rules():
 
 
 @contextmanager
-def running():
+def running(namespace="rollcall", shift=0):
+    """For the release in this namespace. Those of a second one listen at ports that are `shift` higher."""
+    web, routing, receiving = 9090 + shift, 9093 + shift, 9099 + shift
     discovery = {
         "role": "pod",
         "kubeconfig_file": str(RUN / "pki/admin.conf"),
-        "namespaces": {"names": ["rollcall"]},
+        "namespaces": {"names": [namespace]},
     }
+    targets = [{"targets": [f"127.0.0.1:{routing}"]}]
     config = {
         "global": {"scrape_interval": "2s", "evaluation_interval": "3s"},
         "rule_files": [str(write_rules())],
-        "alerting": {
-            "alertmanagers": [{"static_configs": [{"targets": [ALERTMANAGER]}]}]
-        },
+        "alerting": {"alertmanagers": [{"static_configs": targets}]},
         "scrape_configs": [
             yaml.safe_load(ANNOTATED_PODS) | {"kubernetes_sd_configs": [discovery]}
         ],
     }
     prometheus = [
         PROMETHEUS,
-        f"--config.file={write_yaml('prometheus.yml', config)}",
-        f"--storage.tsdb.path={WORK}/prometheus",
-        f"--web.listen-address={URL.removeprefix('http://')}",
+        f"--config.file={write_yaml(f'{namespace}/prometheus.yml', config)}",
+        f"--storage.tsdb.path={WORK}/{namespace}/prometheus",
+        f"--web.listen-address=127.0.0.1:{web}",
     ]
+    shipped, routes = ROOT / "alerts", WORK / namespace / "alertmanager.yml"
+    text = (shipped / "alertmanager.yml").read_text()
+    routes.write_text(text.replace("127.0.0.1:9099", f"127.0.0.1:{receiving}"))
+    shutil.copy(shipped / "alertmanager.tmpl", routes.parent)
     alertmanager = [
         "prometheus-alertmanager",
-        f"--config.file={ROOT}/alerts/alertmanager.yml",
-        f"--storage.path={WORK}/alertmanager",
-        f"--web.listen-address={ALERTMANAGER}",
+        f"--config.file={routes}",
+        f"--storage.path={WORK}/{namespace}/alertmanager",
+        f"--web.listen-address=:{routing}",
         "--cluster.listen-address=",
     ]
     with (
-        ThreadingHTTPServer(RECEIVERS, Receiver) as receivers,
-        background("prometheus", *prometheus),
-        background("alertmanager", *alertmanager),
+        ThreadingHTTPServer(("127.0.0.1", receiving), Receiver) as receivers,
+        background(f"{namespace}/prometheus", *prometheus),
+        background(f"{namespace}/alertmanager", *alertmanager),
     ):
+        receivers.release = namespace
         threading.Thread(target=receivers.serve_forever, daemon=True).start()
-        until("Prometheus", lambda: status_of(f"{URL}/-/ready"), 200)
-        until("Alertmanager", lambda: status_of(f"http://{ALERTMANAGER}/-/ready"), 200)
+        for port in web, routing:
+            ready = partial(status_of, f"http://127.0.0.1:{port}/-/ready")
+            until("Prometheus and Alertmanager", ready, 200)
         yield
         receivers.shutdown()
 

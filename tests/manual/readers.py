@@ -72,7 +72,7 @@ def helm(folder, text):
     """Also validates the configurations that the chart makes of the values."""
     (folder / "values.yaml").write_text(text)
     objects = yaml.safe_load_all(run(folder, "helm", "template", CHART, "--values=values.yaml"))
-    maps = [one["data"] for one in objects if one and one["kind"] == "ConfigMap"]
+    maps = [one.get("data", {}) for one in objects if one and one["kind"] == "ConfigMap"]
     configurations = [data["rollcall.yml"] for data in maps if "rollcall.yml" in data]
     assert configurations, "the chart makes no rollcall.yml"
     for configuration in configurations:

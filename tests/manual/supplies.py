@@ -65,6 +65,8 @@ def make(folder, key, path):
         path.write_text('[{"targets": ["127.0.0.1:8080"]}]')
     elif key == "modules_file":
         path.write_text("modules: { http_2xx: { prober: http }, tcp_connect: { prober: tcp } }")
+    elif key == "url_file":
+        path.write_text("https://hooks.example.org/secret\n")
     elif key == "args":
         path.write_text("#!/bin/sh\n")
         path.chmod(0o700)

@@ -1,0 +1,185 @@
+"""The hub's scenes that concern whole nodes, the hub itself or the API server. They run one after the other."""
+
+import time
+from contextlib import contextmanager
+
+import told
+from hub_workloads import deploy, paged, remove, serving
+from lab import CLUSTER, api, await_rollout, call, expect, items, path, run, until
+from told import DIRECT, NODE, PAGE, TICKET
+from workloads import fail, mend, name_of, ready_pods
+
+HUBS = "app.kubernetes.io/name=rollcall-hub"
+
+
+def node_status(name):
+    conditions = api("GET", path("nodes", name=name))["status"]["conditions"]
+    return next(it["status"] for it in conditions if it["type"] == "Ready")
+
+
+def link(node, state):
+    run(CLUSTER, "exec", node, "ip", "link", "set", "eth0", state)
+
+
+@contextmanager
+def cut(node):
+    routes = run(CLUSTER, "exec", node, "ip", "route", "show", "dev", "eth0")
+    link(node, "down")
+    try:
+        until(f"{node}'s condition", lambda: node_status(node), "Unknown", 90)
+        yield
+    finally:
+        link(node, "up")
+        for route in routes.splitlines():
+            words = "ip", "route", "replace", *route.split(), "dev", "eth0"
+            run(CLUSTER, "exec", node, *words)
+
+
+def await_node(node):
+    until(f"{node}", lambda: call("GET", path("nodes", name=node))[0], 200)
+    until(f"{node}'s condition", lambda: node_status(node), "True", 90)
+    for release in told.releases:
+        await_rollout("daemonset", release, "rollcall")
+
+
+def on(node):
+    """Asks for a node, but takes another."""
+    term = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    wish = {"weight": 100, "preference": {"matchExpressions": [term]}}
+    wishes = {"preferredDuringSchedulingIgnoredDuringExecution": [wish]}
+    return {"affinity": {"nodeAffinity": wishes}, "topologySpreadConstraints": []}
+
+
+def drain(node):
+    options = "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=120s"
+    run("kubectl", "drain", node, *options)
+
+
+def kubelet_restart():
+    """kubelet is restarted under a single replica"""
+    probe = {"exec": {"command": ["true"]}}
+    (pod,) = serving("kubelet-restart", spec=on("node3"), readinessProbe=probe)
+    expect("its node", pod["spec"]["nodeName"], "node3")
+    run(CLUSTER, "kubelet", "node3")
+    time.sleep(40)
+    remove("kubelet-restart")
+
+
+def removed_node():
+    """the node of a single replica is drained, and then tainted, cut and deleted"""
+    (pod,) = serving("removed-node", spec=on("node3"), start=10)
+    expect("its node", pod["spec"]["nodeName"], "node3")
+    drain("node3")
+    ready_pods("shop", "removed-node")
+    run(
+        "kubectl", "taint", "node", "node3", "ToBeDeletedByClusterAutoscaler:NoSchedule"
+    )
+    with cut("node3"):
+        time.sleep(45)
+        api("DELETE", path("nodes", name="node3"))
+        until("its pods", lambda: on_node("node3"), [], 120)
+    # A kubelet registers its node only when it starts.
+    run(CLUSTER, "kubelet", "node3")
+    await_node("node3")
+    remove("removed-node")
+
+
+def on_node(node):
+    return [name_of(it) for it in items("pods") if it["spec"].get("nodeName") == node]
+
+
+def lose(node, scene):
+    """Cuts a node that has the only pod of a database, one of three web servers, and a DaemonSet's."""
+    db, web, logs = (f"{scene}-{name}" for name in ("db", "web", "logs"))
+    deploy(db, spec={"nodeName": node}, kind="statefulsets")
+    deploy(logs, None, kind="daemonsets")
+    serving(web, 3)
+    ready_pods("shop", db)
+    ready_pods("shop", logs, 3)
+    time.sleep(10)
+    lost = f"node {node} is lost"
+    with cut(node):
+        found = [
+            told.alert(NODE, f"{node}.node", lost),
+            told.alert(PAGE, f"{db}.shop", lost, f"{db}-0"),
+            told.alert(TICKET, f"{web}.shop", lost, "2 of 3 pods serve"),
+        ]
+        incidents = {each["annotations"]["incident"] for each in found}
+        expect("incidents", len(incidents), 1)
+        title = f"{node}.node is down, and with it {db}.shop"
+        told.message(scene, title, events=("opened", "updated", "ended"))
+    await_node(node)
+    ready_pods("shop", db)
+    ready_pods("shop", web, 3)
+    until("its end", lambda: told.chat(scene)[-1]["event"], "ended", 120)
+    for name, kind in (db, "statefulsets"), (web, "deployments"), (logs, "daemonsets"):
+        remove(name, kind)
+
+
+def lost_node():
+    """a node without a hub is cut: pages for it and for db, a ticket for web, and one incident"""
+    lose("node3", "lost-node")
+
+
+def leader():
+    lease = api("GET", path("leases", DIRECT, "rollcall-hub"))
+    return lease["spec"].get("holderIdentity")
+
+
+def replace_hubs(names):
+    for release, name in names:
+        api("DELETE", path("pods", release, name))
+    gone = {name for _, name in names}
+    until("another leader", lambda: leader() not in {None, *gone}, seconds=90)
+    for release in told.releases:
+        await_rollout("deployment", release, "rollcall-hub")
+    time.sleep(20)
+
+
+def all_hubs():
+    return [
+        (it, name_of(pod)) for it in told.releases for pod in items("pods", it, HUBS)
+    ]
+
+
+def outage_goes_on(scene):
+    for release in told.releases:
+        found = told.history(release, (PAGE, f"{scene}.shop"))
+        expect(f"pages of {release}", [it["status"] for it in found], ["firing"])
+    expect("messages", [it["event"] for it in told.chat(scene)], ["opened"])
+
+
+def fail_over():
+    """during an outage the leader is deleted, then both hubs; then the API server stops for five minutes"""
+    pods = serving("fail-over", 2)
+    for pod in pods:
+        fail(pod)
+    paged("fail-over", "readiness probe")
+    replace_hubs([(DIRECT, leader())])
+    replace_hubs(all_hubs())
+    outage_goes_on("fail-over")
+
+    began = time.time()
+    run(CLUSTER, "api", "stop")
+    try:
+        told.alert("RollcallKubernetesApiUnreachable", None)
+        time.sleep(began + 300 - time.time())
+    finally:
+        run(CLUSTER, "api", "start")
+    time.sleep(70)
+    outage_goes_on("fail-over")
+    for pod in pods:
+        mend(pod)
+    until("its end", lambda: len(told.chat("fail-over")), 2, 120)
+    opened, ended = told.chat("fail-over")
+    expect("the incident of its end", ended["key"], opened["key"])
+    remove("fail-over")
+
+
+def lost_leader():
+    """the leader's node is cut: the same as for any other"""
+    node = api("GET", path("pods", DIRECT, leader()))["spec"]["nodeName"]
+    lose(node, "lost-leader")
+
+
+SCENES = kubelet_restart, removed_node, lost_node, fail_over, lost_leader

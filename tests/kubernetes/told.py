@@ -1,0 +1,132 @@
+"""What people are due to be told in the hub's stage, and what Alertmanagers and chats have been."""
+
+import json
+import threading
+import time
+from contextlib import contextmanager
+from datetime import datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from lab import ADDRESS, WORK, expect, until
+from monitoring import messages
+
+PAGE, TICKET, NODE = "RollcallCheckDown", "RollcallWorkloadDegraded", "RollcallNodeLost"
+CHAT_PORT = 9100
+TEMPLATE = (
+    '{"event": {{ event }}, "title": {{ title }}, "text": {{ text }}, "key": {{ key }}}'
+)
+
+# The namespaces of the releases. The first sends its alerts directly, and the second leaves them to the rules.
+DIRECT, RULES = "rollcall", "rules"
+releases = [DIRECT]
+
+# The alerts that have to begin once and end once, as (name, service), and the events that each chat has to get.
+due_alerts = set()
+due_events = {}
+chats = []
+
+
+class Chat(BaseHTTPRequestHandler):
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        chats.append(message | {"at": time.time(), "chat": self.path.strip("/")})
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def listening():
+    with ThreadingHTTPServer((ADDRESS, CHAT_PORT), Chat) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+            lines = sorted(messages + chats, key=lambda each: each["at"])
+            (WORK / "told.jsonl").write_text("\n".join(map(json.dumps, lines)))
+
+
+def chat_url(name):
+    return f"http://{ADDRESS}:{CHAT_PORT}/{name}"
+
+
+def alerts(release):
+    """Every alert in every message, as ((name, service), alert)."""
+    for message in list(messages):
+        for alert in message["alerts"] if message["release"] == release else []:
+            labels = alert["labels"]
+            if labels["alertname"] != "RollcallWatchdog":
+                about = labels["alertname"], labels.get("service_name")
+                yield about, alert | {"at": message["at"], "to": message["receiver"]}
+
+
+def history(release, about):
+    return [alert for it, alert in alerts(release) if it == about]
+
+
+def chat(name):
+    return [each for each in chats if each["chat"] == name]
+
+
+def says(what, text, words):
+    expect(f"{what} lacks words: {text}", [it for it in words if it not in text], [])
+
+
+def alert(name, service, *words, seconds=300):
+    """Waits for this alert from every release, and returns the direct one."""
+    about = name, service
+    due_alerts.add(about)
+    for release in releases:
+        what = f"{name} for {service} from {release}"
+        first, *_ = until(what, lambda it=release: history(it, about), seconds=seconds)
+        says(what, " ".join(first["annotations"].values()), words)
+        if name in (PAGE, TICKET):
+            expect(f"the receiver of {what}", first["to"], "team-shop")
+    return history(DIRECT, about)[0]
+
+
+def message(name, *words, events=("opened", "ended")):
+    """Waits for the first message in this chat."""
+    due_events[name] = list(events)
+    first, *_ = until(f"a message in {name}", lambda: chat(name), seconds=200)
+    says(f"the message in {name}", f"{first['title']} {first['text']}", words)
+    return first
+
+
+def delays(page, first_message):
+    """Seconds from the verdict to both. The time of the verdict is cut to a whole second."""
+    since = datetime.fromisoformat(page["annotations"]["since"])
+    return [round(each["at"] - since.timestamp(), 1) for each in (page, first_message)]
+
+
+def states():
+    """What has arrived about each thing, and what is due."""
+    found, wanted = {}, {}
+    for release in releases:
+        for about, each in alerts(release):
+            found.setdefault((release, *about), []).append(each["status"])
+        wanted |= {(release, *it): ["firing", "resolved"] for it in due_alerts}
+    for each in chats:
+        found.setdefault(("chat", each["chat"]), []).append(each["event"])
+    return found, wanted | {("chat", name): it for name, it in due_events.items()}
+
+
+def all_ends():
+    """each page, ticket and message has come once and has ended once, and nothing else has arrived"""
+
+    def unfinished():
+        found, wanted = states()
+        return [it for it, due in wanted.items() if due[-1] not in found.get(it, [])]
+
+    def differences():
+        found, wanted = states()
+        keys = sorted(found.keys() | wanted.keys(), key=str)
+        return [(it, found.get(it)) for it in keys if found.get(it) != wanted.get(it)]
+
+    try:
+        until("ends that are missing", unfinished, [], 240)
+    finally:
+        expect("notifications that are not as due", differences(), [])
