@@ -104,7 +104,13 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         "instance_check:rollcall_critical_unobserved:group",
         "target:rollcall_closed_by_maintenance:group",
     ];
-    for name in recorded.iter().filter(|name| !absent.contains(name)) {
+    // Nor is there a hub, without which its records must stay empty.
+    let (of_hub, others): (Vec<&&str>, Vec<_>) =
+        recorded.iter().partition(|it| it.contains("_hub"));
+    for name in of_hub {
+        assert!(stage.monitoring.query(name).is_empty(), "{name} has data");
+    }
+    for name in others.into_iter().filter(|name| !absent.contains(name)) {
         wait_for(&format!("{name} has data"), SOON, || {
             let series = stage.monitoring.query(name);
             let any = series.iter().any(|one| one.values[0].is_finite());
