@@ -7,6 +7,7 @@ The configuration is alerts/alertmanager.yml with the example of alerts/README.m
 """
 
 import argparse
+import contextlib
 import json
 import re
 import shutil
@@ -18,7 +19,7 @@ import threading
 import time
 import urllib.parse
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -117,6 +118,24 @@ def is_ready() -> bool:
     except OSError:
         return False
     return True
+
+
+@contextlib.contextmanager
+def alertmanager(program: str) -> Iterator[None]:
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "alertmanager.yml").write_text(configuration())
+        shutil.copy(ALERTS / "alertmanager.tmpl", folder)
+        command = [program, f"--config.file={folder}/alertmanager.yml"]
+        command += [f"--storage.path={folder}", "--cluster.listen-address=", "--log.level=warn"]
+        command += [f"--web.listen-address={API}", f"--web.external-url=http://{API}"]
+        process = subprocess.Popen(command)
+        try:
+            wait("Alertmanager", lambda: process.poll() is not None or is_ready())
+            require(process.poll() is None, "Alertmanager does not start")
+            yield
+        finally:
+            process.kill()
+            process.wait()
 
 
 def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str, Message]:
@@ -256,6 +275,8 @@ def incidents() -> None:
     post([ended_now(alert) for alert in others])
     expect("[resolved] 2 services were down for ", "dns", "ntp")
 
+
+def large_incident() -> None:
     post([of_incident("c3", f"zone-{n:04}") for n in range(1000)])
     expect("[critical] 1,000 services are down", "and 990 more")
     post([of_incident("c3", "zone-0000", "tcp")])
@@ -447,28 +468,22 @@ def main() -> int:
         return 77
     inbox.serve(HTTP, {"/slack": (slack_attachment, 200, {}), "/v2/enqueue": (pagerduty, 202, {})})
     threading.Thread(target=SmtpServer(("127.0.0.1", SMTP), Smtp).serve_forever, daemon=True).start()
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "alertmanager.yml").write_text(configuration())
-        shutil.copy(ALERTS / "alertmanager.tmpl", folder)
-        command = [options.alertmanager, f"--config.file={folder}/alertmanager.yml"]
-        command += [f"--storage.path={folder}", "--cluster.listen-address=", "--log.level=warn"]
-        command += [f"--web.listen-address={API}", f"--web.external-url=http://{API}"]
-        alertmanager = subprocess.Popen(command)
-        try:
-            wait("Alertmanager", lambda: alertmanager.poll() is not None or is_ready())
-            require(alertmanager.poll() is None, "Alertmanager does not start")
-            pages = (page, cause, checks, incidents, intermittent, workloads, nodes)
-            for scene in (*pages, tickets, rules, sparse, markup, longest, thousands):
-                scene()
-            require(not refusals, "\n".join(refusals[:3]))
-        except AssertionError as error:
-            print(f"FAIL  {error}", *(f"  last: {it}" for it in messages[-3:]), sep="\n")
-            return 1
-        finally:
-            alertmanager.kill()
-            alertmanager.wait()
-            for message in messages if options.show else []:
-                print(f"\n--- {message.service}\n{message.title}\n{message.text}")
+    pages = (page, cause, checks, incidents, intermittent, workloads, nodes)
+    small = (*pages, tickets, rules, sparse, markup, longest)
+    try:
+        # To inhibit, Alertmanager compares every ticket with every page. With the short waits here, it
+        # has only ten seconds for that and the message, so each large scene gets one of its own.
+        for scenes in (small, (large_incident,), (thousands,)):
+            with alertmanager(options.alertmanager):
+                for scene in scenes:
+                    scene()
+                require(not refusals, "\n".join(refusals[:3]))
+    except AssertionError as error:
+        print(f"FAIL  {error}", *(f"  last: {it}" for it in messages[-3:]), sep="\n")
+        return 1
+    finally:
+        for message in messages if options.show else []:
+            print(f"\n--- {message.service}\n{message.title}\n{message.text}")
     return 0
 
 
