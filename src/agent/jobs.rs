@@ -18,6 +18,7 @@ pub(crate) use self::cron::{Cron, Timetable};
 use super::{Agent, refused::Refused};
 use crate::{
     model::clock::{self, Timestamp},
+    monitor::checks::Definition,
     store::{
         Key, Tables, Tx, WriteError,
         row::{Health, Note},
@@ -31,7 +32,7 @@ mod cron;
 pub(crate) const CHECK: &str = "heartbeat";
 
 /// The time to live of a job with a cron schedule.
-pub(crate) const ENDLESS: Duration = Duration::from_secs(100 * 365 * 86_400);
+pub(crate) const ENDLESS: Duration = Definition::ENDLESS;
 
 /// The prefix of notes with the awaited run of a job.
 const AWAITED: &str = "job/";

@@ -6,8 +6,10 @@
 //! and wait for each other only while one state is copied.
 
 use std::{
+    num::NonZeroU32,
     path::Path,
     sync::{Arc, RwLockReadGuard},
+    time::Duration,
 };
 
 mod changes;
@@ -29,7 +31,7 @@ mod walk;
 use crate::{
     judge::{self, Thresholds, Verdict},
     model::{
-        CheckId, CheckKey, InstanceId, Schedule, ServiceName, Status,
+        CheckId, CheckKey, InstanceId, Pace, Schedule, ServiceName, Status,
         compact::Pairs,
         sync::{Mutex, RwLock},
     },
@@ -37,7 +39,7 @@ use crate::{
         checks::checkpoint::log::Recent, hub::Hub, latency::Latencies, recording::Recorder,
         state::ClassState,
     },
-    probe::{Endpoint, Probe},
+    probe::{Endpoint, Probe, ProbeSpec},
 };
 use arcstr::ArcStr;
 pub use changes::Changes;
@@ -95,6 +97,36 @@ pub struct Definition {
 impl Definition {
     /// The objective used when none is configured.
     pub const DEFAULT_OBJECTIVE: f64 = 0.99;
+
+    /// A time to live that never ends.
+    pub(crate) const ENDLESS: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+    /// A TTL check that the daemon defines itself. Its interval and timeout are only shown.
+    pub(crate) fn of_ttl(
+        id: &'static str,
+        name: ArcStr,
+        ttl: Duration,
+        [interval, timeout]: [Duration; 2],
+        initial: Verdict,
+    ) -> Self {
+        let (one, initial_delay) = (NonZeroU32::MIN, Duration::ZERO);
+        Self {
+            id: id.parse().expect("a valid id"),
+            name: Some(name),
+            notes: None,
+            probe: Arc::new(Probe::new(&ProbeSpec::Ttl(ttl)).expect("it has nothing to prepare")),
+            schedule: Schedule {
+                interval,
+                timeout,
+                jitter: 0.0,
+                initial_delay,
+                pace: Pace::STEADY,
+            },
+            thresholds: Thresholds::new(one, one, one).expect("they are in order"),
+            initial,
+            slo_objective: Self::DEFAULT_OBJECTIVE,
+        }
+    }
 
     /// Whether both definitions are equal. Cheap if they are the same allocation.
     fn is_same_as(self: &Arc<Self>, other: &Arc<Self>) -> bool {

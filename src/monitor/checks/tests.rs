@@ -28,7 +28,7 @@ fn definition(id: &str, seconds: u64) -> Arc<Definition> {
             timeout: interval,
             jitter: 0.05,
             initial_delay: Duration::ZERO,
-            pace: crate::model::Pace::default(),
+            pace: Pace::default(),
         },
         thresholds: Thresholds::new(one, one, one).unwrap(),
         initial: Verdict::Unknown,

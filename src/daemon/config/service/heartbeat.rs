@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr},
-    num::NonZeroU32,
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -29,10 +28,10 @@ use crate::{
         scalar::ServiceNameText,
         tree::Node,
     },
-    judge::{Thresholds, Verdict},
-    model::{Pace, Schedule, duration::Period, limits},
+    judge::Verdict,
+    model::{duration::Period, limits},
     monitor::checks::{CheckSpec, Definition, Instance, Registration},
-    probe::{Endpoint, Host, Probe, ProbeSpec},
+    probe::{Endpoint, Host},
 };
 
 /// Most jobs in a configuration. Those with a schedule are looked at every second.
@@ -204,18 +203,7 @@ fn bounded(key: &'static str, time: Period) -> Result<Duration, Mistake> {
     time.ok_or_else(|| (key, format!("`{key}` must be between 1s and {MAX_DAYS}d")))
 }
 
-/// The check of a job. Its interval and timeout are only shown.
-fn definition(name: String, ttl: Duration, [interval, timeout]: [Duration; 2]) -> Definition {
-    let (one, initial_delay) = (NonZeroU32::MIN, Duration::ZERO);
-    Definition {
-        id: jobs::CHECK.parse().expect("a valid id"),
-        name: Some(name.into()),
-        notes: None,
-        probe: Arc::new(Probe::new(&ProbeSpec::Ttl(ttl)).expect("it has nothing to prepare")),
-        schedule: Schedule { interval, timeout, jitter: 0.0, initial_delay, pace: Pace::STEADY },
-        thresholds: Thresholds::new(one, one, one).expect("they are in order"),
-        // For the registry: nothing is overdue yet, and the first run may be a month away.
-        initial: Verdict::Passing,
-        slo_objective: Definition::DEFAULT_OBJECTIVE,
-    }
+fn definition(name: String, ttl: Duration, shown: [Duration; 2]) -> Definition {
+    // Passing for the registry: nothing is overdue yet, and the first run may be a month away.
+    Definition::of_ttl(jobs::CHECK, name.into(), ttl, shown, Verdict::Passing)
 }

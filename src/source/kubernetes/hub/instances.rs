@@ -2,16 +2,13 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr},
-    num::NonZeroU32,
     sync::Arc,
-    time::Duration,
 };
 
 use tokio::sync::watch;
 
 use crate::{
-    judge::{Thresholds, Verdict, incident::dependencies},
-    model::{Pace, Schedule},
+    judge::{Verdict, incident::dependencies},
     monitor::{
         checks::{
             CheckSpec, Definition, Instance, Registration,
@@ -19,15 +16,12 @@ use crate::{
         },
         hub::{self, Subject},
     },
-    probe::{Endpoint, Host, Probe, ProbeSpec},
+    probe::{Endpoint, Host},
     source::{
         Discovered,
         feed::{Reading, Source},
     },
 };
-
-/// The time to live of their checks. A verdict stands while the API server is away.
-const ENDLESS: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 #[derive(Debug)]
 pub(crate) struct Instances {
@@ -37,25 +31,10 @@ pub(crate) struct Instances {
 
 impl Instances {
     pub(super) fn new(subjects: watch::Receiver<Vec<Arc<Subject>>>) -> Self {
-        let (one, every) = (NonZeroU32::MIN, super::TICK);
-        let definition = Definition {
-            id: hub::CHECK.parse().expect("a valid id"),
-            name: Some("Available according to Kubernetes".into()),
-            notes: None,
-            probe: Arc::new(
-                Probe::new(&ProbeSpec::Ttl(ENDLESS)).expect("it has nothing to prepare"),
-            ),
-            schedule: Schedule {
-                interval: every,
-                timeout: every,
-                jitter: 0.0,
-                initial_delay: Duration::ZERO,
-                pace: Pace::STEADY,
-            },
-            thresholds: Thresholds::new(one, one, one).expect("they are in order"),
-            initial: Verdict::Unknown,
-            slo_objective: Definition::DEFAULT_OBJECTIVE,
-        };
+        let (name, shown) = ("Available according to Kubernetes".into(), [super::TICK; 2]);
+        // A verdict stands while the API server is away.
+        let definition =
+            Definition::of_ttl(hub::CHECK, name, Definition::ENDLESS, shown, Verdict::Unknown);
         Self { subjects, definition: Arc::new(definition) }
     }
 
