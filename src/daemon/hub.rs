@@ -6,6 +6,7 @@ use kube::Client;
 use tokio::sync::watch;
 
 mod leadership;
+mod maintenance;
 
 use self::leadership::Leadership;
 use super::{config::Settings, sources::Sources, stops};
@@ -44,6 +45,8 @@ pub(super) fn start(
         listed: feed.listed.subscribe(),
     };
     let store = Store::new(client.clone(), &own.name);
+    let replica = maintenance::Replica::new(core, Store::new(client.clone(), &own.name));
+    tasks.spawn_until(&sources.stop, "shared maintenance", replica.run());
     let (name, identity) = (own.name.clone(), config.node_name.clone());
     let election = Election { client, name, identity, port, metrics, contact };
     let leadership = Leadership::new(core, &config.data_dir, store, Arc::clone(&hub.verdicts));

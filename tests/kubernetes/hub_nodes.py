@@ -121,8 +121,8 @@ def lost_node():
     lose("node3", "lost-node")
 
 
-def leader():
-    lease = api("GET", path("leases", DIRECT, "rollcall-hub"))
+def leader(release=DIRECT):
+    lease = api("GET", path("leases", release, "rollcall-hub"))
     return lease["spec"].get("holderIdentity")
 
 
@@ -176,10 +176,43 @@ def fail_over():
     remove("fail-over")
 
 
+def maint(hub_pod, *arguments):
+    release, name = hub_pod
+    exec_in = "kubectl", f"--namespace={release}", "exec", name, "--"
+    return run(*exec_in, "/rollcall", "maint", *arguments)
+
+
+def maintenance():
+    """maintenance that is asked of the standby outlasts both hubs; the page comes when the standby ends it"""
+    pods, instance = serving("maintenance", 2), "maintenance.shop.deployment"
+
+    def ask_standbys(*arguments):
+        standbys = {it: name for it, name in all_hubs() if name != leader(it)}
+        for each in standbys.items():
+            maint(each, *arguments, instance)
+
+    ask_standbys("on", "--for=1h", "--reason=new disk")
+    for pod in pods:
+        fail(pod)
+    time.sleep(30)
+    replace_hubs(all_hubs())
+    time.sleep(30)
+    for each in all_hubs():
+        told.says("maint ls", maint(each, "ls"), [instance, "new disk"])
+    for release in told.releases:
+        expect("pages", told.history(release, (PAGE, "maintenance.shop")), [])
+    expect("messages", told.chat("maintenance"), [])
+
+    ask_standbys("off")
+    paged("maintenance", "readiness probe")
+    for pod in pods:
+        mend(pod)
+
+
 def lost_leader():
     """the leader's node is cut: the same as for any other"""
     node = api("GET", path("pods", DIRECT, leader()))["spec"]["nodeName"]
     lose(node, "lost-leader")
 
 
-SCENES = kubelet_restart, removed_node, lost_node, fail_over, lost_leader
+SCENES = kubelet_restart, removed_node, lost_node, fail_over, maintenance, lost_leader

@@ -24,11 +24,13 @@ use crate::{
 
 mod plan;
 mod reason;
+mod replica;
 mod window;
 
 pub(crate) use self::{
     plan::Plan,
     reason::{End, Reason, Requester},
+    replica::instance_of,
     window::{MAX_WINDOWS, Window, Zone},
 };
 

@@ -14,6 +14,7 @@ use tokio::{
 
 mod instances;
 pub(crate) mod lease;
+pub(crate) mod maintenance;
 mod pods;
 pub(crate) mod state;
 mod summary;

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The prefix of the notes; the id of an instance follows.
-const DISMISSED: &str = "maintenance-dismissed/";
+pub(super) const DISMISSED: &str = "maintenance-dismissed/";
 
 /// What asks for maintenance at one moment.
 #[derive(Debug)]

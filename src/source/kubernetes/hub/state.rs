@@ -10,7 +10,10 @@ use std::{
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
-use kube::{Api, Client, api::PostParams};
+use kube::{
+    Api, Client,
+    api::{ObjectMeta, PostParams},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -145,22 +148,42 @@ impl Store {
     pub(crate) async fn write(&mut self, state: State) -> Result<(), Error> {
         let packed = ByteString(blocking(move || state.pack(MAX_SIZE)).await);
         let data = Some(BTreeMap::from([(KEY.to_owned(), packed)]));
-        let new = ConfigMap { binary_data: data, ..self.last.clone() };
-        let params = PostParams::default();
-        match timeout(TIMEOUT, self.api.replace(&self.name, &params, &new)).await {
-            Ok(Ok(stored)) => self.last = stored,
-            // Helm may have changed a label, or a write may have succeeded unseen. The caller knows whether it leads.
-            Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
-                self.last = self.get().await?;
-                return Err(Error::Overtaken);
+        let mut is_retry = false;
+        loop {
+            let new = ConfigMap { binary_data: data.clone(), ..self.last.clone() };
+            match self.replace(&new).await {
+                Ok(stored) => {
+                    self.last = stored;
+                    return Ok(());
+                }
+                // Only the metadata may have changed. Or a write has succeeded unseen: the caller knows whether it leads.
+                Err(Error::Overtaken) => {
+                    let found = self.get().await?;
+                    let is_same = found.binary_data == self.last.binary_data;
+                    self.last = found;
+                    if !is_same || std::mem::replace(&mut is_retry, true) {
+                        return Err(Error::Overtaken);
+                    }
+                }
+                Err(error) => return Err(error),
             }
-            Ok(Err(error)) => return Err(error.into()),
-            Err(_) => return Err(Error::Timeout),
         }
-        Ok(())
     }
 
-    async fn get(&self) -> Result<ConfigMap, Error> {
+    pub(super) async fn replace(&self, new: &ConfigMap) -> Result<ConfigMap, Error> {
+        match timeout(TIMEOUT, self.api.replace(&self.name, &PostParams::default(), new)).await {
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 => Err(Error::Overtaken),
+            Ok(answer) => Ok(answer?),
+            Err(_) => Err(Error::Timeout),
+        }
+    }
+
+    pub(super) async fn get_metadata(&self) -> Result<ObjectMeta, Error> {
+        let found = timeout(TIMEOUT, self.api.get_metadata(&self.name)).await;
+        Ok(found.map_err(|_| Error::Timeout)??.metadata)
+    }
+
+    pub(super) async fn get(&self) -> Result<ConfigMap, Error> {
         Ok(timeout(TIMEOUT, self.api.get(&self.name)).await.map_err(|_| Error::Timeout)??)
     }
 }
