@@ -24,13 +24,15 @@ use crate::{
 
 mod plan;
 mod reason;
+#[cfg(feature = "kubernetes")]
 mod replica;
 mod window;
 
+#[cfg(feature = "kubernetes")]
+pub(crate) use self::replica::instance_of;
 pub(crate) use self::{
     plan::Plan,
     reason::{End, Reason, Requester},
-    replica::instance_of,
     window::{MAX_WINDOWS, Window, Zone},
 };
 
