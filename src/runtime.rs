@@ -1,6 +1,7 @@
 //! What every part of a running daemon relies on: supervised tasks, the log and metrics.
 
 pub mod build;
+pub(crate) mod cpu;
 pub(crate) mod files;
 pub mod log;
 pub mod metrics;

@@ -19,6 +19,7 @@ use crate::{
         state::Stats,
     },
     probe::{Host, Passive},
+    runtime::cpu::Stopwatch,
 };
 
 /// A response over the network that is at most this old ends a survey: it would learn nothing more.
@@ -62,9 +63,9 @@ impl Surveyor {
     /// The survey for this round. `now` is the time of the policy.
     pub(crate) fn survey(&mut self, now: Duration, check_table: &CheckTable) -> Survey {
         *self.latest.get_or_insert_with(|| {
-            let began = Instant::now();
+            let (began, stopwatch) = (Instant::now(), Stopwatch::start());
             let survey = survey(now, check_table);
-            let took = began.elapsed();
+            let took = stopwatch.stop();
             self.keep_until = (took > QUICK).then(|| began + took * SHARE);
             survey
         })

@@ -21,7 +21,10 @@ pub(crate) mod rechecks;
 
 use crate::{
     judge::incident::{FailingServices, History, Sample, Unsteady, dependencies::Problem},
-    model::clock,
+    model::{
+        clock::{self, Timestamp},
+        sync::Mutex,
+    },
     monitor::mutes::Mutes,
     runtime::{
         files::StateFile,
@@ -89,6 +92,8 @@ pub(crate) struct Incidents {
     present: watch::Sender<Arc<IncidentState>>,
     /// The incidents of another daemon, from which the next sample goes on.
     adopted: watch::Sender<Option<Arc<History>>>,
+    /// Apart from `present`, since another sample is no change.
+    sampled_at: Arc<Mutex<Option<Timestamp>>>,
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
@@ -101,6 +106,15 @@ impl Incidents {
 
     pub(crate) fn present(&self) -> Arc<IncidentState> {
         Arc::clone(&self.present.borrow())
+    }
+
+    /// When the last sample began. [`Self::present`], if read afterwards, is no older.
+    pub(crate) fn sampled_at(&self) -> Option<Timestamp> {
+        *self.sampled_at.lock()
+    }
+
+    pub(super) fn set_sampled_at(&self, began: Timestamp) {
+        *self.sampled_at.lock() = Some(began);
     }
 
     /// Tells whenever [`Self::present`] has changed. A slow reader skips states.

@@ -41,13 +41,13 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
-    runtime::{metrics::incidents::IncidentMetrics, tasks::blocking},
+    runtime::{cpu::Stopwatch, metrics::incidents::IncidentMetrics, tasks::blocking},
 };
 
 /// How often the population is asked whether it has changed.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The pause after a sample is this many times its duration, but one stall must not cause a long one.
+/// The pause after a sample is this many times its CPU time, within these bounds.
 const SHARE: u32 = 20;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
@@ -133,15 +133,18 @@ impl Services {
         incidents: &Incidents,
         metrics: &IncidentMetrics,
     ) {
-        let (started, mut took_before) = (Instant::now(), Duration::ZERO);
+        let started = Instant::now();
         loop {
             let (began, windows) = (Instant::now(), self.windows(incidents));
             let is_starting = started.elapsed() < STARTUP;
             let (own, all) = (Arc::clone(self), Arc::clone(&population));
             let (found, metrics) = (incidents.clone(), metrics.clone());
-            blocking(move || own.sample(&*all, &found, is_starting, &metrics)).await;
-            // One slow sample says more about the machine than about the population.
-            let took = std::mem::replace(&mut took_before, began.elapsed()).min(began.elapsed());
+            let took = blocking(move || {
+                let stopwatch = Stopwatch::start();
+                own.sample(&*all, &found, is_starting, &metrics);
+                stopwatch.stop()
+            })
+            .await;
             // The histories are written during the pause, so they delay no notification.
             let (own, now) = (Arc::clone(self), clock::now());
             let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
@@ -168,16 +171,17 @@ impl Services {
         is_starting: bool,
         metrics: &IncidentMetrics,
     ) {
-        let is_stale = population.is_stale();
+        let (began, is_stale) = (clock::now(), population.is_stale());
         let setting = Setting {
             windows: &self.windows(incidents),
             history: &incidents.present().history,
             notify_after: *self.notify_after.lock(),
-            now: clock::now().millis(),
+            now: began.millis(),
         };
         let (sampled, failures) = self.sampler.lock().take(population, setting);
         self.sampled.store(Arc::new(sampled));
         incidents.update(failures, is_starting, is_stale, metrics);
+        incidents.set_sampled_at(began);
     }
 
     /// Adds the last sample to the availability and to the status page. Blocks.

@@ -59,7 +59,7 @@ use crate::{
     },
     outbound::http::Client,
     runtime::{
-        files,
+        cpu, files,
         metrics::{outbound::Outbound as Metrics, set_count},
     },
 };
@@ -67,11 +67,11 @@ use crate::{
 /// How often services with alerts are looked at, for targets that have been deregistered.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
-/// After an evaluation, the next waits this many times as long as it took. That bounds the CPU time
+/// After an evaluation, the next waits this many times its CPU time. That bounds the share of a CPU
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
 
-/// The longest such wait. An evaluation may only seem long, because the process was stopped in it.
+/// The longest such wait.
 const MAX_REST: Duration = Duration::from_secs(10);
 
 /// The file of firing alerts within the data directory, so that they can be resolved after a restart.
@@ -230,32 +230,35 @@ impl Alerter {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
                 self.next_due(&mut triggers, stop).await;
             let started = Instant::now();
-            if doubts.raise(&self.observed, is_resend) {
-                services.extend(ledger.services());
-            }
-            if is_review {
-                services.extend(doubts.settle(&self.observed.check_table).await);
-                services.extend(self.to_review(&ledger, &mut reviewed));
-                services.extend(withheld.keys().cloned());
-            }
-            if is_resend {
-                let all = self.observed.check_table.services();
-                services.extend(all.into_iter().chain(ledger.services()));
-            }
-            let news =
-                self.update(&mut ledger, services, (&recovered, &doubts), &mut withheld).await;
-            is_saved &= news.is_empty();
-            send(&news);
-            if is_resend {
-                send(&ledger.due(clock::now()));
-            }
-            // The file also says when the alerts were last held.
-            is_saved &= !(is_resend || is_last) || ledger.firing().next().is_none();
-            if is_review {
-                let delivered = report(&ledger);
-                is_saved &= !ledger.set_delivered(delivered, clock::now());
-            }
-            let rest = MAX_REST.min(started.elapsed() * REST);
+            let ((), took) = cpu::measure(async {
+                if doubts.raise(&self.observed, is_resend) {
+                    services.extend(ledger.services());
+                }
+                if is_review {
+                    services.extend(doubts.settle(&self.observed.check_table).await);
+                    services.extend(self.to_review(&ledger, &mut reviewed));
+                    services.extend(withheld.keys().cloned());
+                }
+                if is_resend {
+                    let all = self.observed.check_table.services();
+                    services.extend(all.into_iter().chain(ledger.services()));
+                }
+                let news =
+                    self.update(&mut ledger, services, (&recovered, &doubts), &mut withheld).await;
+                is_saved &= news.is_empty();
+                send(&news);
+                if is_resend {
+                    send(&ledger.due(clock::now()));
+                }
+                // The file also says when the alerts were last held.
+                is_saved &= !(is_resend || is_last) || ledger.firing().next().is_none();
+                if is_review {
+                    let delivered = report(&ledger);
+                    is_saved &= !ledger.set_delivered(delivered, clock::now());
+                }
+            })
+            .await;
+            let rest = MAX_REST.min(took * REST);
             doubts.stall.expect(started + rest + REVIEW_EVERY);
             if !is_saved && (is_review || is_last) {
                 is_saved = self.save(&ledger).await;

@@ -22,6 +22,7 @@ use crate::{
         cluster::ClusterChecks,
         state::Stats,
     },
+    runtime::cpu::Stopwatch,
 };
 
 /// For how long after a start a restored failure waits for a probe. Some checks have none.
@@ -35,9 +36,6 @@ const SURVEY_EVERY: Duration = Duration::from_secs(5);
 
 /// A survey uses at most one part in this many of a CPU.
 const SHARE: u32 = 100;
-
-/// The longest pause within a survey. A slice only seems to take long if the process was stopped in it.
-const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The checks that are not simply passing, and whether they have long been without a result.
 pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
@@ -114,14 +112,14 @@ impl Observed {
         let mut without_result = HashMap::<(CheckKey, u64), Instant>::new();
         loop {
             let (mut survey, before) = (Survey::new(), std::mem::take(&mut without_result));
-            let mut began = Instant::now();
+            let mut stopwatch = Stopwatch::start();
             for part in self.check_table.walk() {
                 for check in part {
                     let stats = check.slot.read_numbers();
                     let mut is_overdue = false;
                     if let Some(max_silence) = self.max_silence(&check, &stats) {
                         let key = (check.key(), stats.probes - stats.inconclusive);
-                        let since = before.get(&key).copied().unwrap_or(began);
+                        let since = before.get(&key).copied().unwrap_or_else(Instant::now);
                         without_result.insert(key, since);
                         is_overdue = since.elapsed() >= max_silence;
                     }
@@ -129,8 +127,8 @@ impl Observed {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
                     }
                 }
-                sleep(MAX_PAUSE.min(began.elapsed() * SHARE)).await;
-                began = Instant::now();
+                sleep(stopwatch.stop() * SHARE).await;
+                stopwatch = Stopwatch::start();
             }
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));

@@ -38,7 +38,7 @@ use crate::{
         posts::{Inbox, Origin, Post, Posts},
     },
     outbound::http::{Client, Error},
-    runtime::metrics::outbound::Outbound as Metrics,
+    runtime::{cpu::Stopwatch, metrics::outbound::Outbound as Metrics},
 };
 
 /// How often the receiver's knowledge is compared with the present state, if either has changed.
@@ -153,13 +153,13 @@ impl Poster {
             if began < due {
                 continue;
             }
-            let snapshot = self.observed.snapshot();
+            let (stopwatch, snapshot) = (Stopwatch::start(), self.observed.snapshot());
             if review.is_open || changes.are_there() || !Arc::ptr_eq(&survey, &snapshot.survey) {
                 changes.look();
                 self.review(&mut review, &snapshot);
                 survey = snapshot.survey;
             }
-            due = began + (began.elapsed() * REVIEW_SHARE).clamp(REVIEW_EVERY, REVIEW_AT_LATEST);
+            due = began + (stopwatch.stop() * REVIEW_SHARE).clamp(REVIEW_EVERY, REVIEW_AT_LATEST);
         }
     }
 

@@ -13,6 +13,7 @@ use crate::{
         Verdict,
         policy::{Crowd, Groups},
     },
+    runtime::cpu::Stopwatch,
     store::{Checked, Tables},
 };
 
@@ -60,9 +61,9 @@ struct OfService {
 
 impl<T> Counted<T> {
     fn make(count: impl FnOnce() -> T) -> Self {
-        let at = Instant::now();
+        let (at, stopwatch) = (Instant::now(), Stopwatch::start());
         let count = count();
-        Self { at, took: at.elapsed(), count }
+        Self { at, took: stopwatch.stop(), count }
     }
 
     fn is_old(&self) -> bool {

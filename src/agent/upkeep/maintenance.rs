@@ -12,13 +12,14 @@ use std::{
 
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::{
     agent::{Agent, LocalNode, Reconciler, maintain},
     model::{clock, sync::Mutex},
     monitor::{checks::UnknownInstance, mutes::Mutes},
+    runtime::cpu::Stopwatch,
     store::{Tables, WriteError, row::Service},
 };
 
@@ -182,15 +183,15 @@ impl Planner {
         }
     }
 
-    /// Changes what is due. Returns how long it took to find that.
+    /// Changes what is due. Returns the CPU time that it took to find that.
     pub(crate) async fn round(&self) -> Duration {
         self.mute();
-        let (started, windows) = (Instant::now(), self.windows());
+        let (stopwatch, windows) = (Stopwatch::start(), self.windows());
         let plan = Plan::new(&windows, self.reads_annotations, clock::now());
         let failed_before = std::mem::take(&mut *self.unwritten.lock());
         let is_retry = !failed_before.is_empty();
         let due: Vec<_> = self.due(&plan).union(&failed_before).cloned().collect();
-        let took = started.elapsed();
+        let took = stopwatch.stop();
         for batch in due.chunks(BATCH) {
             match self.apply(batch, &plan).await {
                 Ok(()) => info!(instances = batch.len(), "Maintenance changed as planned"),

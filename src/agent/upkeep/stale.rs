@@ -22,6 +22,7 @@ use crate::{
         clock::{self, Ages},
     },
     monitor::checks::{Check, checkpoint},
+    runtime::cpu::Stopwatch,
 };
 
 /// The pause between two passes over all checks.
@@ -93,7 +94,7 @@ impl StaleMarker {
 
     pub(in crate::agent) async fn mark_once(&self, ages: &Ages) {
         let mut count = 0;
-        let mut began = Instant::now();
+        let mut stopwatch = Stopwatch::start();
         for part in self.local.check_table.walk() {
             for check in part {
                 if self.is_shown_stale(&check, ages) {
@@ -106,8 +107,8 @@ impl StaleMarker {
                     self.local.check_table.dirty().output_changed(&check.key());
                 }
             }
-            sleep(began.elapsed() * SHARE).await;
-            began = Instant::now();
+            sleep(stopwatch.stop() * SHARE).await;
+            stopwatch = Stopwatch::start();
         }
         self.local.metrics.checks_stale.set(count);
     }

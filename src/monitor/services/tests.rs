@@ -5,6 +5,8 @@ use std::{
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
 };
 
+use tokio::time::advance;
+
 use super::{population::Subject, *};
 use crate::{
     judge::{
@@ -19,6 +21,8 @@ use crate::{
     runtime::metrics::Daemon,
 };
 
+const MOMENT: Duration = Duration::from_millis(1);
+
 /// One instance.
 #[derive(Default)]
 struct Single {
@@ -29,6 +33,8 @@ struct Single {
     is_absent: AtomicBool,
     is_incomplete: AtomicBool,
     looks: AtomicUsize,
+    /// While it is set, a look does not end.
+    is_stalled: AtomicBool,
 }
 
 impl Single {
@@ -42,6 +48,9 @@ impl Population for Single {
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         self.is_changed.store(false, SeqCst);
         self.looks.fetch_add(1, SeqCst);
+        while self.is_stalled.load(SeqCst) {
+            std::thread::sleep(MOMENT);
+        }
         if !self.is_absent.load(SeqCst) {
             look(self);
         }
@@ -144,6 +153,35 @@ async fn changes_are_told_and_saved_and_a_stale_population_is_still_followed() {
     tokio::join!(incidents.save(folder.path(), &stop), following, script);
     assert_eq!(loaded(folder.path()).await, incidents.present().history);
     assert_eq!((metrics.opened.get(), metrics.open.get()), (1, 1));
+}
+
+/// A page waits only five seconds for the sample that gives it its cause.
+#[tokio::test(start_paused = true)]
+async fn samples_that_wait_for_a_cpu_do_not_delay_the_next() {
+    let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
+    let single = Arc::new(Single::default());
+    let script = async {
+        for _ in 0..2 {
+            let looks = single.looks.load(SeqCst);
+            single.is_stalled.store(true, SeqCst);
+            single.set(false);
+            while single.looks.load(SeqCst) == looks {
+                advance(MOMENT).await;
+            }
+            advance(TICK).await;
+            single.is_stalled.store(false, SeqCst);
+            sleep(MOMENT).await;
+        }
+        single.set(true);
+        sleep(TICK * 4).await;
+        assert!(incidents.present().history.is_active());
+    };
+    let metrics = Daemon::new().incidents;
+    tokio::select! {
+        biased;
+        () = script => {}
+        () = services.follow(Arc::<Single>::clone(&single), &incidents, &metrics) => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]

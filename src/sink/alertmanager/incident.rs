@@ -15,7 +15,8 @@ use crate::{
     sink::messages::whole_seconds,
 };
 
-/// For how long alerts that an incident could withhold wait for it to open.
+/// For how long alerts wait for the first sample after their failure, and those that an incident could
+/// withhold for it to open.
 const SAMPLE_WAIT: Duration = services::MAX_PAUSE.saturating_add(Duration::from_secs(2));
 
 /// For how long others wait for their cause. Alertmanager does not notify again for an annotation.
@@ -52,7 +53,7 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     /// Returns a hold if an alert is withheld.
     pub(super) fn apply(&self, findings: &mut Findings) -> Option<Hold> {
-        let present = self.incidents.present();
+        let (sampled_at, present) = (self.incidents.sampled_at(), self.incidents.present());
         let standing = present.standings.get(self.service.as_str());
         let is_starting = present.unsteady.starting.contains(self.service.as_str());
         let withholds = match standing {
@@ -65,7 +66,7 @@ impl Context<'_> {
                         .as_deref()
                         .is_some_and(|root| self.stands_in(root, &present.standings))
             }
-            None => is_starting || self.awaits_sample(findings),
+            None => is_starting || self.awaits_sample(findings, sampled_at),
         };
         let before = findings.firing.len();
         if withholds {
@@ -191,9 +192,12 @@ impl Context<'_> {
     }
 
     /// Whether the service has only just failed, and the next sample will say more about it.
-    fn awaits_sample(&self, findings: &Findings) -> bool {
+    fn awaits_sample(&self, findings: &Findings, sampled_at: Option<Timestamp>) -> bool {
+        let of_outage = findings.firing.iter().filter(|it| is_of_outage(it));
+        let Some(since) = of_outage.map(|it| it.since_ms).min() else { return false };
         let depends = |view: &InstanceView| view.instance.meta.get(dependencies::KEY).is_some();
-        let wait = if self.incidents.mutes.concern(self.service.as_str())
+        let wait = if sampled_at.is_some_and(|at| at.millis() < since)
+            || self.incidents.mutes.concern(self.service.as_str())
             || self.instances.iter().any(depends)
         {
             SAMPLE_WAIT
@@ -202,9 +206,7 @@ impl Context<'_> {
         } else {
             return false;
         };
-        let first =
-            findings.firing.iter().filter(|it| is_of_outage(it)).map(|it| it.since_ms).min();
-        first.is_some_and(|since| self.is_within(wait, since))
+        self.is_within(wait, since)
     }
 }
 

@@ -41,14 +41,14 @@ use crate::{
         checks::CheckTable,
         hub::{Reports, Subject},
     },
-    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::blocking},
+    runtime::{cpu::Stopwatch, metrics::kubernetes::Kubernetes as Metrics, tasks::blocking},
     source::SourceId,
 };
 
 /// The time between two verdicts.
 const TICK: Duration = Duration::from_millis(500);
 
-/// In a large cluster, it is this many times as long as judging takes, up to a limit.
+/// In a large cluster, it is this many times the CPU time of judging, up to a limit.
 const SHARE: u32 = 10;
 const MAX_TICK: Duration = Duration::from_secs(3);
 
@@ -183,17 +183,15 @@ impl Hub {
     async fn follow(&self, caches: Caches) -> Infallible {
         let (mut freeze, mut has_judged) = (Freeze::default(), false);
         loop {
-            let began = Instant::now();
             let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
             let refusal = refusal.or(contact.refusal.clone());
-            let mut reports = None;
+            let (mut reports, mut took) = (None, Duration::ZERO);
             // The wait for the first lists is no outage.
             if let Some(frozen) = freeze.thaw(is_watching, contact.is_recent()) {
                 freeze.outage_ended.take_if(|_| !has_judged);
                 let frozen = if has_judged { frozen } else { Duration::ZERO };
-                reports = self.judge(caches.objects(), frozen, freeze.outage_ended).await;
+                (reports, took) = self.judge(&caches, frozen, freeze.outage_ended).await;
             }
-            let took = began.elapsed();
             if let Some(reports) = &reports {
                 self.register(reports, has_judged).await;
                 has_judged = true;
@@ -207,12 +205,15 @@ impl Hub {
         }
     }
 
+    /// Also returns the CPU time that it took.
     async fn judge(
         &self,
-        objects: Objects,
+        caches: &Caches,
         frozen: Duration,
         outage_ended: Option<Millis>,
-    ) -> Option<Arc<Reports>> {
+    ) -> (Option<Arc<Reports>>, Duration) {
+        let stopwatch = Stopwatch::start();
+        let (objects, listing) = (caches.objects(), stopwatch.stop());
         let millis = |time: Duration| Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
         let setting = Setting {
             grace: millis(self.own.grace.get()),
@@ -222,10 +223,12 @@ impl Hub {
         };
         let verdicts = Arc::clone(&self.verdicts);
         blocking(move || {
-            let mut verdicts = verdicts.lock();
-            let verdicts = verdicts.as_mut()?;
-            verdicts.skip(millis(frozen));
-            Some(Arc::new(verdicts.judge(&objects, setting)))
+            let stopwatch = Stopwatch::start();
+            let reports = verdicts.lock().as_mut().map(|verdicts| {
+                verdicts.skip(millis(frozen));
+                Arc::new(verdicts.judge(&objects, setting))
+            });
+            (reports, listing + stopwatch.stop())
         })
         .await
     }

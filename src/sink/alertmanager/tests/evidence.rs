@@ -84,6 +84,28 @@ async fn a_page_is_sent_after_five_seconds_if_no_sample_shows_its_failures() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_first_alerts_wait_twelve_seconds_for_a_sample_that_is_late() {
+    for is_sampled in [true, false] {
+        let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
+        let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+        for id in ["a", "b", "c"] {
+            rig.observe(id, Outcome::Success);
+        }
+        rig.sample();
+        rig.run(async {
+            sleep(Duration::from_secs(1)).await;
+            rig.observe("a", FAILS);
+            assert_eq!(rig.sent_within(10_500).await, "");
+            if is_sampled {
+                rig.sample();
+            }
+            assert_eq!(rig.sent_within(if is_sampled { 1000 } else { 3000 }).await, "+a");
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_sample_does_not_cut_a_delay_short() {
     after_one_failure(false, async |rig| {
         let incidents = &rig.alerter.incidents;
