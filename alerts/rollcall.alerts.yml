@@ -486,8 +486,9 @@ groups:
       # check, that with the most failed probes.
       #
       # A pending alert keeps its place, because topk breaks ties anew each time, and each change
-      # would start `for` again. None is chosen once the service has a page, from the rule or from a
-      # daemon, which may have chosen another check.
+      # would start `for` again. Only in the first 30 s, while some daemons have not been scraped since
+      # the failure, does it give way to a check with more critical targets. None is chosen once the
+      # service has a page, from the rule or from a daemon, which may have chosen another check.
       - record: check:rollcall_chosen_to_page:group
         expr: |
           group by (job, target_namespace, check, service_name, protocol) (
@@ -495,6 +496,8 @@ groups:
               Inf * group by (job, target_namespace, check, service_name, protocol) (
                 ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="pending"}
               )
+              and on (job, service_name)
+              (service:rollcall_page_due:bool offset 30s == 1 or service:rollcall_intermittent_majority:sum)
               or
               sum by (job, target_namespace, check, service_name, protocol) (
                 check_reason:rollcall_probe_failures_by_reason:rate5m or 0 * rollcall_targets{state="passing"}
@@ -505,6 +508,8 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 instance_check:rollcall_targets_believed_critical:sum
                 unless on (job, instance, service_name) service:rollcall_withheld:group
+                or
+                0.5 * ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="pending"}
               )
             )
             and on (job, service_name) service:rollcall_page_due:bool == 1

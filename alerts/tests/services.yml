@@ -127,6 +127,50 @@ tests:
               link: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
 
+  - name: a daemon that is scraped later than the others has a say in the choice of the check
+    interval: 15s
+    input_series:
+      # From minute 1 on, three of seven instances fail disk, two http and one queue. Prometheus hears
+      # of those at b a scrape later, when the page is already pending for http.
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 4x3 2x36
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="critical"}
+        values: 0x3 2x36
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="disk", service_name="web", protocol="http", state="passing"}
+        values: 4x3 3x36
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="disk", service_name="web", protocol="http", state="critical"}
+        values: 0x3 1x36
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="queue", service_name="web", protocol="http", state="passing"}
+        values: 4x3 3x36
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="queue", service_name="web", protocol="http", state="critical"}
+        values: 0x3 1x36
+      - series: rollcall_service_instances{job="rollcall", instance="a:8500", service_name="web", state="passing"}
+        values: 4x3 stale
+      - series: rollcall_service_instances{job="rollcall", instance="a:8500", service_name="web", state="critical"}
+        values: _x4 4x36
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 3x40
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="queue", service_name="web", protocol="http", state="passing"}
+        values: 3x40
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="disk", service_name="web", protocol="http", state="passing"}
+        values: 3x4 1x35
+      - series: rollcall_targets{job="rollcall", instance="b:8500", check="disk", service_name="web", protocol="http", state="critical"}
+        values: 0x4 2x35
+      - series: rollcall_service_instances{job="rollcall", instance="b:8500", service_name="web", state="passing"}
+        values: 3x4 1x35
+      - series: rollcall_service_instances{job="rollcall", instance="b:8500", service_name="web", state="critical"}
+        values: _x5 2x35
+    promql_expr_test:
+      - expr: count by (check) (ALERTS{alertname="RollcallCheckDown", alertstate="pending"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{check="http"}', value: 1 }
+      # From 2:15 on.
+      - expr: sum by (check) (count_over_time(ALERTS{alertname="RollcallCheckDown", alertstate="firing"}[1h]))
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{check="disk"}', value: 32 }
+
   - name: each check that fails at most of its targets pages, and then no other
     interval: 60s
     input_series:
