@@ -31,7 +31,7 @@ dashboards  default  idle  dashboards
 unit        quick    110   unit tests
 integration quick    90    the real binary
 kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
-drill       default  80    the notifications that each kind of outage gives
+drill       default  90    the notifications that each kind of outage gives
 verdicts    default  100   one table of outages: pages, incidents, chats, pagers, alerts and rules agree
 cluster     default  130   three etcd members and five daemons under faults
 etcd        default  70    etcd as a target, a source and a store; members; shared checks

@@ -39,9 +39,6 @@ PATIENCE = 330
 # default of 2 s; the daemon then rightly finds them down. No failure that they play is a timeout.
 TIMEOUT = "20s"
 
-# The note with which a scene begins, once its programs have started.
-BEGINS = "all is well"
-
 WEB = ("web-1", "web-2", "web-3")
 
 
@@ -200,7 +197,7 @@ class Lab:
             self.start_prometheus()
             self.quietly("the first scrape", lambda: len(self.query("up == 1")) == len(self.ports))
         self.began = self.changed = time.monotonic()
-        self.note(BEGINS + ", and has just been scraped" * self.has_prometheus)
+        self.note("all is well" + ", and has just been scraped" * self.has_prometheus)
 
     def start_targets(self):
         self.route(True)

@@ -1,5 +1,6 @@
 """Runs the scenes side by side, each in a process and a network namespace of its own."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -10,7 +11,7 @@ from pathlib import Path
 
 import hours
 from causes import CAUSES, TELLING
-from lab import BEGINS, CHAT, ROOT, Failure
+from lab import CHAT, ROOT, Failure
 from scenes import SCENES
 
 WORK = ROOT / "target/tmp/drill"
@@ -18,10 +19,20 @@ WORK = ROOT / "target/tmp/drill"
 # How much of each daemon's log a scene that fails shows.
 LOG_LINES = 15
 
+# A scene takes about 2 % of a core. Together they must leave half of the machine free: a daemon needs
+# far more in the moment of an outage, and one that has to wait for it tells of only a part.
+MAX_SCENES = 24 * len(os.sched_getaffinity(0))
+
+# Seconds between two starts, which is about the CPU time that one takes.
+START_PAUSE = 1.5
+
+# The longest come first. Those with a chat are short.
 RUNS = {
     f"{scene.name}/{mode}": (scene, mode)
-    for scene in (*TELLING, *SCENES, *CAUSES)
+    for is_chat in (False, True)
+    for scene in (*SCENES, *TELLING, *CAUSES)
     for mode in scene.modes
+    if (mode == CHAT) == is_chat
 }
 SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
 
@@ -81,11 +92,7 @@ def may_start(name, running):
     if name in SPANS:
         # promtool takes a whole core, so the spans go one after the other.
         return not running.keys() & SPANS.keys()
-    if RUNS[name][1] != CHAT:
-        return True
-    # These are short, and need not add to the load while the others start their programs.
-    others = (it for it in running if it in RUNS and RUNS[it][1] != CHAT)
-    return all(BEGINS in (folder_of(it) / "scene.log").read_text() for it in others)
+    return len(running.keys() & RUNS.keys()) < MAX_SCENES
 
 
 def main(binary, *patterns):
@@ -97,7 +104,7 @@ def main(binary, *patterns):
             if name := next((it for it in waiting if may_start(it, running)), None):
                 waiting.remove(name)
                 running[name] = start(binary, name), time.monotonic()
-            time.sleep(0.5)
+            time.sleep(START_PAUSE)
             for name, (process, began) in list(running.items()):
                 if process.poll() is not None:
                     del running[name]
