@@ -9,7 +9,14 @@ from workloads import container, fail, http_probe, mend, name_of, ready_pods, te
 
 GRACE = 45
 MISSING = "localhost/missing:1"
-EXEC = {"exec": {"command": ["cat", "/www/healthz"]}, "periodSeconds": 2}
+# On a busy machine an exec takes seconds. That must neither fail a pod, nor add up to keep one ready far
+# longer than another.
+EXEC = {
+    "exec": {"command": ["cat", "/www/healthz"]},
+    "periodSeconds": 2,
+    "timeoutSeconds": 20,
+    "failureThreshold": 1,
+}
 RECREATE = {"type": "Recreate"}
 
 # Seconds from each verdict to its page and its message.
