@@ -280,7 +280,10 @@ def play(stage: Stage) -> None:
         require(daemon.poll() is None, "the daemon does not start")
         going_on.add(stage.number)
         # The receivers come only now, so that the message is the same however slow the machine is.
-        wait("the whole incident", lambda: stage.incident_sizes() == [count])
+        try:
+            wait("the whole incident", lambda: stage.incident_sizes() == [count])
+        except AssertionError as error:
+            raise AssertionError(f"{error}: their sizes are {stage.incident_sizes()}") from error
         stage.configure(services, stage.webhooks())
         status, answer = call(DAEMONS + stage.number, "POST", "/-/reload")
         require(status == 200, f"the reload: {status} {answer!r}")
