@@ -61,6 +61,8 @@ spec:
             # Not in the configuration, which agents of an older release load during an upgrade.
             - name: ROLLCALL_HAS_HUB
               value: "true"
+            - name: ROLLCALL_REPORT_LEASE
+              value: node-$(NODE_NAME)
           ports:
             - name: metrics
               containerPort: 9850

@@ -10,7 +10,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
 
-helm template rollcall ../helm/rollcall --namespace rollcall --output-dir "$work" >"$work/log" 2>&1 ||
+# The defaults depend on the version of Kubernetes, for which each helm would assume another.
+helm template rollcall ../helm/rollcall --namespace rollcall --kube-version 1.30.0 \
+    --output-dir "$work" >"$work/log" 2>&1 ||
     { cat "$work/log" >&2; exit 1; }
 
 status=0

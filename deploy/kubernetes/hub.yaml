@@ -11,12 +11,16 @@ metadata:
 data:
   rollcall.yml: |
     kubernetes:
+      agent_selector: app.kubernetes.io/name=rollcall,app.kubernetes.io/instance=rollcall
       enabled: true
       hub:
         grace: 5m
+        lease_prefix: node-
         name: rollcall-hub
         removal_taints: []
+      ingresses: true
       pods: all
+      services: true
     listen:
       dns: "off"
       metrics: '[::]:9850'

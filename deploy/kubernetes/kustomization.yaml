@@ -1,4 +1,4 @@
-# rollcall with the chart's defaults: kubectl apply -k deploy/kubernetes
+# rollcall with the chart's defaults, for Kubernetes 1.30 or later: kubectl apply -k deploy/kubernetes
 #
 # There is no published image. Put the name of yours below, or in a kustomization that has this
 # directory among its resources. docs/kubernetes.md says how to build one.
@@ -12,6 +12,9 @@ resources:
   - daemonset.yaml
   - hub-rbac.yaml
   - hub.yaml
+  - reports-policy.yaml
+configurations:
+  - namespace-fields.yaml
 images:
   - name: rollcall
     newName: rollcall

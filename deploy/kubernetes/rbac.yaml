@@ -53,3 +53,35 @@ subjects:
   - kind: ServiceAccount
     name: rollcall
     namespace: "rollcall"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: rollcall
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: rollcall
+  namespace: "rollcall"
+  labels:
+    app.kubernetes.io/name: rollcall
+    app.kubernetes.io/instance: "rollcall"
+    app.kubernetes.io/version: "0.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: rollcall
+subjects:
+  - kind: ServiceAccount
+    name: rollcall
+    namespace: "rollcall"

@@ -29,11 +29,17 @@ EVERYTHING = {
     "configMaps": ["services"],
     "priorityClassName": "system-node-critical",
 }
+NO_REPORTS = {"hub": {"reports": False}}
+LEASES = "coordination.k8s.io", "leases"
 
 
 def only(kind, objects):
     (found,) = [each for each in objects if each["kind"] == kind]
     return found
+
+
+def named(kind, name, objects):
+    return only(kind, [each for each in objects if each["metadata"]["name"] == name])
 
 
 def is_of_hub(each):
@@ -49,6 +55,11 @@ def of_hub(**values):
     return [each for each in rendered(**values) if is_of_hub(each)]
 
 
+def namespace_of(policy):
+    labels = policy["spec"]["matchConstraints"]["namespaceSelector"]["matchLabels"]
+    return labels["kubernetes.io/metadata.name"]
+
+
 def permissions(**values):
     rules = only("ClusterRole", of_agents(**values))["rules"]
     return {
@@ -57,6 +68,27 @@ def permissions(**values):
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
+
+
+def granted(role):
+    return {
+        (verb, group, resource, name)
+        for rule in role["rules"]
+        for verb in rule["verbs"]
+        for group in rule["apiGroups"]
+        for resource in rule["resources"]
+        for name in rule.get("resourceNames", ["*"])
+    }
+
+
+def expect_role(objects, kind, name, wanted):
+    """The role grants exactly that, to the account of the same name."""
+    expect(f"the {kind} {name}", granted(only(kind, objects)), wanted)
+    binding = only(f"{kind}Binding", objects)
+    role = binding["roleRef"]["kind"], binding["roleRef"]["name"]
+    expect("the bound role", role, (kind, name))
+    bound = [subject["name"] for subject in binding["subjects"]]
+    expect(f"who has the {kind}", bound, [name])
 
 
 def manifests_in_step():
@@ -92,48 +124,52 @@ def least_permissions():
         permissions(config={"kubernetes": {"services": False, "ingresses": False}}),
         always,
     )
+    leases = {(verb, *LEASES, "*") for verb in ("get", "patch")}
+    expect_role(of_agents(), "Role", "rollcall", leases)
+    kinds = {each["kind"] for each in of_agents(**NO_REPORTS)}
+    expect("without reports", kinds & {"Role", "RoleBinding"}, set())
 
 
 def least_permissions_of_hub():
-    """the hub may read what it judges, and write only its Lease and its state"""
+    """the hub may read what it judges, create the nodes' Leases, and change only its own and its state"""
 
-    def granted(role):
+    def reads(group, *resources):
         return {
-            (verb, group, resource, name)
-            for rule in role["rules"]
-            for verb in rule["verbs"]
-            for group in rule["apiGroups"]
-            for resource in rule["resources"]
-            for name in rule.get("resourceNames", ["*"])
+            (verb, group, it, "*") for verb in ("list", "watch") for it in resources
         }
 
-    judged = {
-        "": ("pods", "nodes"),
-        "apps": ("deployments", "statefulsets", "daemonsets"),
-        "batch": ("jobs",),
-    }
-    everywhere = {
-        (verb, group, resource, "*")
-        for verb in ("list", "watch")
-        for group, resources in judged.items()
-        for resource in resources
-    }
-    own = (
-        ("coordination.k8s.io", "leases", "rollcall-hub"),
-        ("", "configmaps", "rollcall-hub-state"),
+    judged = (
+        reads("", "pods", "nodes")
+        | reads("apps", "deployments", "statefulsets", "daemonsets")
+        | reads("batch", "jobs")
     )
+    services = reads("", "services")
+    slices = reads("discovery.k8s.io", "endpointslices")
+    ingresses = reads("networking.k8s.io", "ingresses")
+    routes = reads("gateway.networking.k8s.io", "gateways", "httproutes", "grpcroutes")
+    own = (*LEASES, "rollcall-hub"), ("", "configmaps", "rollcall-hub-state")
     at_home = {(verb, *each) for verb in ("get", "update") for each in own}
-    for values in {}, EVERYTHING:
-        objects = of_hub(**values)
-        for kind, wanted in ("ClusterRole", everywhere), ("Role", at_home):
-            expect(f"its {kind}", granted(only(kind, objects)), wanted)
-            binding = only(f"{kind}Binding", objects)
-            role = binding["roleRef"]["kind"], binding["roleRef"]["name"]
-            expect("the bound role", role, (kind, "rollcall-hub"))
-            bound = [subject["name"] for subject in binding["subjects"]]
-            expect(f"who has the {kind}", bound, ["rollcall-hub"])
+    of_nodes = reads(*LEASES) | {("create", *LEASES, "*")}
 
-    # It may not create them, and an upgrade must not overwrite what it wrote.
+    def probing(**kinds):
+        return {"config": {"kubernetes": kinds}}
+
+    for values, shared in (
+        ({}, services | slices | ingresses | routes),
+        (EVERYTHING, services | slices | ingresses | routes),
+        (probing(services=False, routes=False), ingresses),
+        (probing(ingresses=False), services | slices),
+        (probing(services=False, ingresses=False, routes=True), routes),
+        (probing(services=False, ingresses=False), set()),
+    ):
+        for objects, everywhere, here in (
+            (of_hub(**values), shared, of_nodes),
+            (of_hub(**values, **NO_REPORTS), shared & services, set()),
+        ):
+            expect_role(objects, "ClusterRole", "rollcall-hub", judged | everywhere)
+            expect_role(objects, "Role", "rollcall-hub", at_home | here)
+
+    # It does not create them, and an upgrade must not overwrite what it wrote.
     empty = {
         (each["kind"], each["metadata"]["name"])
         for each in of_hub()
@@ -205,6 +241,8 @@ def bad_values():
         "config.kubernetes.hub.grace=1m": "hub.grace",
         "config.kubernetes.hub.name=x,hub.enabled=false": "config.kubernetes.hub",
         "hub.enabled=maybe": "enabled",
+        "hub.reports=maybe": "reports",
+        "hub.serviceAccountName=one,serviceAccount.name=one": "different service accounts",
         "hub.replicas=0": "replicas",
         "hub.grace=300": "grace",
         "hub.grace=soon": "grace",
@@ -342,5 +380,8 @@ def kustomization():
         await_rollout("daemonset", "plain", "rollcall")
         expect("agents", len(agents("plain")), 3)
         await_rollout("deployment", "plain", "rollcall-hub")
+        policy = "validatingadmissionpolicy/rollcall-reports.rollcall"
+        found = json.loads(run("kubectl", "get", policy, "--output=json"))
+        expect("where the policy applies", namespace_of(found), "plain")
     finally:
         run("kubectl", "delete", "--wait=false", "--kustomize", directory)

@@ -1,8 +1,17 @@
 """What the usual values of a chart do to the rendered objects. Needs no more than helm."""
 
 import yaml
-from chart import EVERYTHING, is_of_hub, of_agents, of_hub, only
-from lab import CHART, expect, helm, rendered
+from chart import (
+    EVERYTHING,
+    NO_REPORTS,
+    is_of_hub,
+    named,
+    namespace_of,
+    of_agents,
+    of_hub,
+    only,
+)
+from lab import CHART, attempt, expect, helm, rendered
 
 CLUSTER = yaml.safe_load((CHART / "values-cluster.yaml").read_text())
 # Between them, these two give every kind of object.
@@ -15,6 +24,7 @@ SELECTOR = {
 HUB_SELECTOR = SELECTOR | {"app.kubernetes.io/name": "rollcall-hub"}
 NO_HUB = {"hub": {"enabled": False}}
 POLICY = {"networkPolicy": {"enabled": True}}
+ADMISSION = "ValidatingAdmissionPolicy"
 
 
 def workload(objects):
@@ -33,10 +43,10 @@ def configuration(objects):
 
 
 def selectors(tree):
-    """The labels of every selector at any depth."""
+    """The labels of every selector of pods, at any depth."""
     if isinstance(tree, list):
         return [found for each in tree for found in selectors(each)]
-    if not isinstance(tree, dict):
+    if not isinstance(tree, dict) or tree.get("kind") == ADMISSION:
         return []
     if tree.get("kind") == "Service":
         return [tree["spec"]["selector"]]
@@ -66,7 +76,8 @@ def upgrade_from_9902d709():
         objects = of_agents(**values)
         expect_selectors(objects, SELECTOR)
         names = {each["metadata"]["name"].split("-dashboard-")[0] for each in objects}
-        expect("names", names - {"rollcall-probe"}, {"rollcall"})
+        policy = {"rollcall-reports.rollcall"} if values is AGENTS else set()
+        expect("names", names - {"rollcall-probe"}, {"rollcall"} | policy)
     (claim,) = workload(rendered(**CLUSTER))["volumeClaimTemplates"]
     expect("the volume claim", claim["metadata"], {"name": "data"})
 
@@ -99,7 +110,7 @@ def names_and_labels():
         objects = part(**overrides, fullnameOverride=name)
         return {each["metadata"]["name"] for each in objects}
 
-    expect("names", names(of_agents, "agent"), {"agent"})
+    expect("names", names(of_agents, "agent"), {"agent", "agent-reports.elsewhere"})
     for name, hub in ("agent", "agent-hub"), ("a" * 58 + "-long", "a" * 58 + "-hub"):
         expect("the hub's names", names(of_hub, name), {hub, f"{hub}-state"})
     labels = workload(of_hub(nameOverride="a" * 63))["selector"]["matchLabels"]
@@ -107,7 +118,7 @@ def names_and_labels():
 
 
 def accounts():
-    """the pods, the binding and the admission policy name the same service account"""
+    """the pods, the bindings and the admission policies name the same service account"""
     gate = {"readinessGate": {"enabled": True}, "namespaceOverride": "elsewhere"}
     annotations = {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/rollcall"}
     for create in True, False:
@@ -121,16 +132,22 @@ def accounts():
         expect("accounts", created, [("mine", annotations)] if create else [])
         pod = workload(objects)["template"]["spec"]
         expect("the pods'", pod["serviceAccountName"], "mine")
-        (subject,) = only("ClusterRoleBinding", objects)["subjects"]
-        expect("bound", (subject["namespace"], subject["name"]), ("elsewhere", "mine"))
-        (who,) = only("ValidatingAdmissionPolicy", objects)["spec"]["matchConditions"]
+        for kind in "ClusterRoleBinding", "RoleBinding":
+            (subject,) = only(kind, objects)["subjects"]
+            expect(kind, (subject["namespace"], subject["name"]), ("elsewhere", "mine"))
+        (who,) = named(ADMISSION, "rollcall", objects)["spec"]["matchConditions"]
         expect(str(who), "'system:serviceaccount:elsewhere:mine'" in who["expression"])
+        policy = named(ADMISSION, "rollcall-reports.elsewhere", objects)
+        expect("where the policy applies", namespace_of(policy), "elsewhere")
+        (who,) = policy["spec"]["matchConditions"]
+        expect(str(who), who["expression"].endswith("request.namespace + ':mine'"))
 
     def kinds(**values):
         return {each["kind"] for each in of_agents(**gate, **values)}
 
     left_out = kinds() - kinds(rbac={"create": False})
-    expect("without RBAC", left_out, {"ClusterRole", "ClusterRoleBinding"})
+    roles = {"ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"}
+    expect("without RBAC", left_out, roles)
 
 
 def image_and_arguments():
@@ -231,11 +248,74 @@ def hub_on_and_off():
     )
 
 
+def reports_on_and_off():
+    """agents report unless that is turned off, or they would lack a hub, permissions or Kubernetes 1.30"""
+    on, no_rbac = {"hub": {"reports": True}}, {"rbac": {"create": False}}
+    for version, values, wanted in (
+        ("1.30.0", {}, True),
+        ("v1.30.0-gke.1167000", {}, True),
+        ("v1.31.2-eks-abc", {}, True),
+        ("v1.34.1+k3s1", on, True),
+        ("1.29.15", {}, False),
+        ("v1.29.8-eks-abc", {}, False),
+        ("1.34.0", NO_REPORTS, False),
+        ("1.34.0", NO_HUB, False),
+        ("1.34.0", no_rbac | on, False),
+        ("1.34.0", no_rbac | {"hub": {"enabled": True}}, False),
+        ("1.34.0", no_rbac | {"hub": {"enabled": True, "reports": True}}, True),
+        ("1.29.15", {"hub": {"enabled": False, "reports": True}}, False),
+        ("1.34.0", CLUSTER | on, False),
+    ):
+        manifest = helm("template", f"--kube-version={version}", **values)
+        for mark in "ROLLCALL_REPORT_LEASE", "lease_prefix", f"kind: {ADMISSION}\n":
+            expect(f"{mark} on {version} with {values}", mark in manifest, wanted)
+        has_roles = wanted and "rbac" not in values
+        for verbs in "[get, patch]", "[create, list, watch]":
+            expect(f"{verbs} on {version} with {values}", verbs in manifest, has_roles)
+
+    old = "--kube-version=v1.29.8-eks-abc"
+    done = attempt("helm", "template", CHART, old, "--set=hub.reports=true")
+    refusal = "hub.reports needs Kubernetes 1.30"
+    expect(done.stderr, done.returncode != 0 and refusal in done.stderr)
+
+
+def leases_of_nodes():
+    """the agents, the hub and the admission policy agree on Leases that no other release has"""
+    for values, prefix, name in (
+        ({}, "node-", "rollcall-reports.rollcall"),
+        ({"namespaceOverride": "other"}, "node-", "rollcall-reports.other"),
+        ({"fullnameOverride": "edge"}, "edge-node-", "edge-reports.rollcall"),
+    ):
+        env = container(**values)["env"]
+        lease = {"name": "ROLLCALL_REPORT_LEASE", "value": f"{prefix}$(NODE_NAME)"}
+        # Kubernetes expands only the variables that come earlier.
+        expect(f"the Lease in {env}", env[0]["name"] == "NODE_NAME" and lease in env)
+        hub = yaml.safe_load(configuration(of_hub(**values)))["kubernetes"]["hub"]
+        expect("the hub's prefix", hub["lease_prefix"], prefix)
+        objects = of_agents(**values)
+        own, _ = named(ADMISSION, name, objects)["spec"]["validations"]
+        expect(str(own), own["expression"].endswith(f"== '{prefix}' + variables.node"))
+        binding = named(f"{ADMISSION}Binding", name, objects)["spec"]
+        expect("bound", binding, {"policyName": name, "validationActions": ["Deny"]})
+
+
+def agents_with_reports():
+    """reports change nothing in the agents' ConfigMap, and only add a variable, a Role and a policy"""
+    reporting = of_agents(**AGENTS, hub={"reports": True})
+    for kind, name in ("Role", "rollcall"), (ADMISSION, "rollcall-reports.rollcall"):
+        reporting.remove(named(kind, name, reporting))
+        reporting.remove(named(f"{kind}Binding", name, reporting))
+    env = workload(reporting)["template"]["spec"]["containers"][0]["env"]
+    env.remove({"name": "ROLLCALL_REPORT_LEASE", "value": "node-$(NODE_NAME)"})
+    expect("the rest is the same", reporting == of_agents(**AGENTS, **NO_REPORTS))
+
+
 def agents_beside_hub():
-    """the hub changes nothing in the agents' ConfigMap, and only two marks on their DaemonSet"""
+    """without reports, the hub changes nothing in the agents' ConfigMap, and only two marks on their DaemonSet"""
     chat = {"url": "https://chat.example.com", "format": "slack"}
     values = AGENTS | POLICY | {"config": {"insecure": True, "webhooks": [chat]}}
-    beside = of_agents(**values, hub={"grace": "1m", "removal_taints": ["spot"]})
+    hub = {"grace": "1m", "removal_taints": ["spot"], "reports": False}
+    beside = of_agents(**values, hub=hub)
     daemonset = only("DaemonSet", beside)
     annotations = daemonset["metadata"].pop("annotations")
     expect("the annotations", annotations, {"rollcall.dev/probe": "false"})
@@ -251,11 +331,21 @@ def hub_configuration():
         return yaml.safe_load(configuration(of_hub(**values)))
 
     listen = {"dns": "off", "metrics": "[::]:9850"}
-    hub = {"name": "rollcall-hub", "grace": "5m", "removal_taints": []}
-    kubernetes = {"enabled": True, "pods": "all", "hub": hub}
+    alone = {"name": "rollcall-hub", "grace": "5m", "removal_taints": []}
+    hub = alone | {"lease_prefix": "node-"}
+    kubernetes = {
+        "enabled": True,
+        "agent_selector": ",".join(map("=".join, SELECTOR.items())),
+        "pods": "all",
+        "services": True,
+        "ingresses": True,
+        "hub": hub,
+    }
     default = {"listen": listen, "kubernetes": kubernetes}
     expect("by default", of(), default)
     expect("with hostNetwork", of(hostNetwork=True), default)
+    wanted = default | {"kubernetes": kubernetes | {"hub": alone}}
+    expect("without reports", of(**NO_REPORTS), wanted)
 
     chat = {"url_file": "/secrets/chat/url", "format": "slack"}
     transitions = [{"url": "http://a"}, {"url": "http://b", "format": "transitions"}]
@@ -266,7 +356,14 @@ def hub_configuration():
         "alertmanagers": ["http://alertmanager:9093"],
         "status_page": {"services": ["web.shop"]},
     }
-    scope = {"exclude_namespaces": ["kube-system"], "label_selector": "team=shop"}
+    scope = {
+        "exclude_namespaces": ["kube-system"],
+        "label_selector": "team=shop",
+        "services": False,
+        "ingresses": False,
+        "routes": True,
+        "agents_per_target": 3,
+    }
     config = shared | {
         "services": [{"name": "billing"}],
         "service_files": ["/configmaps/services"],
@@ -351,6 +448,9 @@ SCENARIOS = (
     network_policy,
     disabled_alerts,
     hub_on_and_off,
+    reports_on_and_off,
+    leases_of_nodes,
+    agents_with_reports,
     agents_beside_hub,
     hub_configuration,
     hub_pods,

@@ -39,6 +39,9 @@ config:
 hub:
   # Unless you set this, the hub is on if rbac.create is. With cluster.enabled it is always off.
   # enabled: true
+  # Agents report failing checks to the hub, through one Lease for each node. An admission policy limits each
+  # agent to its own. Unless you set this, it is on if rbac.create is and Kubernetes is 1.30 or later.
+  # reports: true
   # All of them judge, and one sends.
   replicas: 2
   # How long a workload may wait for its pods to start.

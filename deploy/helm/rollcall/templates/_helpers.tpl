@@ -133,6 +133,29 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- toYaml $config -}}
 {{- end }}
 
+{{/* A ClusterRole's rules for finding the Services, Ingresses and routes to probe. */}}
+{{- define "rollcall.sharedTargetRules" -}}
+{{- $config := include "rollcall.config" . | fromYaml -}}
+{{- if dig "kubernetes" "services" true $config }}
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
+{{- end }}
+{{- if dig "kubernetes" "ingresses" true $config }}
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses]
+  verbs: [list, watch]
+{{- end }}
+{{- if dig "kubernetes" "routes" (dig "kubernetes" "ingresses" true $config) $config }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways, httproutes, grpcroutes]
+  verbs: [list, watch]
+{{- end }}
+{{- end }}
+
 {{/* "https" if a listener uses TLS, otherwise nothing. Takes the root context and the listener's name. */}}
 {{- define "rollcall.https" -}}
 {{- $tls := ((first .).Values.config | default dict).tls -}}

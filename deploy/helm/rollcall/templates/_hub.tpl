@@ -7,6 +7,28 @@
 {{- if and $enabled (not .Values.cluster.enabled) -}}true{{- end -}}
 {{- end }}
 
+{{/* "true" if the agents report to the hub. */}}
+{{- define "rollcall.hub.reports" -}}
+{{- if include "rollcall.hub.enabled" . -}}
+  {{- $version := .Capabilities.KubeVersion.Version -}}
+  {{- /* Without the rest, since v1.31.2-eks-abc would count as a prerelease. */ -}}
+  {{- $isPossible := regexFind `[0-9]+\.[0-9]+` $version | semverCompare ">=1.30" -}}
+  {{- $reports := (.Values.hub).reports -}}
+  {{- if not (kindIs "bool" $reports) -}}
+    {{- $reports = and $isPossible (include "rollcall.creates" .Values.rbac) -}}
+  {{- else if and $reports (not $isPossible) -}}
+    {{- fail (printf "hub.reports needs Kubernetes 1.30 or later to limit each agent to its own Lease, but this is %s; remove it, or give helm template the cluster's --kube-version" $version) -}}
+  {{- end -}}
+  {{- if $reports -}}true{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* What precedes a node's name in that of its Lease. It differs between the releases of a namespace. */}}
+{{- define "rollcall.hub.leasePrefix" -}}
+{{- $name := include "rollcall.fullname" . -}}
+{{- if ne $name "rollcall" -}}{{ $name }}-{{- end -}}node-
+{{- end }}
+
 {{/* .Values.hub, with the defaults of values.yaml for the keys that `--reuse-values` leaves out. */}}
 {{- define "rollcall.hub.values" -}}
 {{- $hub := dict
@@ -44,7 +66,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- include "rollcall.labels" . | replace (include "rollcall.selectorLabels" .) (include "rollcall.hub.selectorLabels" .) -}}
 {{- end }}
 
-{{/* The hub's configuration file: the keys of .Values.config that are not about probes. */}}
+{{/* The hub's configuration file: the keys of .Values.config that are not about how to probe. */}}
 {{- define "rollcall.hub.config" -}}
 {{- $given := deepCopy (.Values.config | default dict) -}}
 {{- $hub := include "rollcall.hub.values" . | fromYaml -}}
@@ -63,8 +85,14 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
     {{- $_ := set $config "webhooks" (append ($config.webhooks | default list) .) -}}
   {{- end -}}
 {{- end -}}
-{{- $kubernetes := pick ($given.kubernetes | default dict) "namespaces" "exclude_namespaces" "label_selector" "pods" -}}
+{{- $kubernetes := pick ($given.kubernetes | default dict)
+  "namespaces" "exclude_namespaces" "label_selector" "pods" "services" "ingresses" "routes" "agents_per_target"
+-}}
 {{- $_ := set $kubernetes "enabled" true -}}
+{{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
 {{- $_ := set $kubernetes "hub" (set (pick $hub "grace" "removal_taints") "name" (include "rollcall.hub.fullname" .)) -}}
+{{- if include "rollcall.hub.reports" . -}}
+  {{- $_ := set $kubernetes.hub "lease_prefix" (include "rollcall.hub.leasePrefix" .) -}}
+{{- end -}}
 {{- toYaml (set $config "kubernetes" $kubernetes) -}}
 {{- end }}

@@ -98,6 +98,10 @@ spec:
         # Not in the configuration, which agents of an older release load during an upgrade.
         - name: ROLLCALL_HAS_HUB
           value: "true"
+        {{- if include "rollcall.hub.reports" . }}
+        - name: ROLLCALL_REPORT_LEASE
+          value: {{ include "rollcall.hub.leasePrefix" . }}$(NODE_NAME)
+        {{- end }}
         {{- end }}
         {{- if .Values.cluster.enabled }}
         - name: POD_IP

@@ -30,6 +30,15 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [list, watch]
+  {{- if include "rollcall.hub.reports" . }}
+  {{- with include "rollcall.sharedTargetRules" . | trim }}
+  {{- . | nindent 2 }}
+  {{- end }}
+  {{- else if dig "kubernetes" "services" true (include "rollcall.hub.config" . | fromYaml) }}
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list, watch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -47,6 +56,11 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ $name }}-state]
     verbs: [get, update]
+  {{- if include "rollcall.hub.reports" . }}
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create, list, watch]
+  {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

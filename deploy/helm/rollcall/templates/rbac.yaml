@@ -1,5 +1,4 @@
 {{- $name := include "rollcall.fullname" . -}}
-{{- $config := include "rollcall.config" . | fromYaml -}}
 {{- $account := include "rollcall.serviceAccountName" . -}}
 {{- if include "rollcall.creates" .Values.serviceAccount -}}
 apiVersion: v1
@@ -26,23 +25,8 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
-  {{- if dig "kubernetes" "services" true $config }}
-  - apiGroups: [""]
-    resources: [services]
-    verbs: [list, watch]
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list, watch]
-  {{- end }}
-  {{- if dig "kubernetes" "ingresses" true $config }}
-  - apiGroups: [networking.k8s.io]
-    resources: [ingresses]
-    verbs: [list, watch]
-  {{- end }}
-  {{- if dig "kubernetes" "routes" (dig "kubernetes" "ingresses" true $config) $config }}
-  - apiGroups: [gateway.networking.k8s.io]
-    resources: [gateways, httproutes, grpcroutes]
-    verbs: [list, watch]
+  {{- with include "rollcall.sharedTargetRules" . | trim }}
+  {{- . | nindent 2 }}
   {{- end }}
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -67,4 +51,34 @@ subjects:
   - kind: ServiceAccount
     name: {{ toYaml $account }}
     namespace: {{ include "rollcall.namespace" . | quote }}
+{{- if include "rollcall.hub.reports" . }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
+  labels:
+    {{- include "rollcall.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  namespace: {{ include "rollcall.namespace" . | quote }}
+  labels:
+    {{- include "rollcall.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ toYaml $account }}
+    namespace: {{ include "rollcall.namespace" . | quote }}
+{{- end }}
 {{- end }}

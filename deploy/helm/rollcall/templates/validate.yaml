@@ -46,6 +46,11 @@
   {{- end -}}
 {{- end -}}
 
+{{- /* The agents' admission policy would keep the hub from its own Lease, so that none would lead. */ -}}
+{{- if and (include "rollcall.hub.reports" .) (eq (include "rollcall.serviceAccountName" .) (include "rollcall.hub.serviceAccountName" .)) -}}
+  {{- fail "hub.reports needs the hub and the agents to have different service accounts; change hub.serviceAccountName, or set hub.reports=false" -}}
+{{- end -}}
+
 {{- if and (.Values.networkPolicy).enabled .Values.hostNetwork -}}
   {{- fail "networkPolicy.enabled has no effect on pods with hostNetwork; use the nodes' firewall" -}}
 {{- end -}}
