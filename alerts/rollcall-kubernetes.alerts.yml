@@ -156,10 +156,19 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallPodUnreachable.md'
 
       # One alert for all agents and hubs. One whose node is cut off or lost is left to the node's alert.
+      #
+      # One that is refused is left to RollcallKubernetesForbidden. But the refusal of an optional kind or
+      # of Leases can last into an outage, so it counts only while some watch works.
       - alert: RollcallKubernetesApiUnreachable
         expr: |
           count by (job) (
             min by (job, instance, node) (rollcall_discovery_up{source=~"kubernetes-.+"}) == 0
+            unless on (job, instance)
+            (
+              rollcall_kubernetes_forbidden{resource!~"gateways|httproutes|grpcroutes|endpointslices|leases"}
+              or
+              rollcall_kubernetes_forbidden and on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 1
+            )
             unless on (job, node) node:rollcall_left_to_hub:group
             unless on (job, node)
             label_replace(
@@ -177,6 +186,22 @@ groups:
             hubs{{ end }} cannot watch the Kubernetes API. They keep probing the
             targets they know, but see no new or deleted ones and leave readiness gates as they are.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallKubernetesApiUnreachable.md'
+
+      # One alert for all agents, hubs and resources. keep_firing_for outlasts their restarts.
+      - alert: RollcallKubernetesForbidden
+        expr: group by (job) (rollcall_kubernetes_forbidden == 1)
+        for: 2m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A Kubernetes permission is missing.
+          description: >-
+            The Kubernetes API refuses rollcall agents or hubs access to
+            {{ range $i, $refused := printf "group by (resource) (last_over_time(rollcall_kubernetes_forbidden{job=%q}[5m]))"
+            $labels.job | query | sortByLabel "resource" }}{{ if $i }}, {{ end }}{{ $refused | label "resource" }}{{ end }}.
+            Failures may go unnoticed.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallKubernetesForbidden.md'
 
       # A pod is reported by the agent of its node, a Service or Ingress by any agent.
       - alert: RollcallInvalidAnnotations

@@ -19,6 +19,7 @@
 # - The service rollcall-peers is left to RollcallNodeUnreachable.
 # - A hub is a daemon with `rollcall_hub_ready`. Its RollcallCheckDown has the protocol "kubernetes".
 #   What is left to it keeps an alert from beginning, but ends none: that would look like a recovery.
+# - Where agents report to the hub, its workloads include Services, Ingresses and routes, with one pod each.
 
 groups:
   # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
@@ -270,11 +271,11 @@ groups:
           or
           service:rollcall_hub_due:group and on (job) job:rollcall_hub_away:group
 
-      # For annotations: the last cause, pods and beginning of a verdict, kept while it has an alert.
+      # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
       - record: service:rollcall_hub_since:min
         expr: |
           bottomk by (job, service_name, condition) (1,
-            min by (job, service_name, condition, cause, pods) (
+            min by (job, service_name, condition, workload_kind, cause, pods) (
               (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
               and on (job, instance) instance:rollcall_hub_believed:group
             )
@@ -454,10 +455,11 @@ groups:
 
       # The workloads for which no page of the agents begins:
       # - The hub calls it down, or more of its pods start or fail than serve. If fewer do, the agents
-      #   see a failure that kubelet does not.
+      #   see a failure that the hub does not.
       # - It fails intermittently after an outage. An agent needs 40 good probes to see the end of that.
       # - Its page has been due for less than a minute. Kubelet needs several periods for what an agent
-      #   sees in a second.
+      #   sees in a second, and a report shows only in the hub's next scrape. The hub knows a Service,
+      #   Ingress or route only from agents that report.
       - record: service:rollcall_page_left_to_hub:group
         expr: |
           group by (job, service_name) (
@@ -477,7 +479,13 @@ groups:
             service:rollcall_page_due:bool == 1
             unless service:rollcall_page_due:bool offset 1m == 1
             and on (job) rollcall_hub_ready == 1
-            and on (job, service_name) rollcall_targets{target_node!=""}
+            and on (job, service_name)
+            (
+              rollcall_targets{target_node!=""}
+              or
+              rollcall_targets{target_namespace!=""}
+              and on (job, instance) rollcall_hub_report_writes_total{result="success"} > 0
+            )
           )
           and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
 
@@ -778,8 +786,12 @@ groups:
           check: available
           protocol: kubernetes
         annotations:
-          summary: A workload is down.
-          description: Most pods of workload {{ $labels.service_name }} are failing, or none serves.
+          summary: A workload, Service, Ingress or route is down.
+          description: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
+            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute"
+            | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
+            it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
           cause: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
             $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
@@ -868,6 +880,7 @@ groups:
       # targets have replaced all those for which RollcallCheckDown fires.
       #
       # Where a hub is ready, a pod's ticket waits one more minute for its verdict, as the page does.
+      # So does that of a Service, Ingress or route whose agent reports.
       - alert: RollcallTargetDown
         expr: |
           label_replace(label_replace(
@@ -879,7 +892,13 @@ groups:
               unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
               unless
               (
-                rollcall_target_healthy{target_node!=""} and on (job) rollcall_hub_ready == 1
+                (
+                  rollcall_target_healthy{target_node!=""}
+                  or
+                  rollcall_target_healthy{target_namespace!=""}
+                  and on (job, instance) rollcall_hub_report_writes_total{result="success"} > 0
+                )
+                and on (job) rollcall_hub_ready == 1
                 unless rollcall_target_healthy offset 1m == 0
               )
               unless on (job, instance, target_node)

@@ -51,7 +51,7 @@ tests:
               check: available
               protocol: kubernetes
             exp_annotations:
-              summary: "A workload is down."
+              summary: "A workload, Service, Ingress or route is down."
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
@@ -70,7 +70,7 @@ tests:
               check: available
               protocol: kubernetes
             exp_annotations:
-              summary: "A workload is down."
+              summary: "A workload, Service, Ingress or route is down."
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
@@ -454,7 +454,7 @@ tests:
         values: _x8 0x15 stale
       - series: rollcall_workload_pods{job="rollcall", instance="h1", node="n1", service_name="slow.shop", target_namespace="shop", workload_kind="Deployment", state="starting"}
         values: _x8 1x15 stale
-      # An annotated check fails.
+      # An annotated check fails, and the agent does not report it.
       - series: rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="deep.shop", target_namespace="shop", check="web", protocol="http", target_node="n1", state="passing"}
         values: 1x7 0x23 1x24
       - series: rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="deep.shop", target_namespace="shop", check="web", protocol="http", target_node="n1", state="critical"}
@@ -478,7 +478,7 @@ tests:
         values: 1x56
       - series: rollcall_workload_pods{job="rollcall", instance="h1", node="n1", service_name="busy.shop", target_namespace="shop", workload_kind="Deployment", state="starting"}
         values: 1x56
-      # A Service is not judged by the hub.
+      # Without reports, a Service is not judged by the hub.
       - series: rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="svc.shop", target_namespace="shop", check="web", protocol="http", state="passing"}
         values: 1x7 0x23 1x24
       - series: rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="svc.shop", target_namespace="shop", check="web", protocol="http", state="critical"}
