@@ -40,6 +40,8 @@ pub(crate) mod hub;
 pub(crate) mod incidents;
 pub(crate) mod latency;
 pub(crate) mod mutes;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod node_report;
 pub(crate) mod posts;
 pub mod recording;
 pub(crate) mod services;

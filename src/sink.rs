@@ -13,6 +13,8 @@ pub(crate) mod messages;
 pub(crate) mod observed;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod report;
 mod stall;
 #[cfg(test)]
 mod testing;

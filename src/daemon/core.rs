@@ -129,7 +129,10 @@ impl Core {
         let core = Self {
             services: Arc::default(),
             receivers: Switch::new(!config.kubernetes.is_hub()),
-            incidents: Incidents::new(maintenance.mutes.clone(), has_pods),
+            incidents: Incidents::new(
+                maintenance.mutes.clone(),
+                has_pods && !config.kubernetes.is_hub(),
+            ),
             maintenance,
             tag_expiry: Arc::new(TagExpiry::new(&agent, config.tag_expiry.clone())),
             jobs: Arc::new(Jobs::new(&agent, &config.heartbeats)),

@@ -7,16 +7,17 @@ use tracing::warn;
 
 use super::{Fault, sources::Sources};
 use crate::{
+    api::Readiness,
     daemon::config::Settings,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    sink::readiness_gate::ReadinessGate,
+    sink::{readiness_gate::ReadinessGate, report::Reporter},
     source::{
         feed::Feed,
         kubernetes::discovery::{self, Discovery},
     },
 };
 
-/// Starts discovery once the configuration has been applied, and the readiness gate if it is on.
+/// Starts discovery once the configuration has been applied, and the readiness gate and reports if they are on.
 pub(super) async fn start(
     sources: &mut Sources<'_>,
     config: &Settings,
@@ -50,6 +51,19 @@ pub(super) async fn start(
         };
         tasks.spawn_until(&sources.stop, "readiness gate", gate.run(gated_pods));
     }
+    let is_heard = watch::Sender::new(config.kubernetes.report_lease.is_some());
+    if let Some(lease) = config.kubernetes.report_lease.clone() {
+        let reporter = Reporter {
+            client: client.clone(),
+            lease,
+            check_table: Arc::clone(&core.check_table),
+            metrics: metrics.clone(),
+            is_heard: is_heard.clone(),
+        };
+        let readiness = core.readiness.subscribe();
+        let reporting = reporter.run(move || *readiness.borrow() == Readiness::Ready);
+        tasks.spawn_until(&sources.stop, "reports", reporting);
+    }
     let mut discovery = Discovery {
         config: config.kubernetes.clone(),
         client,
@@ -58,6 +72,7 @@ pub(super) async fn start(
         metrics,
         sharding: watch::Sender::default(),
         gated,
+        is_heard: is_heard.subscribe(),
         lists: Vec::new(),
     };
     sources.sharding = Some(discovery.sharding.subscribe());

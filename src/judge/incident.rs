@@ -27,10 +27,10 @@ mod unsteady;
 
 use self::{cause::Fact, downtime::Downtime};
 pub(crate) use self::{
-    cause::list,
+    cause::{list, with_reason},
     history::{History, RELAPSE},
     page::Page,
-    sample::Sample,
+    sample::{Sample, is_response},
     standing::{FailingService, FailingServices},
     unsteady::Unsteady,
 };

@@ -1,19 +1,26 @@
 //! How a Kubernetes workload is doing, from summaries of its objects, its last verdict and the time.
 //!
 //! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/hub.md` has both tables.
+//! `probe` weighs what agents report, and `target` judges the Services, Ingresses and routes in front of workloads.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 mod cause;
+mod circumstances;
 pub(crate) mod node;
 pub(crate) mod pod;
+pub(crate) mod probe;
 mod stopwatch;
 mod survey;
+pub(crate) mod target;
 #[cfg(test)]
 mod tests;
 
-use self::{node::Nodes, pod::Pod, stopwatch::Stopwatch, survey::Survey};
+pub(crate) use self::circumstances::Need;
+use self::{
+    circumstances::Circumstances, node::Nodes, pod::Pod, stopwatch::Stopwatch, survey::Survey,
+};
 use super::{
     incident::Millis,
     service::{self, Counts},
@@ -23,7 +30,7 @@ use crate::model::closed_set;
 const MINUTE: Millis = 60_000;
 
 /// How long pods must serve, or a node be ready, to count as recovered.
-const STEADY: Millis = 10_000;
+pub(crate) const STEADY: Millis = 10_000;
 
 /// For how long a Job that has failed is degraded.
 const FAILED_JOB: Millis = 60 * MINUTE;
@@ -116,6 +123,9 @@ pub(crate) struct Verdict {
     /// Whether it is meant to have no pod.
     #[serde(skip)]
     pub(crate) is_scaled_to_zero: bool,
+    /// Whether it has never served, and its allowance is not over.
+    #[serde(skip)]
+    pub(crate) is_young: bool,
     #[serde(skip)]
     pub(crate) pods: Tally,
 }
@@ -129,6 +139,9 @@ pub(crate) struct Evidence {
     pub(crate) node: Option<ArcStr>,
     pub(crate) serving: usize,
     pub(crate) failing: usize,
+    /// Whether agents have found a failure of it.
+    #[serde(default)]
+    pub(crate) is_reported: bool,
 }
 
 /// A verdict, with what the next one needs to know. A successor of the hub reads it: a new field needs a default.
@@ -151,6 +164,11 @@ pub(crate) struct Memory {
     stuck: Stopwatch,
     /// Runs while a pod is failing or blocked.
     trouble: Stopwatch,
+    /// Runs while it is down, or no pod serves.
+    #[serde(default)]
+    out: Stopwatch,
+    #[serde(default)]
+    circumstances: Circumstances,
 }
 
 impl Tally {
@@ -195,36 +213,78 @@ impl Memory {
         let mut memory = last.unwrap_or_default();
         let survey = memory.survey(controller, pods, setting, is_new);
         let tally = survey.tally;
+        memory.circumstances.follow_pods(pods, now);
+        let is_out = tally.serving == 0 || memory.verdict.condition == Condition::Down;
+        // When it began before the hub is not known.
+        memory.out.follow(is_out.then_some(if is_new { 0 } else { now }), STEADY, now);
         if controller.is_deleted || (tally.wanted == 0 && !survey.is_batch) {
             let verdict = Verdict { is_scaled_to_zero: true, ..Verdict::default() };
-            return Self { verdict, has_served: memory.has_served, ..Self::default() };
+            memory.circumstances.recover();
+            let Self { has_served, out, circumstances, .. } = memory;
+            return Self { verdict, has_served, out, circumstances, ..Self::default() };
         }
         let since = if is_new && tally.is_down() { survey.down_since(now) } else { now };
         memory.is_old_news |= setting.is_installation && now - since > LONG_AGO;
         memory.is_old_news &= !survey.is_up_again();
         let found = memory.present_condition(&survey, now);
         let condition = found.max(memory.lasting_condition(&survey, now));
+        let is_young = memory.is_young(&survey, now);
         let verdict = &mut memory.verdict;
         if verdict.condition == Condition::Fine {
             verdict.since = since;
+        }
+        if condition > verdict.condition {
+            memory.circumstances.worsen(since);
         }
         (verdict.condition, verdict.is_recovering) = (condition, found < condition);
         (verdict.pods, verdict.is_scaled_to_zero) = (tally, false);
         if condition == Condition::Fine {
             *verdict = Verdict { pods: tally, ..Verdict::default() };
+            memory.circumstances.recover();
         } else if found == condition {
             verdict.evidence = cause::evidence(&survey, setting.nodes);
         }
+        verdict.is_young = is_young;
         if condition == Condition::Fine && !memory.trouble.is_running() {
             memory.probation = 0;
         }
         memory
     }
 
+    /// Since when nothing of it serves, if that is so or has just been.
+    pub(crate) const fn out_since(&self) -> Option<Millis> {
+        self.out.since()
+    }
+
+    /// The verdict, with what happened shortly before it in its cause.
+    pub(crate) fn explained(&mut self, needs: Vec<Need>) -> Verdict {
+        self.circumstances.add_needs(needs);
+        let mut verdict = self.verdict.clone();
+        // A lost node is cause enough.
+        for statement in self.circumstances.statements().filter(|_| verdict.evidence.node.is_none())
+        {
+            verdict.evidence.cause.extend(["; ", statement]);
+        }
+        verdict
+    }
+
+    /// Whether it has only just failed, so that the outage of a Service may yet turn out to explain that.
+    pub(crate) fn awaits_needs(&self, now: Millis) -> bool {
+        self.circumstances.awaits_needs(now)
+    }
+
+    /// Whether a successor has to know it.
+    pub(crate) fn is_open(&self) -> bool {
+        self.verdict.condition != Condition::Fine || self.circumstances.rollout.is_some()
+    }
+
     /// Takes over what another hub has told people, unless this one knows of worse.
-    pub(crate) fn adopt(&mut self, told: Self) {
-        if self.verdict.condition <= told.verdict.condition || told.is_old_news {
+    pub(crate) fn adopt(&mut self, mut told: Self) {
+        let is_news = told.verdict.condition != Condition::Fine || *self == Self::default();
+        if is_news && (self.verdict.condition <= told.verdict.condition || told.is_old_news) {
             *self = told;
+        } else if self.circumstances.rollout.is_none() {
+            self.circumstances.rollout = told.circumstances.rollout.take();
         }
     }
 
@@ -249,8 +309,8 @@ impl Memory {
             let is_degraded = self.has_failed_run(controller, now) || tally.blocked > 0;
             return if is_degraded { Condition::Degraded } else { Condition::Fine };
         }
-        let is_young = !self.has_served && now - controller.created < survey.allowance;
-        let may_page = !is_young && !self.is_old_news && controller.kind != Kind::BarePod;
+        let may_page =
+            !self.is_young(survey, now) && !self.is_old_news && controller.kind != Kind::BarePod;
         let has_lasted = self.is_old_news || self.trouble.shows(MINUTE, now);
         if tally.is_down() && may_page {
             Condition::Down
@@ -259,6 +319,10 @@ impl Memory {
         } else {
             Condition::Fine
         }
+    }
+
+    const fn is_young(&self, survey: &Survey<'_>, now: Millis) -> bool {
+        !self.has_served && now - survey.controller.created < survey.allowance
     }
 
     fn has_failed_run(&mut self, controller: &Controller, now: Millis) -> bool {

@@ -1,4 +1,4 @@
-//! What the Kubernetes hub has found: a verdict on every workload and node.
+//! What the Kubernetes hub has found: a verdict on every workload, node and probed target.
 //!
 //! Each is an instance of the check table, with the one check [`CHECK`]. That gives it a place in the registry, and
 //! lets it be put into maintenance. Incidents, alerts and metrics read the verdict itself, which says more.
@@ -50,6 +50,8 @@ pub(crate) struct Subject {
     /// Empty for a node.
     pub(crate) namespace: ArcStr,
     pub(crate) name: ArcStr,
+    /// Whether it is a Service, an Ingress or a route.
+    pub(crate) is_target: bool,
     pub(crate) depends_on: Option<String>,
 }
 
@@ -57,8 +59,10 @@ pub(crate) struct Subject {
 pub(crate) struct Report {
     pub(crate) subject: Arc<Subject>,
     pub(crate) verdict: Verdict,
-    /// `None` for a workload.
+    /// Only for a node.
     pub(crate) node: Option<node::Condition>,
+    /// For a target, the services behind it whose outages explain its own.
+    pub(crate) follows: Vec<ArcStr>,
 }
 
 impl Hub {
@@ -80,6 +84,11 @@ impl Hub {
 }
 
 impl Report {
+    #[cfg(any(test, feature = "kubernetes"))]
+    pub(crate) const fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
+        Self { subject, verdict, node: None, follows: Vec::new() }
+    }
+
     /// The output of its check.
     pub(crate) fn output(&self) -> String {
         let Verdict { condition, evidence, is_recovering, is_scaled_to_zero, pods, .. } =
@@ -87,6 +96,13 @@ impl Report {
         let Tally { wanted, serving, starting, .. } = *pods;
         match (condition, self.node) {
             (Condition::Fine, Some(node)) => format!("the node is {}", node.as_str()),
+            (Condition::Fine, None) if self.subject.is_target && starting > 0 => {
+                "it fails, but it or the workload behind it may be starting or going down"
+                    .to_owned()
+            }
+            (Condition::Fine, None) if self.subject.is_target => {
+                "no check fails for all of its agents".to_owned()
+            }
             (Condition::Fine, None) if *is_scaled_to_zero => "no pod is wanted".to_owned(),
             (Condition::Fine, None) if wanted == 0 => "no pod runs".to_owned(),
             (Condition::Fine, None) if starting > 0 => {
@@ -95,9 +111,10 @@ impl Report {
             (Condition::Fine, None) => format!("{serving} of {wanted} pods serve"),
             (Condition::Degraded | Condition::Down, _) => {
                 let earlier = if *is_recovering { "waiting for it to recover from: " } else { "" };
+                let who = if evidence.is_reported { "kubelet or the agents" } else { "kubelet" };
                 let pods = match &evidence.pods[..] {
                     [] => String::new(),
-                    names => format!(". Not serving, according to kubelet: {}", names.join(", ")),
+                    names => format!(". Not serving, according to {who}: {}", names.join(", ")),
                 };
                 format!("{earlier}{}{pods}", evidence.cause)
             }

@@ -25,11 +25,16 @@ pub(crate) struct Sharding {
 impl Sharding {
     /// Whether this daemon probes a target.
     pub(crate) fn owns(&self, target: &InstanceId) -> bool {
-        let rank = |member: &ArcStr| (hash::check(member, target.as_str()), member.clone());
-        let own = rank(&self.own);
+        let own = rank(&self.own, target);
         self.members.contains(&self.own)
-            && self.members.iter().filter(|member| rank(member) > own).count() < self.replicas
+            && self.members.iter().filter(|member| rank(member, target) > own).count()
+                < self.replicas
     }
+}
+
+/// The members with the highest ranks probe a target.
+pub(crate) fn rank<'a>(member: &'a str, target: &InstanceId) -> (u64, &'a str) {
+    (hash::check(member, target.as_str()), member)
 }
 
 /// Whether a daemon probes a configured instance: it is of its share, if it knows that yet, or is

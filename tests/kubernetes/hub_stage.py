@@ -10,6 +10,7 @@ from pathlib import Path
 
 import dashboard
 import hub_nodes
+import hub_reports
 import hub_workloads
 import monitoring
 import told
@@ -33,12 +34,15 @@ from lab import (
 from steps import BEGAN, conclude, step
 from told import DIRECT, RULES
 
-SIDE_BY_SIDE = *hub_workloads.LONG, *hub_workloads.SHORT
+SHORT = *hub_reports.SHORT, *hub_workloads.SHORT
+SIDE_BY_SIDE = *hub_workloads.LONG, *hub_reports.LONG, *SHORT
+ALONE = *hub_reports.ALONE, *hub_nodes.SCENES
 
 
 def chats():
     """One for each scene, since so many outages at once would otherwise be one burst."""
-    names = [it.__name__.replace("_", "-") for it in (*SIDE_BY_SIDE, *hub_nodes.SCENES)]
+    names = [it.__name__.replace("_", "-") for it in (*SIDE_BY_SIDE, *ALONE)]
+    names = [*(it for it in names if it != "named"), *hub_reports.CHATS]
     nodes = {"lost-node": ["node3.node"], "lost-leader": ["node[12].node"]}
     hooks = [
         {"url": told.chat_url(name), "services": [f"{name}*", *nodes.get(name, [])]}
@@ -75,7 +79,7 @@ def install(release, values):
     terms = {"nodeSelectorTerms": [{"matchExpressions": [term]}]}
     rule = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
     hub = {"grace": f"{hub_workloads.GRACE}s", "affinity": {"nodeAffinity": rule}}
-    helm(release, values | {"hub": hub | {"enabled": True}})
+    helm(release, values | {"hub": hub | {"enabled": True, "reports": True}})
     if release == RULES:
         grant_permissions()
     await_rollout("daemonset", release, "rollcall")
@@ -102,10 +106,11 @@ def grant_permissions():
         grant = f"--clusterrole={name}", f"--serviceaccount={RULES}:{name}"
         run(*kubectl, "create", "clusterrolebinding", f"{RULES}-{name}", *grant)
     roles = "/apis/rbac.authorization.k8s.io/v1/namespaces/{}/roles"
-    rules = api("GET", f"{roles.format(DIRECT)}/rollcall-hub")["rules"]
-    api("POST", roles.format(RULES), {"metadata": {"name": "hub"}, "rules": rules})
-    grant = "--role=hub", f"--serviceaccount={RULES}:rollcall-hub"
-    run(*kubectl, "create", "rolebinding", "hub", *grant)
+    for name in "rollcall", "rollcall-hub":
+        rules = api("GET", f"{roles.format(DIRECT)}/{name}")["rules"]
+        api("POST", roles.format(RULES), {"metadata": {"name": name}, "rules": rules})
+        grant = f"--role={name}", f"--serviceaccount={RULES}:{name}"
+        run(*kubectl, "create", "rolebinding", name, *grant)
 
 
 def upgrade(values):
@@ -135,8 +140,9 @@ def no_alert():
 
 
 def clear_away():
-    for each in items("deployments", "shop"):
-        hub_workloads.remove(each["metadata"]["name"])
+    for kind in "ingresses", "services", "deployments":
+        for each in items(kind, "shop"):
+            hub_workloads.remove(each["metadata"]["name"], kind)
 
 
 def scenes(chosen):
@@ -159,11 +165,15 @@ def scenes(chosen):
     if together:
         with ThreadPoolExecutor(len(together)) as pool:
             list(pool.map(staggered, range(len(together)), together))
+        # Pages take a while to end.
+        if "forged" in chosen:
+            step(hub_reports.forged)
+            chosen = [it for it in chosen if it != "forged"]
         step(told.all_ends)
         clear_away()
     if together and RULES in told.releases:
         step(hub_workloads.within_five_seconds)
-    alone = [it for it in hub_nodes.SCENES if it.__name__ in chosen]
+    alone = [it for it in ALONE if it.__name__ in chosen]
     if alone:
         step(*alone, told.all_ends, at_once=1)
     if "lost_node" in chosen:
@@ -173,7 +183,7 @@ def scenes(chosen):
 
 
 def main(arguments):
-    every = ["upgrade", *(it.__name__ for it in (*SIDE_BY_SIDE, *hub_nodes.SCENES))]
+    every = ["upgrade", *(it.__name__ for it in (*SIDE_BY_SIDE, *ALONE))]
     chosen = every if arguments == ["--all"] else arguments
     if unknown := set(chosen) - set(every):
         sys.exit(f"no such scene: {', '.join(unknown)}; there are {', '.join(every)}")
@@ -183,7 +193,7 @@ def main(arguments):
         stack.enter_context(told.listening())
         for nth, release in enumerate(told.releases):
             stack.enter_context(monitoring.running(release, 20 * nth))
-        scenes(chosen or [it.__name__ for it in hub_workloads.SHORT])
+        scenes(chosen or [it.__name__ for it in (*SHORT, hub_reports.forged)])
     conclude()
 
 

@@ -24,9 +24,17 @@ delays = {}
 
 
 def deploy(
-    name, replicas=1, strategy=None, spec=None, kind="deployments", **of_container
+    name,
+    replicas=1,
+    strategy=None,
+    spec=None,
+    kind="deployments",
+    annotations=None,
+    **of_container,
 ):
-    pod = template(name, containers=[container(**of_container)], **spec or {})
+    pod = template(
+        name, annotations, containers=[container(**of_container)], **spec or {}
+    )
     pod["spec"]["terminationGracePeriodSeconds"] = 2
     body = {"selector": {"matchLabels": {"app": name}}, "template": pod}
     body |= {"replicas": replicas, "strategy": strategy}
@@ -57,10 +65,12 @@ def program(script):
     return {"command": ["sh", "-c", script], "readinessProbe": None}
 
 
-def paged(name, *words):
+def paged(name, *words, chat=None):
     page = told.alert(PAGE, f"{name}.shop", *words)
     expect("the check", page["labels"]["check"], "available")
-    delays[name] = told.delays(page, told.message(name, f"{name}.shop is down", *words))
+    delays[name] = told.delays(
+        page, told.message(chat or name, f"{name}.shop is down", *words)
+    )
 
 
 def ticketed(name, *words):
@@ -87,7 +97,7 @@ def all_fail():
 
 
 def seen_by_agents():
-    """all pods fail an HTTP probe, which the agents see 40 s before kubelet does: one page"""
+    """all pods fail an HTTP probe, which the agents see long before kubelet does: one page"""
     pods = serving("seen-by-agents", 2, readinessProbe=http_probe(10))
     for pod in pods:
         fail(pod)

@@ -1,5 +1,7 @@
 """What people are due to be told in the hub's stage, and what Alertmanagers and chats have been."""
 
+import base64
+import gzip
 import json
 import threading
 import time
@@ -69,6 +71,13 @@ def history(release, about):
 
 def chat(name):
     return [each for each in chats if each["chat"] == name]
+
+
+def unpack(state):
+    """The text in the hub's ConfigMap."""
+    return gzip.decompress(
+        base64.b64decode(state["binaryData"]["state.json.gz"])
+    ).decode()
 
 
 def says(what, text, words):

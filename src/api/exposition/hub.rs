@@ -53,7 +53,7 @@ impl Series {
     fn write_workloads(&self, to: &mut Writer) {
         let mut all: Vec<_> = self.reports().filter(|(it, _)| it.node.is_none()).collect();
         let mut counts = BTreeMap::new();
-        for (report, condition) in &all {
+        for (report, condition) in all.iter().filter(|(it, _)| !it.subject.is_target) {
             for usual in Condition::ALL {
                 counts.entry([&report.subject.namespace, usual.as_str()]).or_insert(0);
             }

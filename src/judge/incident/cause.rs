@@ -190,14 +190,19 @@ fn attributes(service: &str, failing: &Failing) -> Vec<Fact> {
 
 fn failure(service: &str, failing: &Failing, total: usize) -> Fact {
     let (who, ending) = share(failing.count, total, "instance");
-    let reason = match failing.reason {
+    let reason = with_reason(failing.reason);
+    Fact { kind: Kind::Failure, text: format!("{who} of {service} fail{ending}{reason}") }
+}
+
+/// The end of a sentence that says that something fails.
+pub(crate) fn with_reason(reason: Option<Reason>) -> String {
+    match reason {
         Some(part @ (Reason::Status | Reason::Header | Reason::Body)) => {
             format!(" with an unexpected {part}")
         }
         Some(reason) => format!(" with {reason}"),
         None => String::new(),
-    };
-    Fact { kind: Kind::Failure, text: format!("{who} of {service} fail{ending}{reason}") }
+    }
 }
 
 /// The subject of a sentence about some of a number of things, and the ending of its verb.

@@ -6,7 +6,6 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Member, Millis, Sample, grouping::ERRORS_TOGETHER};
-use crate::judge::service::Condition;
 
 /// After how long a dependent that still fails has an incident of its own, even without a further probe.
 const MAX_GRACE: Millis = 120_000;
@@ -63,7 +62,8 @@ impl Outages {
         is_starting: bool,
     ) {
         for (name, outage) in &mut self.0 {
-            if sample.counts_of(name).serving() > 0 || sample.end_of(name, is_starting).is_some() {
+            let serves = sample.counts_of(name).serving() > 0 && !sample.is_down(name);
+            if serves || sample.end_of(name, is_starting).is_some() {
                 outage.until.get_or_insert(now);
             }
         }
@@ -93,7 +93,7 @@ impl Outages {
 
     fn begin(&mut self, sample: &Sample) {
         for (name, failing) in &sample.failing {
-            if sample.counts_of(name).verdict().condition == Condition::Down {
+            if sample.is_down(name) {
                 let new = Outage { since: failing.latest, ..Outage::default() };
                 let outage = self.0.entry(name.clone()).or_insert(new);
                 if let Some(until) = outage.until.take() {

@@ -303,6 +303,13 @@ impl Sample {
         self.services.get(service).map(|it| it.counts).unwrap_or_default()
     }
 
+    /// Whether no instance of a service passes, or a hub calls it down.
+    pub(super) fn is_down(&self, service: &str) -> bool {
+        let counts = self.counts_of(service);
+        counts.verdict().condition == Condition::Down
+            || (counts.pages() && self.failing.get(service).is_some_and(|it| it.judged.is_some()))
+    }
+
     pub(super) fn last_pass_of(&self, service: &str) -> Option<Millis> {
         self.services.get(service)?.last_passed
     }
@@ -376,7 +383,7 @@ fn narrow(common: &mut Attributes, next: &Attributes, seen: usize) {
     }
 }
 
-fn is_response(reason: Reason) -> bool {
+pub(crate) fn is_response(reason: Reason) -> bool {
     use Reason::{ConnectionRefused, ConnectionReset, Dns, TimeoutConnect, TimeoutResponse};
     let silences = [Dns, ConnectionRefused, ConnectionReset, TimeoutConnect, TimeoutResponse];
     !silences.contains(&reason) && !matches!(reason, Reason::Unreachable | Reason::TimeoutTls)

@@ -177,10 +177,13 @@ fn awaited_dependencies(sample: &Sample, name: &str, member: &Member, now: Milli
     let is_open = member.dependency.is_none()
         && member.outlasted.is_none()
         && is_within(member, DEPENDENCY_WAIT, now);
+    // A hub cannot have a dependency probed at once, and hears only of its failures.
+    let judged = sample.failing.get(name).and_then(|it| it.judged.as_ref());
+    let lag = if judged.is_some_and(|it| it.0.is_reported) { EVIDENCE_WAIT } else { 0 };
     let is_suspect = |dependency: &&ArcStr| {
         let counts = sample.counts_of(dependency);
         counts.in_service() > counts.failing()
-            && sample.last_pass_of(dependency) < Some(member.since)
+            && sample.last_pass_of(dependency) < Some(member.since + lag)
     };
     let declared = sample.declared.get(name).filter(|_| is_open);
     declared.into_iter().flatten().filter(is_suspect).cloned().collect()

@@ -34,6 +34,8 @@ pub(crate) struct World {
     pub(crate) errors: Vec<Errors>,
     /// Those of a hub, by service.
     pub(crate) verdicts: BTreeMap<&'static str, Verdict>,
+    /// One of these, with its dependencies.
+    pub(crate) declared: Option<(&'static str, &'static str)>,
     pub(crate) delay: Millis,
     pub(crate) now: Millis,
     pub(crate) probed: Option<Millis>,
@@ -164,6 +166,9 @@ impl World {
         for (&service, verdict) in &self.verdicts {
             let is_node = service.strip_suffix(".node").is_some();
             sample.add_verdict(&service.into(), (verdict, is_node), false, self.now);
+        }
+        if let Some((service, list)) = self.declared {
+            sample.declare(&service.into(), list);
         }
         sample.delay = self.delay;
         for errors in self.errors.chunks(1) {

@@ -1,4 +1,4 @@
-//! Words why a workload is not fine. Every statement is a fact that Kubernetes has reported.
+//! Words why a workload is not fine. Every statement is a fact that Kubernetes or an agent has reported.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use super::{
     Evidence, Run, Survey,
     node::Nodes,
     pod::{Exit, Obstacle, Pod, State},
+    probe::Failure,
 };
 use crate::model::duration::Period;
 
@@ -39,6 +40,7 @@ pub(super) fn evidence(survey: &Survey<'_>, nodes: &Nodes) -> Evidence {
         node,
         serving: tally.serving,
         failing: (tally.troubled() + if survey.is_batch { 0 } else { tally.starting }).max(1),
+        is_reported: out.iter().any(|pod| pod.failure().is_some()),
     }
 }
 
@@ -56,6 +58,8 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
     let exit = exits.max_by_key(|exit| (exit.is_out_of_memory, exit.is_loop()));
     let obstacle = out.iter().filter_map(|pod| pod.obstacle.as_ref()).min();
     let is_probe = |it: &Obstacle| *it >= Obstacle::StartupProbe(arcstr::literal!(""));
+    // It says how a probe fails.
+    let reported = out.iter().find_map(|pod| pod.failure()).map(Failure::describe);
     match (exit, obstacle, &controller.replica_failure) {
         (Some(exit), ..) if exit.is_out_of_memory => ended(exit),
         (Some(exit @ Exit { container, code, .. }), ..) if exit.is_loop() => {
@@ -64,6 +68,7 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
         (_, Some(obstacle), _) if !is_probe(obstacle) => hindered(obstacle),
         (.., Some((_, message))) => format!("pods cannot be created: {message}"),
         (Some(exit), ..) => ended(exit),
+        _ if reported.is_some() => reported.unwrap_or_default(),
         (_, Some(obstacle), _) => hindered(obstacle),
         _ if tally.troubled() == 0 => "the rollout has exceeded its progress deadline".to_owned(),
         _ => {

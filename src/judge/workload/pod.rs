@@ -5,6 +5,7 @@ use arcstr::ArcStr;
 use super::{
     MINUTE, Millis, Setting,
     node::{self, Nodes},
+    probe::Failure,
 };
 
 /// A container that has been restarted so often, and ran for less than that, is in a crash loop.
@@ -49,6 +50,9 @@ pub(crate) struct Pod {
     pub(crate) created: Millis,
     /// Tells apart the pods of different templates.
     pub(crate) revision: Option<ArcStr>,
+    /// Its containers with their images, and a hash of these and the revision.
+    pub(crate) images: Vec<(ArcStr, ArcStr)>,
+    pub(crate) release: u64,
     /// Whether it has ended, is being deleted, or is about to be.
     pub(crate) is_ending: bool,
     /// Until when its owner wants it left out.
@@ -64,6 +68,9 @@ pub(crate) struct Pod {
     /// The end of a container that has not been ready since.
     pub(crate) exit: Option<Exit>,
     pub(crate) obstacle: Option<Obstacle>,
+    /// What its agent reports, and whether that has counted too recently for a recovery to be proved.
+    pub(crate) failures: Vec<Failure>,
+    pub(crate) has_just_failed: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -122,6 +129,7 @@ impl Pod {
         let node = self.node.as_ref().map_or(Ready, |name| nodes.effect_of(name));
         let node_ready = self.node.as_ref().map_or(Millis::MIN, |name| nodes.ready_since(name));
         let is_excused = !self.is_ending && self.excused_until.is_some_and(|until| now < until);
+        let is_reported = |ready_since| self.failure().map(|it| !it.is_in_doubt(ready_since, now));
         let state = match (node, self.readiness) {
             _ if is_excused || (is_per_node && node != Ready) => State::Excused,
             _ if self.is_ending || node == Removed => State::Ignored,
@@ -129,7 +137,11 @@ impl Pod {
             (Failed, _) if self.may_complete => State::Ignored,
             (Failed, _) => State::Failing,
             _ if self.may_complete && self.is_stuck() => return None,
-            (_, Readiness::Ready { .. }) => State::Serving,
+            (_, Readiness::Ready { since }) => match is_reported(since) {
+                Some(true) => State::Failing,
+                Some(false) => State::Starting,
+                None => State::Serving,
+            },
             (Doubtful, _) => State::Starting,
             _ if self.may_complete => return None,
             // It starts with its node.
@@ -143,6 +155,7 @@ impl Pod {
             }
             _ if self.run_in_crash_loop().is_some() => State::Failing,
             _ if self.exit.as_ref().is_some_and(|exit| now - exit.at < RESTART) => State::Starting,
+            _ if is_reported(node_ready) == Some(true) => State::Failing,
             // A kubelet that has been restarted calls pods unready until it has probed them.
             (_, Readiness::Lost { since })
                 if now - since.max(node_ready) < self.probe_period + REPORT =>
@@ -153,6 +166,12 @@ impl Pod {
             (Ready | Joining | Removed, Readiness::Never) => return None,
         };
         Some(state)
+    }
+
+    /// What its agent reports, as far as that counts. Until it has been ready it has its allowance.
+    pub(super) fn failure(&self) -> Option<&Failure> {
+        let counts = self.readiness != Readiness::Never && !self.may_complete;
+        Failure::of_pod(&self.failures).filter(|_| counts)
     }
 
     /// Its node, if that has failed.
@@ -193,8 +212,10 @@ impl Pod {
         let has_looped =
             self.exit.as_ref().is_some_and(|it| it.is_loop() && it.restarts >= HOUR_OF_RESTARTS);
         match self.readiness {
-            Readiness::Lost { since } | Readiness::Ready { since } if !has_looped => since,
-            Readiness::Lost { .. } | Readiness::Ready { .. } | Readiness::Never => self.created,
+            _ if has_looped => self.created,
+            Readiness::Ready { since } => self.failure().map_or(since, |it| it.since.max(since)),
+            Readiness::Lost { since } => since,
+            Readiness::Never => self.created,
         }
     }
 }

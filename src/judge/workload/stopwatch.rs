@@ -37,6 +37,10 @@ impl Stopwatch {
         self.since.is_some()
     }
 
+    pub(super) const fn since(&self) -> Option<Millis> {
+        self.since
+    }
+
     pub(super) const fn ended(&self) -> Option<Millis> {
         self.ended
     }

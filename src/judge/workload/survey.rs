@@ -68,7 +68,9 @@ impl Memory {
         }
         let recovery = STEADY + self.probation;
         let steady = having(State::Serving).filter_map(|pod| match pod.readiness {
-            Readiness::Ready { since } => (now - since >= recovery).then_some(since),
+            Readiness::Ready { since } => {
+                (now - since >= recovery && !pod.has_just_failed).then_some(since)
+            }
             Readiness::Lost { .. } | Readiness::Never => None,
         });
         let (steady, progress) = (steady.clone().count(), steady.max());

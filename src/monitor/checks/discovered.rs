@@ -1,5 +1,7 @@
 //! The metadata by which a source marks its instances, and the metric labels that follow from it.
 
+use arcstr::ArcStr;
+
 use crate::{model::compact::Pairs, runtime::metrics::text::push_label};
 
 /// The source that owns the instance. Instances from the configuration and the API have none.
@@ -11,8 +13,11 @@ pub(crate) const UID: &str = "uid";
 /// Until when a pod asks to be in maintenance (RFC 3339).
 pub(crate) const MAINTENANCE_UNTIL: &str = "rollcall_maintenance_until";
 
-/// The ids of the checks whose failures the hub tells people of, separated by commas.
+/// The ids of the checks that are kubelet's probes, separated by commas, if a hub tells people of those.
 pub(crate) const LEFT_TO_HUB: &str = "rollcall_left_to_hub";
+
+/// Is present if the agent reports the failures of all its checks to a hub, which tells people of them.
+pub(crate) const REPORTED: &str = "rollcall_reported";
 
 pub(crate) const NAMESPACE: &str = "target_namespace";
 pub(crate) const NODE: &str = "target_node";
@@ -39,6 +44,18 @@ pub(crate) fn source(meta: &Pairs) -> Option<&str> {
 pub(crate) fn is_left_to_hub(meta: &Pairs, check: &str) -> bool {
     let ids = meta.get(LEFT_TO_HUB).filter(|_| source(meta).is_some());
     ids.is_some_and(|ids| ids.split(',').any(|id| id == check))
+}
+
+/// Whether an instance has [`REPORTED`].
+pub(crate) fn is_reported(meta: &Pairs) -> bool {
+    source(meta).is_some() && meta.contains_key(REPORTED)
+}
+
+/// The UID of the pod, Service, Ingress or route that an instance stands for.
+#[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only agents report"))]
+pub(crate) fn object_uid(meta: &Pairs) -> Option<&ArcStr> {
+    let is_object = source(meta)?.starts_with("kubernetes-") && meta.contains_key(NAMESPACE);
+    meta.get(UID).filter(|_| is_object)
 }
 
 /// Refuses a client's metadata if it names a source, which would let it choose the labels by which

@@ -151,7 +151,8 @@ fn failure(check: &Check) -> Option<Failure> {
         stamp: since,
         last_passed,
         is_unconfirmed,
-        is_left_to_hub: discovered::is_left_to_hub(&check.meta, check.definition.id.as_str()),
+        is_left_to_hub: discovered::is_reported(&check.meta)
+            || discovered::is_left_to_hub(&check.meta, check.definition.id.as_str()),
         ..Failure::default()
     };
     let Some(Outcome::Failure(reason)) = stats.last_outcome else {

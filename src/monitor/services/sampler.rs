@@ -179,7 +179,10 @@ impl Pass<'_> {
         let is_in_maintenance = subject.state(true) == State::Maintenance;
         let report = hub.and_then(|it| it.of(&name).first()).filter(|_| !is_in_maintenance);
         let service = self.services.entry(name.clone()).or_default();
-        if let Some(Report { verdict, node, .. }) = report {
+        if let Some(Report { verdict, node, follows, .. }) = report {
+            for backend in follows {
+                self.sample.declare(&name, backend);
+            }
             (service.counts, service.public) = (verdict.counts(), verdict.counts());
             self.sample.add_verdict(&name, (verdict, node.is_some()), is_in(&windows.all), now);
             if is_in(&windows.announced) {

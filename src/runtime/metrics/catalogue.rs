@@ -124,12 +124,18 @@ families! {
         "Ready agents that this one sees, among which shared targets are divided.";
     KUBERNETES_INVALID_ANNOTATIONS = "rollcall_kubernetes_invalid_annotations" Gauge Target ["target_namespace", "target_kind", "target_name"]
         "Annotations of an object that are ignored because they are invalid; absent if it has none.";
+    KUBERNETES_FORBIDDEN = "rollcall_kubernetes_forbidden" Gauge Process ["resource"]
+        "1 for a kind of object that the daemon is to use, and the API server refuses it; otherwise absent.";
     READINESS_GATE_PODS = "rollcall_readiness_gate_pods" Gauge Process ["state"]
         "Pods of this node with the readiness gate: ready, unready, or critical but kept as the last ready pod of their workload.";
     READINESS_GATE_UPDATES = "rollcall_readiness_gate_updates_total" Counter Process ["result"]
         "Attempts to change the readiness gate of a pod, by result.";
     HUB_EXPECTED = "rollcall_hub_expected" Gauge Process []
         "1 at an agent that leaves kubelet's probes to a [hub](hub.md); otherwise absent.";
+    HUB_REPORT_WRITES = "rollcall_hub_report_writes_total" Counter Process ["result"]
+        "Attempts of an agent to write its report for the hub, by result. A node without failures writes none.";
+    HUB_REPORTS_REJECTED = "rollcall_hub_reports_rejected_total" Counter Process ["reason"]
+        "Only at a hub: reports that it ignores as malformed, oversized or old, or in part as foreign or unknown.";
     HUB_READY = "rollcall_hub_ready" Gauge Process []
         "Only at a hub: 1 once it has judged the cluster, 0 before. It stays 1 while the API server is away.";
     HUB_LEADER = "rollcall_hub_leader" Gauge Process []
@@ -137,9 +143,9 @@ families! {
     WORKLOADS = "rollcall_workloads" Gauge Check ["target_namespace", "condition"]
         "Workloads by the hub's verdict: fine, degraded, down or maintenance.";
     WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods"]
-        "Since when a workload is not fine, whether it is degraded or down, and why; otherwise absent. At most 10,000 series.";
+        "Since when a workload, Service, Ingress or route is not fine, whether it is degraded or down, and why; otherwise absent. At most 10,000 series.";
     WORKLOAD_PODS = "rollcall_workload_pods" Gauge Check ["service_name", "target_namespace", "workload_kind", "state"]
-        "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve.";
+        "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve. A Service, Ingress or route counts as one pod.";
     NODES = "rollcall_nodes" Gauge Process ["condition"]
         "Nodes by the hub's verdict: ready, joining, leaving, lost, `long_lost` or maintenance.";
     NODE_CONDITION = "rollcall_node_condition_timestamp_seconds" Gauge Check ["service_name", "target_node", "condition"]

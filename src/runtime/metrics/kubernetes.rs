@@ -4,16 +4,21 @@ use prometheus::{IntCounterVec, IntGauge, IntGaugeVec};
 
 use super::{Daemon, catalogue, registry::Registry};
 
+/// The resource by which agents report to a hub.
+pub(crate) const LEASES: &str = "leases";
+
 /// Clones share the same values.
 #[derive(Debug, Clone)]
 pub(crate) struct Kubernetes {
     pub(crate) daemon: Daemon,
     pub(crate) discovery_up: IntGaugeVec,
+    pub(crate) forbidden: IntGaugeVec,
     pub(crate) pods: IntGaugeVec,
     pub(crate) agents: IntGauge,
     pub(crate) invalid_annotations: IntGaugeVec,
     pub(crate) gate_pods: IntGaugeVec,
     pub(crate) gate_updates: IntCounterVec,
+    pub(crate) report_writes: IntCounterVec,
 }
 
 impl Kubernetes {
@@ -32,10 +37,25 @@ impl Kubernetes {
         self.daemon.registry.gauge(&catalogue::HUB_EXPECTED).set(1);
     }
 
+    /// Adds the family of a hub that hears its agents.
+    pub(crate) fn register_rejected_reports(&self) -> IntCounterVec {
+        self.daemon.registry.counters(&catalogue::HUB_REPORTS_REJECTED)
+    }
+
+    pub(crate) fn set_forbidden(&self, resource: &str, is_so: bool) {
+        if is_so {
+            self.forbidden.with_label_values(&[resource]).set(1);
+        } else {
+            drop(self.forbidden.remove_label_values(&[resource]));
+        }
+    }
+
     fn new(daemon: &Daemon, r: &Registry) -> Self {
         Self {
             daemon: daemon.clone(),
             discovery_up: daemon.registry.gauges(&catalogue::DISCOVERY_UP),
+            forbidden: daemon.registry.gauges(&catalogue::KUBERNETES_FORBIDDEN),
+            report_writes: r.counters(&catalogue::HUB_REPORT_WRITES),
             pods: r.gauges(&catalogue::KUBERNETES_PODS),
             agents: r.gauge(&catalogue::KUBERNETES_AGENTS),
             invalid_annotations: r.gauges(&catalogue::KUBERNETES_INVALID_ANNOTATIONS),

@@ -168,7 +168,10 @@ impl Rules {
                 } else {
                     doubts.apply(check, snapshot.condition(check))
                 };
-                states.push(checks.entry(key).or_default().add(check, condition, graces));
+                // The hub hears of failures only, so a lack of results and a certificate are told of here.
+                if condition.status != Status::Critical || !discovered::is_reported(&check.meta) {
+                    states.push(checks.entry(key).or_default().add(check, condition, graces));
+                }
                 if condition.evidence == Evidence::Unconfirmed {
                     self.await_confirmation(check, condition.status, &mut findings);
                 }

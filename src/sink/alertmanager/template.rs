@@ -130,7 +130,7 @@ impl Template {
         self.alert(CERTIFICATE, check, description, now)
     }
 
-    /// An alert about a workload or a node. Pods and causes are annotations, since another label would page again.
+    /// An alert about a workload, a node or a target. Pods and causes are annotations, since another label would page again.
     pub(super) fn of_report(
         &self,
         (name, severity): (&str, &str),
@@ -148,10 +148,12 @@ impl Template {
             own.extend([("namespace", &**namespace), (discovered::NAMESPACE, namespace)]);
             let what =
                 format!("{kind} {namespace}/{} is {}: ", subject.name, verdict.condition.as_str());
-            (
-                if name == CHECK_DOWN { "A workload is down." } else { "A workload is degraded." },
-                what,
-            )
+            let summary = match name {
+                _ if subject.is_target => "A Service, Ingress or route is down.",
+                CHECK_DOWN => "A workload is down.",
+                _ => "A workload is degraded.",
+            };
+            (summary, what)
         };
         if name == CHECK_DOWN {
             own.extend([("check", hub::CHECK), ("protocol", "kubernetes")]);

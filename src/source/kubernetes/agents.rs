@@ -1,7 +1,7 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
@@ -21,7 +21,10 @@ use crate::{
         Host,
         kubernetes::{Action, Destination, HttpGet},
     },
-    source::{Discovered, sharding::Sharding},
+    source::{
+        Discovered,
+        sharding::{self, Sharding},
+    },
 };
 
 /// An agent probes at most this many times as many peers as it should, if some are not ready.
@@ -31,7 +34,7 @@ const MAX_PEERS_FACTOR: usize = 4;
 #[derive(Debug, PartialEq)]
 pub(super) struct Agent {
     pub(super) node: ArcStr,
-    uid: String,
+    pub(super) uid: String,
     /// Its address, while its containers run. What a node that is cut off has last reported stays.
     address: Option<IpAddr>,
     pub(super) is_ready: bool,
@@ -78,6 +81,20 @@ pub(super) fn owns(target: &Shared, agents: &[&Agent], sharding: &Sharding) -> b
     let members = near.map(|agent| agent.node.clone()).collect::<BTreeSet<_>>();
     let (own, replicas) = (sharding.own.clone(), sharding.replicas);
     Sharding { own, members: members.into_iter().collect(), replicas }.owns(&target.id)
+}
+
+/// The ready agents for which [`owns`] holds, one for each node.
+pub(super) fn probers<'a>(
+    target: &Shared,
+    agents: &[&'a Agent],
+    replicas: usize,
+) -> Vec<&'a Agent> {
+    let is_near = |it: &Agent| target.nodes.is_empty() || target.nodes.contains(&it.node);
+    let mut all: Vec<_> = agents.iter().copied().filter(|it| it.is_ready && is_near(it)).collect();
+    all.sort_by_cached_key(|it| Reverse(sharding::rank(&it.node, &target.id)));
+    all.dedup_by(|one, other| one.node == other.node);
+    all.truncate(replicas);
+    all
 }
 
 /// The agents that this one probes: those that follow it on a ring, up to the `count`th that is ready.

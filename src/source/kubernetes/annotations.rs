@@ -56,6 +56,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("probe.grpc", WITH_PORTS),
         ("inherit", &[Kind::Pod]),
         ("path", &[Kind::Ingress, Kind::HttpRoute]),
+        ("port", &[Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute]),
         ("interval", ANY),
         ("timeout", ANY),
         ("failures-before-critical", ANY),
@@ -79,6 +80,8 @@ pub(super) struct Annotations {
     /// Whether kubelet's probes become checks, if it says.
     pub(super) inherit: Option<bool>,
     pub(super) path: Option<String>,
+    /// Where clients reach an Ingress or a route.
+    pub(super) port: Option<u16>,
     pub(super) startup_grace: Option<Duration>,
     pub(super) maintenance_until: Option<jiff::Timestamp>,
     /// The names of services, as written.
@@ -178,6 +181,7 @@ impl Annotations {
             "inherit" => self.inherit = Some(boolean(value)?),
             "path" if value.starts_with('/') => self.path = Some(value.to_owned()),
             "path" => return Err("must start with a slash".to_owned()),
+            "port" => self.port = Some(port(value)?),
             "startup-grace" => self.startup_grace = Some(duration(value, &GRACES)?),
             "maintenance-until" => self.maintenance_until = Some(moment(value)?),
             "depends-on" => self.dependencies = services(value)?,
@@ -267,6 +271,11 @@ fn services(value: &str) -> Result<Vec<String>, String> {
     } else {
         Err("expected names with commas between them, such as \"redis, db.other\"".to_owned())
     }
+}
+
+fn port(value: &str) -> Result<u16, String> {
+    let port = value.parse().ok().filter(|port| *port != 0);
+    port.ok_or_else(|| "expected a number from 1 to 65535".to_owned())
 }
 
 fn count(value: &str) -> Result<NonZeroU32, String> {

@@ -6,12 +6,15 @@ use super::annotations::{Annotations, Family, Tuning};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{Pace, Schedule, Tripwire},
-    monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered::SOURCE},
+    monitor::checks::{
+        CheckSpec, Definition, Instance, Registration,
+        discovered::{REPORTED, SOURCE},
+    },
     probe::{
         Endpoint, Host,
         kubernetes::{Action, Destination},
     },
-    source::SourceId,
+    source::{Discovered, SourceId},
 };
 
 /// A check before the annotations have tuned it.
@@ -181,4 +184,12 @@ pub(super) fn registration(
         meta: Arc::new(meta.map(|(key, value)| (key.into(), value.into())).collect()),
     };
     Some(Registration { instance, checks })
+}
+
+/// Marks an instance as one whose failures a hub tells people of.
+pub(super) fn reported(mut found: Discovered) -> Discovered {
+    let meta = &mut found.registration.instance.meta;
+    let pairs = meta.iter().map(|(key, value)| (key.clone(), value.clone()));
+    *meta = Arc::new(pairs.chain([(REPORTED.into(), "true".into())]).collect());
+    found
 }

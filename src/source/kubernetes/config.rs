@@ -63,18 +63,22 @@ pub struct Config {
     pub startup_grace: Period,
     /// The labels of the agents' pods, in this agent's namespace.
     pub agent_selector: String,
-    /// How many agents probe each Service, Ingress and route, and each instance of `services`.
+    /// How many agents probe each Service, Ingress and route, and each instance of `services`. Where they
+    /// report to a hub, at least two probe each Service, Ingress and route.
     pub agents_per_target: NonZeroU8,
     /// How many other agents this one probes, at the port of its own `listen.metrics`; 0 for none.
     pub peers: u8,
     /// Whether to set the condition `rollcall.dev/ready` of pods that have it as a readiness gate.
     pub readiness_gate: bool,
-    /// Makes this daemon the [hub](hub.md) instead of an agent. It heeds `namespaces`, `exclude_namespaces`,
-    /// `label_selector` and `pods`, and `node_name` must be the name of its pod. Default: none.
+    /// Makes this daemon the [hub](hub.md) instead of an agent. The other keys should be those of its
+    /// agents, and `node_name` must be the name of its pod. Default: none.
     pub(crate) hub: Option<HubConfig>,
     /// Whether a hub tells people of kubelet's probes; see [`Config::read_environment`].
     #[serde(skip)]
     pub(crate) has_hub: bool,
+    /// The name of the Lease through which an agent reports to it, if it does.
+    #[serde(skip)]
+    pub(crate) report_lease: Option<String>,
 }
 
 /// The settings of the [hub](hub.md).
@@ -89,12 +93,15 @@ pub(crate) struct HubConfig {
     pub(crate) grace: Period,
     /// The keys of further taints that announce the removal of a node.
     pub(crate) removal_taints: Vec<String>,
+    /// Has the hub create a Lease for each node, named by this prefix and the node, and read the agents' reports
+    /// there. Default: none.
+    pub(crate) lease_prefix: Option<String>,
 }
 
 impl Default for HubConfig {
     fn default() -> Self {
         let (name, grace) = ("rollcall-hub".to_owned(), Period::from_secs(300));
-        Self { name, grace, removal_taints: Vec::new() }
+        Self { name, grace, removal_taints: Vec::new(), lease_prefix: None }
     }
 }
 
@@ -130,15 +137,24 @@ impl Default for Config {
             readiness_gate: false,
             hub: None,
             has_hub: false,
+            report_lease: None,
         }
     }
 }
 
 impl Config {
-    /// An agent learns of its hub from `ROLLCALL_HAS_HUB`. In the file, that would be refused by the
-    /// agents of an earlier release, which reload it while an upgrade replaces them.
+    /// An agent learns of its hub from `ROLLCALL_HAS_HUB` and `ROLLCALL_REPORT_LEASE`. In the file, they would be
+    /// refused by the agents of an earlier release, which reload it while an upgrade replaces them.
     pub(crate) fn read_environment(&mut self) {
         self.has_hub = std::env::var("ROLLCALL_HAS_HUB").is_ok_and(|it| it == "true");
+        self.report_lease = std::env::var("ROLLCALL_REPORT_LEASE").ok().filter(|it| !it.is_empty());
+    }
+
+    /// How many agents probe each Service, Ingress and route. A hub believes no single one.
+    #[cfg(feature = "kubernetes")]
+    pub(super) fn agents_per_object(&self) -> usize {
+        let least = if self.report_lease.is_some() || self.is_hub() { 2 } else { 1 };
+        self.agents_per_target.get().max(least).into()
     }
 
     pub(crate) const fn is_hub(&self) -> bool {
@@ -156,16 +172,21 @@ impl Config {
         if self.is_hub() {
             return vec![SourceId(hub::SOURCE)];
         }
+        let has_pods = self.pods != Pods::Off || self.readiness_gate;
+        let all = has_pods.then_some(PODS).into_iter().chain(self.shared_sources()).chain([AGENTS]);
+        all.filter(|_| self.enabled).collect()
+    }
+
+    /// Those of the targets that belong to no node.
+    pub(super) fn shared_sources(&self) -> impl Iterator<Item = SourceId> + use<> {
         let routes = self.routes.unwrap_or(self.ingresses);
         let all = [
-            (PODS, self.pods != Pods::Off || self.readiness_gate),
             (SERVICES, self.services),
             (INGRESSES, self.ingresses),
             (HTTP_ROUTES, routes),
             (GRPC_ROUTES, routes),
-            (AGENTS, true),
         ];
-        all.into_iter().filter(|(_, is_on)| self.enabled && *is_on).map(|(id, _)| id).collect()
+        all.into_iter().filter(|(_, is_on)| *is_on).map(|(id, _)| id)
     }
 
     pub(super) fn selects(&self, namespace: &str) -> bool {

@@ -11,6 +11,7 @@ use tokio::{sync::watch, time::sleep};
 use super::{
     Config,
     agents::{self, Agent},
+    check,
     config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
@@ -52,6 +53,8 @@ pub(crate) struct Discovery {
     pub(crate) sharding: watch::Sender<Option<Sharding>>,
     /// Gets the pods that have the readiness gate, after their instances have been applied.
     pub(crate) gated: watch::Sender<Vec<Gated>>,
+    /// Whether this agent's reports reach a hub.
+    pub(crate) is_heard: watch::Receiver<bool>,
     /// Gets the lists of the sources that are on.
     pub(crate) lists: Vec<(SourceId, watch::Sender<List>)>,
 }
@@ -101,6 +104,7 @@ struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
     shared: watch::Receiver<Lists>,
     agents: watch::Receiver<Cache<Agent>>,
+    is_heard: watch::Receiver<bool>,
 }
 
 /// What follows from the caches at one moment.
@@ -135,7 +139,10 @@ impl Discovery {
         let has_pods = config.sources().contains(&PODS);
         let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
-            self.reconcile(Caches { pods, shared, agents }, complaints),
+            self.reconcile(
+                Caches { pods, shared, agents, is_heard: self.is_heard.clone() },
+                complaints
+            ),
             OptionFuture::from(pods_run),
             Box::pin(Targets { config, client, metrics, lists }.run()),
             Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
@@ -159,6 +166,7 @@ impl Discovery {
                 Ok(()) = caches.pods.changed() => {}
                 Ok(()) = caches.shared.changed() => {}
                 Ok(()) = caches.agents.changed() => {}
+                Ok(()) = caches.is_heard.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
         }
@@ -172,6 +180,7 @@ impl Discovery {
         };
         let pods = caches.pods.borrow_and_update().list();
         let shared = caches.shared.borrow_and_update().clone();
+        let is_heard = *caches.is_heard.borrow_and_update();
         // Everything depends on the agents, but must not wait for ever if they cannot be listed.
         if agents.is_none() && !has_failed {
             return findings;
@@ -186,17 +195,23 @@ impl Discovery {
         }
         let sharding =
             agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
+        let of_objects = Sharding { replicas: self.config.agents_per_object(), ..sharding.clone() };
         for (source, mut objects) in shared {
-            objects.retain(|object| agents::owns(object, &known, &sharding));
-            findings.problems.extend(objects.iter().filter_map(|object| object.problems.clone()));
+            objects.retain(|object| agents::owns(object, &known, &of_objects));
+            // An agent that probes only for the hub's sake would repeat the Events.
+            let flawed = objects.iter().filter(|it| it.problems.is_some());
+            let flawed = flawed.filter(|it| agents::owns(it, &known, &sharding));
+            findings.problems.extend(flawed.filter_map(|it| it.problems.clone()));
             let instances = objects.iter().filter_map(|object| object.instance.clone());
+            let instances = instances.map(|it| if is_heard { check::reported(it) } else { it });
             findings.lists.push((SourceId(source), (instances.collect(), Vec::new())));
         }
         publish(&self.sharding, Some(sharding));
         if let Some(pods) = pods {
             let has_host_network =
                 known.iter().any(|it| it.node == self.node && it.has_host_network);
-            self.find_pods(&pods, Site { node: &self.node, has_host_network }, &mut findings);
+            let site = Site { node: &self.node, has_host_network, is_heard };
+            self.find_pods(&pods, site, &mut findings);
         }
         findings
     }

@@ -68,6 +68,7 @@ pub(super) struct Address {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ParentStatus {
     pub(super) parent_ref: Parent,
+    pub(super) controller_name: String,
     pub(super) conditions: Vec<Condition>,
 }
 
@@ -163,7 +164,10 @@ pub(super) struct Rule<M> {
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub(super) struct Backend {
-    name: String,
+    pub(super) name: String,
+    pub(super) namespace: Option<String>,
+    /// Without one, it is a Service.
+    pub(super) kind: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Default, Deserialize)]

@@ -1,48 +1,47 @@
 //! The hub: one daemon that judges all workloads and nodes of a cluster by what the API server says of them.
 //!
-//! `summary` and `pods` keep a little of each object, `verdicts` has them judged, and `instances` registers them.
+//! `summary`, `pods` and `services` keep a little of each object. `inbox` adds what agents have reported through the
+//! `node_leases`, `verdicts` has all that judged, and `instances` registers it.
 //! Every replica does that. The holder of the `lease` also tells people, and keeps what it has told in `state`.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use k8s_openapi::api::core::v1 as core;
-use kube::{Api, Client, runtime::watcher};
+use kube::Client;
+use prometheus::IntCounterVec;
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
 };
 
+mod caches;
+mod inbox;
 mod instances;
 pub(crate) mod lease;
 pub(crate) mod maintenance;
+mod node_leases;
 mod pods;
+mod references;
+mod services;
 pub(crate) mod state;
 mod summary;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod verdicts;
+mod workloads;
 
+use self::{caches::Caches, inbox::Inbox, lease::Contact, summary::millis_of, verdicts::Setting};
 pub(crate) use self::{instances::Instances, verdicts::Verdicts};
-use self::{
-    lease::Contact,
-    pods::Owned,
-    summary::Owner,
-    verdicts::{Objects, Setting},
-};
-use super::{
-    Config, HubConfig,
-    config::PODS,
-    watch::{Cache, Watch},
-};
+use super::{Config, HubConfig};
 use crate::{
-    judge::{incident::Millis, workload::node::Node},
+    judge::incident::Millis,
     model::{clock, sync::Mutex},
     monitor::{
         checks::CheckTable,
         hub::{Reports, Subject},
+        node_report::Flaw,
     },
     runtime::{cpu::Stopwatch, metrics::kubernetes::Kubernetes as Metrics, tasks::blocking},
-    source::SourceId,
 };
 
 /// The time between two verdicts.
@@ -57,13 +56,6 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 
 /// After so long without a verdict, another replica should lead if it can.
 const MAX_FREEZE: Duration = Duration::from_secs(60);
-
-/// Watches that have metrics like a source.
-const NODES: SourceId = SourceId("kubernetes-nodes");
-const DEPLOYMENTS: SourceId = SourceId("kubernetes-deployments");
-const STATEFUL_SETS: SourceId = SourceId("kubernetes-statefulsets");
-const DAEMON_SETS: SourceId = SourceId("kubernetes-daemonsets");
-const JOBS: SourceId = SourceId("kubernetes-jobs");
 
 /// Follows and judges a cluster.
 pub(crate) struct Hub {
@@ -81,10 +73,11 @@ pub(crate) struct Hub {
     pub(crate) listed: watch::Receiver<bool>,
 }
 
-struct Caches {
-    pods: watch::Receiver<Cache<Owned>>,
-    nodes: watch::Receiver<Cache<(arcstr::ArcStr, Node)>>,
-    owners: [watch::Receiver<Cache<Owner>>; 4],
+/// The agents' reports, and the counters of those that are ignored.
+#[derive(Debug)]
+struct Hearing {
+    inbox: Mutex<Inbox>,
+    rejected: IntCounterVec,
 }
 
 /// Stops time for the verdicts while the caches may be out of date.
@@ -122,29 +115,6 @@ impl Freeze {
     }
 }
 
-impl Caches {
-    /// Whether all are being watched, and what the API server refuses.
-    fn state(&self) -> (bool, Option<String>) {
-        let owners = self.owners.iter().map(|it| it.borrow().state());
-        let all =
-            [self.pods.borrow().state(), self.nodes.borrow().state()].into_iter().chain(owners);
-        all.fold((true, None), |(all, first), (is_current, refusal)| {
-            (all && is_current, first.or(refusal))
-        })
-    }
-
-    fn objects(&self) -> Objects {
-        // Pods first: a node or an owner that is missing would give them another meaning.
-        let pods = self.pods.borrow().list().unwrap_or_default();
-        let owners = self.owners.iter().flat_map(|it| it.borrow().list().unwrap_or_default());
-        Objects {
-            pods,
-            owners: owners.collect(),
-            nodes: self.nodes.borrow().list().unwrap_or_default(),
-        }
-    }
-}
-
 impl Hub {
     /// The instances that [`Self::run`] finds.
     pub(crate) fn source(&self) -> Instances {
@@ -152,36 +122,23 @@ impl Hub {
     }
 
     pub(crate) async fn run(self) -> Infallible {
-        let Self { config, own, client, metrics, .. } = &self;
-        let (pods, of_pods) = Watch::of_hub(PODS, |it: &core::Pod| Owned::of(it, config), metrics);
-        let (nodes, of_nodes) =
-            Watch::of_hub(NODES, |it: &_| summary::node(it, &own.removal_taints), metrics);
-        let (deployments, of_deployments) =
-            Watch::of_hub(DEPLOYMENTS, |it: &_| Owner::of_deployment(it, config), metrics);
-        let (stateful_sets, of_stateful_sets) =
-            Watch::of_hub(STATEFUL_SETS, |it: &_| Owner::of_stateful_set(it, config), metrics);
-        let (daemon_sets, of_daemon_sets) =
-            Watch::of_hub(DAEMON_SETS, |it: &_| Owner::of_daemon_set(it, config), metrics);
-        let (jobs, of_jobs) = Watch::of_hub(JOBS, |it: &_| Owner::of_job(it, config), metrics);
-        let caches =
-            Caches { pods, nodes, owners: [deployments, stateful_sets, daemon_sets, jobs] };
-        let all = watcher::Config::default;
-        // Boxed: each holds whole objects.
-        let (never, ..) = tokio::join!(
-            self.follow(caches),
-            Box::pin(of_pods.run(client, Api::all, all().labels(&config.label_selector))),
-            Box::pin(of_nodes.run(client, Api::all, all())),
-            Box::pin(of_deployments.run(client, Api::all, all())),
-            Box::pin(of_stateful_sets.run(client, Api::all, all())),
-            Box::pin(of_daemon_sets.run(client, Api::all, all())),
-            Box::pin(of_jobs.run(client, Api::all, all())),
-        );
-        never
+        let (caches, watches) = Caches::watch(&self);
+        tokio::join!(self.follow(caches), watches).0
+    }
+
+    fn hearing(&self) -> Option<Arc<Hearing>> {
+        self.own.lease_prefix.as_ref()?;
+        let rejected = self.metrics.register_rejected_reports();
+        for flaw in Flaw::ALL {
+            rejected.with_label_values(&[flaw.as_str()]);
+        }
+        Some(Arc::new(Hearing { inbox: Mutex::default(), rejected }))
     }
 
     /// Judges the caches again and again.
     async fn follow(&self, caches: Caches) -> Infallible {
         let (mut freeze, mut has_judged) = (Freeze::default(), false);
+        let hearing = self.hearing();
         loop {
             let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
             let refusal = refusal.or(contact.refusal.clone());
@@ -190,7 +147,8 @@ impl Hub {
             if let Some(frozen) = freeze.thaw(is_watching, contact.is_recent()) {
                 freeze.outage_ended.take_if(|_| !has_judged);
                 let frozen = if has_judged { frozen } else { Duration::ZERO };
-                (reports, took) = self.judge(&caches, frozen, freeze.outage_ended).await;
+                (reports, took) =
+                    self.judge(&caches, hearing.clone(), frozen, freeze.outage_ended).await;
             }
             if let Some(reports) = &reports {
                 self.register(reports, has_judged).await;
@@ -209,23 +167,29 @@ impl Hub {
     async fn judge(
         &self,
         caches: &Caches,
+        hearing: Option<Arc<Hearing>>,
         frozen: Duration,
         outage_ended: Option<Millis>,
     ) -> (Option<Arc<Reports>>, Duration) {
         let stopwatch = Stopwatch::start();
-        let (objects, listing) = (caches.objects(), stopwatch.stop());
-        let millis = |time: Duration| Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
+        let (mut objects, listing) = (caches.objects(), stopwatch.stop());
         let setting = Setting {
-            grace: millis(self.own.grace.get()),
+            grace: millis_of(self.own.grace.get()),
             sees_all: self.config.label_selector.is_empty(),
+            agents_per_target: self.config.agents_per_object(),
             outage_ended,
             now: clock::now().millis(),
         };
         let verdicts = Arc::clone(&self.verdicts);
         blocking(move || {
             let stopwatch = Stopwatch::start();
+            if let Some(Hearing { inbox, rejected }) = hearing.as_deref() {
+                for flaw in inbox.lock().deliver(&mut objects, setting) {
+                    rejected.with_label_values(&[flaw.as_str()]).inc();
+                }
+            }
             let reports = verdicts.lock().as_mut().map(|verdicts| {
-                verdicts.skip(millis(frozen));
+                verdicts.skip(millis_of(frozen));
                 Arc::new(verdicts.judge(&objects, setting))
             });
             (reports, listing + stopwatch.stop())

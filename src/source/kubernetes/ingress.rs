@@ -4,14 +4,14 @@
 //! in the status. The path is the first `Exact` or `Prefix` path, or else one made up to match the
 //! first pattern, such as `/shop/` for `/shop/*`, or else `/`.
 
-use k8s_openapi::api::networking::v1::{Ingress, IngressRule, IngressSpec};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressRule, IngressSpec};
 use kube::ResourceExt as _;
 
 use super::{
     annotations::{Annotations, MAX_CHECKS},
     check::{Draft, Timing},
     pattern,
-    service::{self, ANY_HOST},
+    service::{self, ANY_HOST, Backends},
 };
 use crate::{
     monitor::checks::CheckSpec,
@@ -25,19 +25,32 @@ use crate::{
 const USE_REGEX: &str = "nginx.ingress.kubernetes.io/use-regex";
 const REWRITE_TARGET: &str = "nginx.ingress.kubernetes.io/rewrite-target";
 
-pub(super) fn checks(ingress: &Ingress, annotations: &mut Annotations) -> Vec<CheckSpec> {
+/// The type of a path whose meaning the controller decides.
+const UNKNOWN_TYPE: &str = "ImplementationSpecific";
+
+pub(super) fn checks(
+    ingress: &Ingress,
+    annotations: &mut Annotations,
+    backends: &mut Backends,
+) -> Vec<CheckSpec> {
     let Some(spec) = &ingress.spec else { return Vec::new() };
     let rules = || spec.rules.iter().flatten();
-    let draft = |name: Option<&str>| {
+    let mut draft = |name: Option<&str>| {
         let transport = transport(spec, name);
         let mut request = service::any_answer(annotations.path.as_deref(), transport);
+        let paths = paths(ingress, rules().filter(|it| it.host.as_deref() == name));
         if annotations.path.is_none() {
-            request.path = routed_path(ingress, rules().filter(|it| it.host.as_deref() == name));
+            // A controller answers any other by itself. One whose meaning Kubernetes defines goes first.
+            let first = paths.iter().min_by_key(|(path, _)| path.path_type == UNKNOWN_TYPE);
+            first.map_or("/", |(_, example)| example).clone_into(&mut request.path);
         }
+        let id = name.unwrap_or(ANY_HOST).to_owned();
+        let service = backend(spec, &paths, &request.path).map(str::to_owned);
+        backends.insert(id.clone(), ingress.namespace().zip(service).into_iter().collect());
         Draft {
-            id: name.unwrap_or(ANY_HOST).to_owned(),
+            id,
             action: Action::Http(request),
-            port: if transport == Transport::Plain { 80 } else { 443 },
+            port: annotations.port.unwrap_or(if transport == Transport::Plain { 80 } else { 443 }),
             timing: Timing::default(),
         }
     };
@@ -79,19 +92,34 @@ fn transport(spec: &IngressSpec, name: Option<&str>) -> Transport {
     if has_tls { Transport::Tls } else { Transport::Plain }
 }
 
-/// A path that these rules route, since a controller answers any other by itself. One whose meaning
-/// Kubernetes defines goes first.
-fn routed_path<'a>(ingress: &Ingress, rules: impl Iterator<Item = &'a IngressRule>) -> String {
+/// The paths of these rules, each with a request path that it matches.
+fn paths<'a>(
+    ingress: &Ingress,
+    rules: impl Iterator<Item = &'a IngressRule>,
+) -> Vec<(&'a HTTPIngressPath, String)> {
     let all = ingress.annotations();
     let has_patterns =
         all.get(USE_REGEX).is_some_and(|it| it == "true") || all.contains_key(REWRITE_TARGET);
     let paths = rules.flat_map(|rule| &rule.http).flat_map(|http| &http.paths);
     let examples = paths.filter_map(|path| {
         let text = path.path.as_deref().unwrap_or_default();
-        let is_unknown = path.path_type == "ImplementationSpecific";
-        let is_pattern = is_unknown || has_patterns;
-        Some((is_unknown, if is_pattern { pattern::example(text)? } else { text.to_owned() }))
+        let is_pattern = path.path_type == UNKNOWN_TYPE || has_patterns;
+        Some((path, if is_pattern { pattern::example(text)? } else { text.to_owned() }))
     });
-    let first = examples.min_by_key(|(is_unknown, _)| *is_unknown);
-    first.map_or_else(|| "/".to_owned(), |(_, path)| path)
+    examples.collect()
+}
+
+/// The name of the Service that gets a request: that of the longest path that matches, or else the default.
+fn backend<'a>(
+    spec: &'a IngressSpec,
+    paths: &[(&'a HTTPIngressPath, String)],
+    requested: &str,
+) -> Option<&'a str> {
+    let matching = paths.iter().filter(|(path, example)| match &*path.path_type {
+        "Exact" => requested.split('?').next() == Some(example),
+        _ => requested.starts_with(example),
+    });
+    let longest = matching.max_by_key(|(path, example)| (example.len(), path.path_type == "Exact"));
+    let backend = longest.map(|(path, _)| &path.backend).or(spec.default_backend.as_ref())?;
+    Some(&backend.service.as_ref()?.name)
 }

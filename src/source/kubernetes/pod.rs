@@ -12,6 +12,7 @@
 //! yet, so it reports a ready but silent pod as unreachable, unless that pod's readiness gate is
 //! closed.
 
+mod expected;
 mod path;
 mod probes;
 
@@ -24,7 +25,8 @@ use std::{
 use k8s_openapi::api::core::v1::{self as core, ContainerStatus};
 use kube::ResourceExt as _;
 
-use self::probes::{Inherited, Role};
+pub(super) use self::expected::Expected;
+use self::probes::Inherited;
 use super::{
     Config, Pods,
     annotations::{Annotations, Kind},
@@ -35,7 +37,7 @@ use super::{
     workload::Workload,
 };
 use crate::{
-    judge::incident::dependencies,
+    judge::{incident::dependencies, workload::probe::Role},
     model::clock::Timestamp,
     monitor::checks::{
         CheckSpec,
@@ -63,6 +65,8 @@ pub(super) struct Pod {
     depends_on: Option<String>,
     /// The ids of the checks that are kubelet's probes, if a hub tells people of those.
     left_to_hub: Option<String>,
+    /// Whether a hub heeds what is reported of it.
+    is_of_interest: bool,
     gate: Option<Gated>,
     pub(super) problems: Option<Problems>,
 }
@@ -103,6 +107,8 @@ pub(super) struct Site<'a> {
     pub(super) node: &'a str,
     /// Whether its loopback is the node's.
     pub(super) has_host_network: bool,
+    /// Whether its reports reach a hub.
+    pub(super) is_heard: bool,
 }
 
 impl Pod {
@@ -121,6 +127,7 @@ impl Pod {
         let inherited: Vec<_> = inherited.map(|it| it.assigned.definition.id.as_str()).collect();
         Some(Self {
             left_to_hub: (!inherited.is_empty()).then(|| inherited.join(",")),
+            is_of_interest: !is_batch(pod, &annotations),
             depends_on: annotations.depends_on(&namespace),
             namespace,
             name: pod.name_any(),
@@ -167,7 +174,8 @@ impl Pod {
         let service = format!("{}.{}", self.workload.name, self.namespace);
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);
         plan.instance = check::registration(PODS, &id, &service, &meta, running)
-            .map(|registration| Discovered { registration, graces, revision });
+            .map(|registration| Discovered { registration, graces, revision })
+            .map(|it| if site.is_heard && self.is_of_interest { check::reported(it) } else { it });
         let checks = match &plan.instance {
             _ if holds_gate => Checks::Pending,
             Some(instance) => Checks::Running(instance.id().clone()),
@@ -256,6 +264,12 @@ pub(super) fn may_complete(spec: &core::PodSpec) -> bool {
     matches!(spec.restart_policy.as_deref(), Some("Never" | "OnFailure"))
 }
 
+/// Whether a hub takes a pod to be meant to end. A pod without an owner that opts in is meant to serve.
+pub(super) fn is_batch(pod: &core::Pod, annotations: &Annotations) -> bool {
+    pod.spec.as_ref().is_some_and(may_complete)
+        && !(annotations.probe == Some(true) && Workload::of(pod).is_bare_pod())
+}
+
 /// How a container has ended, if it will not be started again.
 fn last_exit_code(
     spec: &core::PodSpec,
@@ -320,7 +334,7 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
 }
 
 /// The containers that keep running: the pod's own and its sidecars.
-fn spec_containers(spec: &core::PodSpec) -> impl Iterator<Item = &core::Container> {
+pub(super) fn spec_containers(spec: &core::PodSpec) -> impl Iterator<Item = &core::Container> {
     let init = spec.init_containers.iter().flatten();
     spec.containers.iter().chain(init.filter(|container| is_sidecar(container)))
 }

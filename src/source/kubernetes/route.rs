@@ -1,5 +1,5 @@
 //! The checks of an annotated route of the Gateway API: one for each host, by its name, with the
-//! port and protocol of the listener that serves it.
+//! port and protocol of the listener that serves it, as clients see that.
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
@@ -14,11 +14,11 @@ use super::{
     check::{self, Draft, Timing},
     config::{GRPC_ROUTES, HTTP_ROUTES},
     gateway::{
-        AllowedKind, GROUP, Gateway, GrpcMethod, HttpMethod, Listener, Match, Parent, Route,
-        RouteSpec, Spec, Term,
+        AllowedKind, Backend, GROUP, Gateway, GrpcMethod, HttpMethod, Listener, Match, Parent,
+        Route, RouteSpec, Spec, Term,
     },
     pattern,
-    service::{self, ANY_HOST, PROBE, Shared},
+    service::{self, ANY_HOST, Backends, PROBE, Shared},
 };
 use crate::{
     monitor::checks::CheckSpec,
@@ -31,6 +31,10 @@ use crate::{
 
 /// The largest compiled pattern of a gRPC method, in bytes.
 const PATTERN_SIZE: usize = 64 * 1024;
+
+/// Traefik's listeners have the ports of its container. Its chart offers these to clients as the usual ones.
+const TRAEFIK: &str = "traefik.io/gateway-controller";
+const TRAEFIK_PORTS: [(u16, u16); 2] = [(8000, 80), (8443, 443)];
 
 /// Gateways by `NAMESPACE/NAME`.
 pub(super) type Gateways = BTreeMap<String, Arc<Gateway>>;
@@ -122,7 +126,9 @@ pub(super) fn target<M: Method>(
 where
     RouteSpec<M>: Spec,
 {
-    Shared::of(route, M::NAMING, config, |route, read| checks(route, gateways, read))
+    Shared::of(route, M::NAMING, config, |route, read, backends| {
+        checks(route, gateways, read, backends)
+    })
 }
 
 /// Keeps probing the routes that have lost their Gateway or their match, as they were probed last: their
@@ -160,13 +166,19 @@ fn checks<M: Method>(
     route: &Route<M>,
     gateways: &Gateways,
     annotations: &mut Annotations,
+    backends: &mut Backends,
 ) -> Vec<CheckSpec>
 where
     RouteSpec<M>: Spec,
 {
     let mut entrances = Vec::new();
-    for (gateway, listener) in listeners(route, gateways) {
-        entrances.extend(served(&route.spec.hostnames, gateway, listener));
+    for (gateway, listener, is_traefik) in listeners(route, gateways) {
+        let served = served(&route.spec.hostnames, gateway, listener).into_iter();
+        entrances.extend(served.map(|entrance| {
+            let mapped = TRAEFIK_PORTS.iter().find(|it| is_traefik && it.0 == entrance.port);
+            let port = annotations.port.or(mapped.map(|it| it.1)).unwrap_or(entrance.port);
+            Entrance { port, ..entrance }
+        }));
     }
     // Named hosts go first, and HTTPS, since HTTP often only redirects to it.
     entrances.sort_by_key(|it| (it.name.is_none(), it.name, !it.has_tls));
@@ -180,7 +192,7 @@ where
     let found = action(&route.spec, annotations.path.as_deref());
     let mut drafts = Vec::new();
     for Entrance { name, host, port, has_tls } in entrances {
-        let Some(mut action) = found.clone() else {
+        let Some((mut action, leads_to)) = found.clone() else {
             annotations.complain(PROBE, M::UNMATCHED);
             return Vec::new();
         };
@@ -194,15 +206,23 @@ where
             };
         }
         let id = name.unwrap_or(ANY_HOST).to_owned();
+        let services =
+            leads_to.iter().filter(|it| it.kind.as_ref().is_none_or(|it| it == "Service"));
+        let named =
+            |it: &Backend| Some((it.namespace.clone().or(route.namespace())?, it.name.clone()));
+        backends.insert(id.clone(), services.filter_map(named).collect());
         drafts.push((Draft { id, action, port, timing: Timing::default() }, vec![host]));
     }
     let if_none = "no Gateway serves the route at an address or a host that is not a wildcard";
     service::defaults(drafts, if_none, annotations)
 }
 
-/// The probe of the first match that has one. Those that lead to a backend go first, among them those
+/// The probe of the first match that has one, and its backends. Those that lead to a backend go first, among them those
 /// that cover the annotation's `path`, and then those without headers.
-fn action<M: Method>(spec: &RouteSpec<M>, path: Option<&str>) -> Option<Action> {
+fn action<'a, M: Method>(
+    spec: &'a RouteSpec<M>,
+    path: Option<&str>,
+) -> Option<(Action, &'a [Backend])> {
     let any = [Match::default()];
     let all = spec.rules.iter().flat_map(|rule| {
         let matches = if rule.matches.is_empty() { &any[..] } else { &rule.matches[..] };
@@ -211,15 +231,18 @@ fn action<M: Method>(spec: &RouteSpec<M>, path: Option<&str>) -> Option<Action> 
             let misses = both
                 .is_some_and(|(path, term)| !term.is_pattern() && !path.starts_with(&term.value));
             let rank = (rule.backend_refs.is_empty(), misses, !wanted.headers.is_empty());
-            Some((rank, M::probe(wanted, path)?))
+            Some((rank, (M::probe(wanted, path)?, &rule.backend_refs[..])))
         })
     });
-    all.min_by_key(|(rank, _)| *rank).map(|(_, action)| action)
+    all.min_by_key(|(rank, _)| *rank).map(|(_, found)| found)
 }
 
-/// The listeners that a route is attached to. Whether a namespace has the labels that one asks for
+/// The listeners that a route is attached to, each with whether it is Traefik's. Whether a namespace has the labels that one asks for
 /// is only known from the route's status.
-fn listeners<'a, M>(route: &Route<M>, gateways: &'a Gateways) -> Vec<(&'a Gateway, &'a Listener)>
+fn listeners<'a, M>(
+    route: &Route<M>,
+    gateways: &'a Gateways,
+) -> Vec<(&'a Gateway, &'a Listener, bool)>
 where
     RouteSpec<M>: Spec,
 {
@@ -250,7 +273,10 @@ where
                 && (is_near || allowed.namespaces.from.as_ref().is_some_and(|from| from != "Same"))
                 && (allowed.kinds.is_empty() || allowed.kinds.iter().any(is_kind))
         });
-        found.extend(attached.map(|listener| (&**gateway, listener)));
+        let mut statuses = route.status.parents.iter();
+        let is_traefik =
+            statuses.any(|it| it.controller_name == TRAEFIK && key(&it.parent_ref) == key(parent));
+        found.extend(attached.map(|listener| (&**gateway, listener, is_traefik)));
     }
     found
 }

@@ -25,7 +25,7 @@ use super::{
     ingress,
 };
 use crate::{
-    judge::incident::dependencies,
+    judge::incident::{Millis, dependencies},
     model::InstanceId,
     monitor::checks::{
         CheckSpec,
@@ -43,6 +43,9 @@ pub(super) const PROBE: &str = "rollcall.dev/probe";
 /// The id of the check of an object that names no host.
 pub(super) const ANY_HOST: &str = "default";
 
+/// The namespaces and names of the Services that a request is passed on to, by the id of its check.
+pub(super) type Backends = BTreeMap<String, Vec<(String, String)>>;
+
 /// What is kept of such an object if it is probed or has invalid annotations.
 #[derive(Debug, PartialEq)]
 pub(super) struct Shared {
@@ -52,6 +55,8 @@ pub(super) struct Shared {
     pub(super) problems: Option<Problems>,
     /// The only nodes from which it can be reached. Empty if that does not depend on the node.
     pub(super) nodes: BTreeSet<ArcStr>,
+    pub(super) backends: Backends,
+    pub(super) created: Millis,
 }
 
 impl Shared {
@@ -62,7 +67,7 @@ impl Shared {
         config: &Config,
     ) -> Option<Self> {
         let mut shared =
-            Self::of(service, (Kind::Service, SERVICES, "svc"), config, |it, read| {
+            Self::of(service, (Kind::Service, SERVICES, "svc"), config, |it, read, _| {
                 service_checks(it, slices, read)
             })?;
         if service.spec.as_ref().is_some_and(is_node_local) {
@@ -79,14 +84,16 @@ impl Shared {
         object: &K,
         naming: (Kind, SourceId, &str),
         config: &Config,
-        checks_of: impl FnOnce(&K, &mut Annotations) -> Vec<CheckSpec>,
+        checks_of: impl FnOnce(&K, &mut Annotations, &mut Backends) -> Vec<CheckSpec>,
     ) -> Option<Self> {
         let (kind, source, suffix) = naming;
         let namespace = object.namespace().filter(|namespace| config.selects(namespace))?;
         let mut annotations = Annotations::read(kind, object.annotations());
         let is_probed =
             annotations.probe == Some(true) && object.meta().deletion_timestamp.is_none();
-        let checks = if is_probed { checks_of(object, &mut annotations) } else { Vec::new() };
+        let mut backends = Backends::new();
+        let checks =
+            if is_probed { checks_of(object, &mut annotations, &mut backends) } else { Vec::new() };
         let (name, uid) = (object.name_any(), object.uid()?);
         let id = format!("{name}.{namespace}.{suffix}");
         let depends_on = annotations.depends_on(&namespace);
@@ -107,6 +114,8 @@ impl Shared {
             instance,
             problems,
             nodes: BTreeSet::new(),
+            backends,
+            created: object.creation_timestamp().map_or(0, |it| it.0.as_millisecond()),
         })
     }
 }

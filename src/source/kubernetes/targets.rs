@@ -59,7 +59,7 @@ impl Targets<'_> {
             // Both kinds are on or off together.
             (HTTP_ROUTES, self.all_routes().boxed()),
         ];
-        all.retain(|(source, _)| self.config.sources().contains(source));
+        all.retain(|(source, _)| self.config.shared_sources().any(|it| it == *source));
         join_all(all.into_iter().map(|(_, run)| run).collect::<Vec<_>>()).await;
     }
 
@@ -212,6 +212,7 @@ fn essence(metadata: &ObjectMeta) -> ObjectMeta {
         namespace: metadata.namespace.clone(),
         uid: metadata.uid.clone(),
         annotations: Some(ours.map(|(key, value)| (key.clone(), value.clone())).collect()),
+        creation_timestamp: metadata.creation_timestamp.clone(),
         deletion_timestamp: metadata.deletion_timestamp.clone(),
         ..ObjectMeta::default()
     }

@@ -164,7 +164,7 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
     }
 
     /// Makes it no failure if the cluster lacks this kind, or has never allowed it to be listed. The
-    /// list is empty then.
+    /// list is empty then, and only `rollcall_kubernetes_forbidden` tells of a refusal.
     pub(super) fn optional(self) -> Self {
         Self { is_optional: true, ..self }
     }
@@ -176,7 +176,7 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         api: fn(Client) -> Api<K>,
         config: watcher::Config,
     ) where
-        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
         F: Fn(&K) -> Option<T>,
     {
         let config = config.timeout(WATCH_SECONDS).page_size(self.page_size);
@@ -184,6 +184,10 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         // A watch that is resumed may have nothing to say for hours.
         let api = api(retry::patient(client.clone(), move || {
             set_up(&metrics, source);
+            // Another part of the daemon may still be refused something else of this resource.
+            if cache.borrow().refusal.is_some() {
+                metrics.set_forbidden(&K::plural(&()), false);
+            }
             note(&cache, |it| (it.is_watched, it.refusal) = (true, None));
         }));
         let restart = || Box::pin(watcher::watcher(api.clone(), config.clone()));
@@ -196,10 +200,7 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         loop {
             let began = Instant::now();
             let error = self.follow(&mut events).await;
-            note(&self.cache, |it| {
-                it.is_watched = false;
-                it.refusal = error.as_ref().and_then(refusal).or(it.refusal.take());
-            });
+            self.interrupt(&K::plural(&()), error.as_ref());
             if self.finds_absent(error.as_ref()) {
                 events = restart();
                 sleep(ABSENT_WAIT).await;
@@ -226,6 +227,21 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         }
     }
 
+    /// Notes that changes no longer arrive, and whether that is for lack of a permission.
+    fn interrupt(&self, resource: &str, error: Option<&watcher::Error>) {
+        let is_unknown =
+            matches!(error, Some(InitialListFailed(kube::Error::Api(it))) if it.code == 404);
+        let known = self.cache.borrow().refusal.clone();
+        let refusal = error.and_then(refusal).or(known.clone().filter(|_| !is_unknown));
+        if refusal.is_some() || known.is_some() {
+            self.metrics.set_forbidden(resource, refusal.is_some());
+        }
+        if let (Some(error), None, true) = (&refusal, known, self.is_optional) {
+            warn!(resource, error, "May not list this kind of object");
+        }
+        note(&self.cache, |it| (it.is_watched, it.refusal) = (false, refusal));
+    }
+
     /// Whether the kind is absent after this error. Only a list ends that.
     fn finds_absent(&self, error: Option<&watcher::Error>) -> bool {
         if self.cache.borrow().is_absent {
@@ -239,10 +255,8 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         }
         debug!(source = self.source.0, status = status.code, "Kubernetes does not offer this kind");
         self.forget();
-        self.cache.send_replace(Cache {
-            objects: Some(BTreeMap::new()),
-            is_absent: true,
-            ..Cache::default()
+        self.cache.send_modify(|it| {
+            (it.objects, it.is_absent, it.has_failed) = (Some(BTreeMap::new()), true, false);
         });
         true
     }

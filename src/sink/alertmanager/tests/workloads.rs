@@ -27,11 +27,13 @@ impl Rig {
             kind: "Deployment".into(),
             namespace: "shop".into(),
             name: "web".into(),
+            is_target: false,
             depends_on: None,
         });
         let evidence = Evidence { pods: vec!["web-1".into()], ..Evidence::default() };
         let verdict = Verdict { condition, evidence, ..Verdict::default() };
-        let reports = [("web.shop".into(), vec![Report { subject, verdict, node }])].into();
+        let reports =
+            [("web.shop".into(), vec![Report { node, ..Report::new(subject, verdict) }])].into();
         self.world.observed.check_table.change_hub(|hub| hub.reports = Some(Arc::new(reports)));
         self.observe("web", if condition == Condition::Fine { Outcome::Success } else { FAILS });
         sleep(Duration::from_secs(2)).await;
@@ -88,7 +90,9 @@ async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
     let rig = Rig::new(folder.path(), &[]);
     rig.register_as("kubernetes-pods", "a", &[(discovered::LEFT_TO_HUB, "web,tcp")]);
     rig.register_as("kubernetes-pods", "b", &[(discovered::LEFT_TO_HUB, "web")]);
+    rig.register_as("kubernetes-services", "c", &[(discovered::REPORTED, "true")]);
     rig.run(async {
+        rig.observe("c", FAILS);
         rig.observe("a", FAILS);
         rig.observe("b", FAILS);
         assert_eq!(rig.sent_within(2000).await, "+b");

@@ -11,7 +11,7 @@ impl Rig {
     fn judge(&mut self, service: &'static str, condition: Condition, serving: usize, cause: &str) {
         let node = cause.contains("n3").then(|| "n3".into());
         let evidence =
-            Evidence { cause: cause.into(), node, serving, failing: 1, pods: Vec::new() };
+            Evidence { cause: cause.into(), node, serving, failing: 1, ..Evidence::default() };
         let verdict = Verdict { condition, since: self.world.now, evidence, ..Verdict::default() };
         self.world.verdicts.insert(service, verdict);
     }
@@ -61,4 +61,21 @@ fn an_agent_says_nothing_of_failures_that_it_leaves_to_the_hub() {
     rig.is_silent_for(60);
     rig.world.fail("web-2");
     assert_eq!(rig.within(5), ["web is down"]);
+}
+
+#[test]
+fn a_workload_that_agents_report_waits_for_their_probes_of_its_dependency() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("db", Down, 0, "");
+    rig.judge("web", Down, 0, "the check deep fails");
+    let db = rig.world.verdicts.get_mut("db").unwrap();
+    *db = Verdict::default();
+    db.pods.serving = 3;
+    rig.world.verdicts.get_mut("web").unwrap().evidence.is_reported = true;
+    rig.world.declared = Some(("web", "db"));
+    rig.is_silent_for(11);
+    rig.judge("db", Down, 1, "the check sql fails");
+    rig.world.verdicts.get_mut("db").unwrap().evidence.failing = 2;
+    assert_eq!(rig.within(20).len(), 1);
+    assert_eq!(rig.world.standings["web"].follows.as_deref(), Some("db"));
 }

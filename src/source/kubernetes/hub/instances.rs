@@ -1,4 +1,4 @@
-//! The workloads and nodes as a source of instances.
+//! The workloads, nodes and probed targets as a source of instances.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -39,7 +39,7 @@ impl Instances {
     }
 
     fn instance(&self, subject: &Subject) -> Discovered {
-        let Subject { id, service, kind, namespace, name, depends_on } = subject;
+        let Subject { id, service, kind, namespace, name, depends_on, .. } = subject;
         let mut meta = vec![(SOURCE, hub::SOURCE), (KIND, kind)];
         if namespace.is_empty() {
             meta.push((NODE, name));

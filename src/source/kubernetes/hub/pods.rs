@@ -7,16 +7,24 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::ResourceExt as _;
 
-use super::summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis};
+use super::{
+    references::{self, Reference},
+    services::Labels,
+    summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis},
+};
 use crate::{
     judge::{
         incident::Millis,
-        workload::pod::{Exit, Obstacle, Pod, Readiness},
+        workload::{
+            pod::{Exit, Obstacle, Pod, Readiness},
+            probe::Role,
+        },
     },
+    model::hash,
     source::kubernetes::{
         Config,
         annotations::{Annotations, Kind},
-        pod::{is_sidecar, may_complete},
+        pod::{Expected, is_batch, is_sidecar, may_complete, spec_containers},
         workload::Workload,
     },
 };
@@ -31,8 +39,9 @@ const REVISION_LABELS: [&str; 3] =
     ["pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash"];
 
 /// A pod, and whose it is.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Owned {
+    pub(super) uid: ArcStr,
     /// For the pod of a Job, that Job.
     pub(super) owner: Key,
     pub(super) is_watched: bool,
@@ -41,6 +50,11 @@ pub(super) struct Owned {
     /// Whether it is only kept for its logs.
     pub(super) has_ended: bool,
     pub(super) depends_on: Option<String>,
+    pub(super) labels: Labels,
+    pub(super) references: Vec<Reference>,
+    pub(super) checks: Vec<Expected>,
+    /// How long kubelet needs to call it unready, and whether its agent makes all these probes too.
+    kubelet: (Millis, bool),
     pub(super) pod: Pod,
 }
 
@@ -64,16 +78,23 @@ impl Owned {
         let has_ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
         let is_disrupted =
             condition(status, "DisruptionTarget").is_some_and(|it| it.status == "True");
-        let may_complete = may_complete(spec) && !(workload.is_bare_pod() && opts_in);
+        let may_complete = is_batch(pod, &annotations);
         let readiness = if may_complete { first_run(status) } else { readiness(status) };
         let maintenance = annotations.maintenance_until.map(jiff::Timestamp::as_millisecond);
         let longest = |of: fn(&Container) -> Option<i64>| containers(spec).filter_map(of).max();
         let revision = REVISION_LABELS.iter().find_map(|it| pod.labels().get(*it));
+        let images = images(spec);
+        let release =
+            images.iter().fold(hash::check(revision.map_or("", String::as_str), ""), |sum, it| {
+                sum.wrapping_add(hash::check(&it.0, &it.1))
+            });
         let summary = Pod {
             name: bounded(&pod.name_any(), MAX_NAME),
             node: spec.node_name.as_deref().map(|it| bounded(it, MAX_NAME)),
             created: millis(pod.metadata.creation_timestamp.as_ref()).unwrap_or_default(),
             revision: revision.map(|it| bounded(it, MAX_NAME)),
+            images,
+            release,
             is_ending: has_ended || is_disrupted || pod.metadata.deletion_timestamp.is_some(),
             excused_until: if is_watched { maintenance } else { Some(Millis::MAX) },
             may_complete,
@@ -83,10 +104,44 @@ impl Owned {
             startup_grace: annotations.startup_grace.and_then(|it| it.as_millis().try_into().ok()),
             exit: exit(spec, status, readiness),
             obstacle: obstacle(spec, status),
+            ..Pod::default()
         };
-        let depends_on = annotations.depends_on(&namespace);
-        Some(Self { owner, is_watched, opts_in, has_ended, depends_on, pod: summary })
+        let checks = Expected::all(spec, &annotations);
+        let probes = || spec_containers(spec).filter_map(|it| it.readiness_probe.as_ref());
+        let slowest = probes().map(|it| times(it, it.failure_threshold, 3)).max().unwrap_or(0);
+        let inherited = checks.iter().filter(|it| it.role == Role::Readiness).count();
+        Some(Self {
+            uid: pod.uid().unwrap_or_default().into(),
+            owner,
+            is_watched,
+            opts_in,
+            has_ended,
+            depends_on: annotations.depends_on(&namespace),
+            labels: Labels::of(pod.metadata.labels.as_ref()),
+            references: references::of(containers(spec), &namespace),
+            checks,
+            kubelet: (slowest * 1000, inherited == probes().count()),
+            pod: summary,
+        })
     }
+
+    /// How long it may take until the hub hears that it has ceased to serve.
+    pub(super) fn lag(&self) -> Millis {
+        let (of_kubelet, is_inherited) = self.kubelet;
+        let of_agent = self.checks.iter().map(|it| it.interval).max().unwrap_or(0);
+        if is_inherited && self.pod.failures.is_empty() {
+            of_agent
+        } else {
+            of_agent.max(of_kubelet)
+        }
+    }
+}
+
+/// Those of its own containers first.
+fn images(spec: &PodSpec) -> Vec<(ArcStr, ArcStr)> {
+    let all = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    let image = |it: &Container| bounded(it.image.as_deref().unwrap_or_default(), MAX_NAME);
+    all.map(|it| (bounded(&it.name, MAX_NAME), image(it))).collect()
 }
 
 fn condition<'a>(status: &'a PodStatus, name: &str) -> Option<&'a PodCondition> {

@@ -1,5 +1,7 @@
 //! What the hub keeps of controllers and nodes. All text from the API server is cut, and put on one line.
 
+use std::time::Duration;
+
 use arcstr::ArcStr;
 use k8s_openapi::{
     api::{
@@ -10,6 +12,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
 };
 
+use super::services::Labels;
 use crate::{
     judge::{
         incident::Millis,
@@ -57,6 +60,15 @@ impl Key {
             kind: bounded(kind, MAX_KIND),
         }
     }
+
+    pub(super) fn service(&self) -> String {
+        format!("{}.{}", self.name, self.namespace)
+    }
+
+    /// That of its instance.
+    pub(super) fn id(&self) -> String {
+        format!("{}.{}.{}", self.name, self.namespace, self.kind.to_ascii_lowercase())
+    }
 }
 
 /// A Deployment, a `StatefulSet`, a `DaemonSet` or a Job.
@@ -67,6 +79,8 @@ pub(super) struct Owner {
     pub(super) workload: Key,
     pub(super) is_watched: bool,
     pub(super) depends_on: Option<String>,
+    /// Those of its template.
+    pub(super) labels: Labels,
     pub(super) controller: Controller,
 }
 
@@ -88,7 +102,8 @@ impl Owner {
             workload: key.clone(),
             key,
             is_watched: own.probe != Some(false) && config.watches(of_pods.probe),
-            depends_on: of_pods.depends_on(namespace),
+            depends_on: of_pods.depends_on(namespace).or(own.depends_on(namespace)),
+            labels: Labels::of(template.metadata.as_ref().and_then(|it| it.labels.as_ref())),
             controller: Controller {
                 created: millis(meta.creation_timestamp.as_ref()).unwrap_or_default(),
                 is_deleted: meta.deletion_timestamp.is_some(),
@@ -157,8 +172,15 @@ impl Owner {
     }
 }
 
-/// A node with its name.
-pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<(ArcStr, Node)> {
+/// A node with what identifies it.
+#[derive(Debug, PartialEq)]
+pub(super) struct Machine {
+    pub(super) name: ArcStr,
+    pub(super) uid: ArcStr,
+    pub(super) node: Node,
+}
+
+pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine> {
     let created = millis(it.metadata.creation_timestamp.as_ref()).unwrap_or_default();
     let mut conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
     let ready = conditions.find(|it| it.type_ == "Ready");
@@ -183,11 +205,19 @@ pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<(ArcStr
     } else {
         Mark::None
     };
-    Some((bounded(it.metadata.name.as_deref()?, MAX_NAME), Node { status, since, mark }))
+    Some(Machine {
+        name: bounded(it.metadata.name.as_deref()?, MAX_NAME),
+        uid: it.metadata.uid.as_deref().unwrap_or_default().into(),
+        node: Node { status, since, mark },
+    })
 }
 
 pub(super) fn millis(time: Option<&Time>) -> Option<Millis> {
     time.map(|it| it.0.as_millisecond())
+}
+
+pub(super) fn millis_of(time: Duration) -> Millis {
+    Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
 /// At most so many bytes of a text, on one line.

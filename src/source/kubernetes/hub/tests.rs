@@ -1,11 +1,22 @@
 //! What the hub makes of the objects of an API server.
 
+mod causes;
+mod cluster;
 mod election;
+mod reports;
+mod targets;
 
+use k8s_openapi::api::core::v1 as core;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{state::State, summary::bounded, *};
+use super::{
+    pods::Owned,
+    state::State,
+    summary::{Machine, Owner, bounded},
+    verdicts::Objects,
+    *,
+};
 use crate::{
     judge::workload::{
         Condition,
@@ -21,6 +32,10 @@ const NOW: Millis = 1_800_000_000_000;
 /// So many seconds before [`NOW`].
 fn ago(seconds: i64) -> String {
     Timestamp::from_millis(NOW - seconds * 1000).to_string()
+}
+
+const fn setting(now: Millis) -> Setting {
+    Setting { grace: 300_000, sees_all: true, agents_per_target: 2, outage_ended: None, now }
 }
 
 fn owned_by(kind: &str, name: &str) -> Value {
@@ -61,10 +76,10 @@ fn judged(config: &Config, pods: &[core::Pod], owners: Vec<Option<Owner>>) -> Ve
     let objects = Objects {
         pods: pods.iter().filter_map(|it| Owned::of(it, config)).map(Arc::new).collect(),
         owners: owners.into_iter().flatten().map(Arc::new).collect(),
-        nodes: Vec::new(),
+        ..Objects::default()
     };
     let sees_all = config.label_selector.is_empty();
-    let setting = Setting { grace: 300_000, sees_all, outage_ended: None, now: NOW };
+    let setting = Setting { sees_all, ..setting(NOW) };
     let reports = Verdicts::default().judge(&objects, setting);
     let line = |it: &crate::monitor::hub::Report| {
         format!("{} {}: {}", it.subject.id, it.verdict.condition.as_str(), it.output())
@@ -206,7 +221,7 @@ fn a_node_has_a_status_and_a_mark() {
         let metadata = json!({ "name": "n", "creationTimestamp": ago(100) });
         let node =
             json!({ "metadata": metadata, "spec": spec, "status": { "conditions": [ready] } });
-        let (_, node) =
+        let Machine { node, .. } =
             summary::node(&serde_json::from_value(node).unwrap(), &["mine".into()]).unwrap();
         (node.status, node.mark)
     };
@@ -255,7 +270,7 @@ fn a_workload_that_is_down_outlives_its_last_pod_only_if_its_owner_is_unknown() 
         let mut verdicts = Verdicts::default();
         let mut after = |seconds: Millis, pods| {
             let now = NOW + seconds * 1000;
-            let setting = Setting { grace: 300_000, sees_all: true, outage_ended: None, now };
+            let setting = setting(now);
             let reports = verdicts.judge(&Objects { pods, ..Objects::default() }, setting);
             reports.get("web.shop").map(|it| it[0].verdict.condition)
         };
@@ -290,7 +305,7 @@ fn a_successor_knows_the_open_verdicts_and_does_not_take_them_for_old_news() {
     let old = json!([{ "type": "Ready", "status": "False", "lastTransitionTime": ago(7200) }]);
     let pod = Owned::of(&pod(&json!({ "status": { "conditions": old } })), &config).unwrap();
     let objects = Objects { pods: vec![pod.into()], ..Objects::default() };
-    let setting = Setting { grace: 300_000, sees_all: true, outage_ended: None, now: NOW };
+    let setting = setting(NOW);
     let condition = |verdicts: &mut Verdicts| {
         verdicts.judge(&objects, setting)["web.shop"][0].verdict.condition
     };

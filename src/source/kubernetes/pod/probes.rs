@@ -9,6 +9,7 @@ use k8s_openapi::{
 
 use super::path;
 use crate::{
+    judge::workload::probe::Role,
     model::Schedule,
     probe::{
         Host,
@@ -17,22 +18,11 @@ use crate::{
     source::kubernetes::check::{self, Draft, Timing},
 };
 
-/// What a check is to kubelet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    /// It decides whether the container is ready.
-    Readiness,
-    /// The container is restarted if it fails.
-    Liveness,
-    /// Nothing: kubelet does not make this probe.
-    Other,
-}
-
 /// The probe of a container that becomes its check.
 #[derive(Debug)]
 pub(super) struct Inherited {
     pub(super) draft: Draft,
-    role: Role,
+    pub(super) role: Role,
     pub(super) initial_delay: Duration,
     /// The host that the probe names instead of the pod's address.
     host: Option<String>,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::source::kubernetes::{
-    agents::{Agent, owns, peers, sharding},
+    agents::{self, Agent, owns, peers, sharding},
     service::Shared,
 };
 
@@ -53,7 +53,18 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
         let probers = |nodes: &[&str]| {
             let id = format!("service-{number}").parse().unwrap();
             let nodes = nodes.iter().map(|&node| node.into()).collect();
-            let target = Shared { id, instance: None, problems: None, nodes };
+            let target = Shared {
+                id,
+                instance: None,
+                problems: None,
+                nodes,
+                backends: [].into(),
+                created: 0,
+            };
+            let two = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 2)));
+            let mut of_hub = agents::probers(&target, &all, 2);
+            of_hub.sort_by_key(|it| &it.node);
+            assert_eq!(two.copied().collect::<Vec<_>>(), of_hub);
             let own = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 1)));
             own.map(|agent| agent.node.as_str()).collect::<Vec<_>>()
         };

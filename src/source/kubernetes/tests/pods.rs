@@ -19,7 +19,7 @@ use crate::{
 const START: i64 = 1_800_000_000;
 const STARTED_AT: &str = "2027-01-15T08:00:00Z";
 
-const SITE: Site<'static> = Site { node: "node1", has_host_network: false };
+const SITE: Site<'static> = Site { node: "node1", has_host_network: false, is_heard: false };
 const APP: &str = "app http 10.244.1.5:8080 10s/1s 3/1";
 
 fn whole(patch: &Value) -> core::Pod {
@@ -422,4 +422,15 @@ fn a_liveness_probe_holds_no_gate_and_passes_once_it_could_have_failed() {
 fn kubelet_vouches_only_for_the_address_that_it_probes() {
     let graces = plan_at(&annotated(&[("address-family", "both")]), 3600).instance.unwrap().graces;
     assert_eq!([graces[0].1, graces[1].1], [Grace::ProbePasses, Grace::PodReady]);
+}
+
+#[test]
+fn a_pod_that_is_meant_to_serve_is_left_to_the_hub_while_reports_reach_that() {
+    let is_reported = |is_heard, patch: Value| {
+        let pod = Pod::of(&whole(&patch), &config()).unwrap();
+        let instance = pod.plan(Site { is_heard, ..SITE }, Timestamp::default()).instance.unwrap();
+        crate::monitor::checks::discovered::is_reported(&instance.registration.instance.meta)
+    };
+    assert!(is_reported(true, json!({})) && !is_reported(false, json!({})));
+    assert!(!is_reported(true, json!({ "spec": { "restartPolicy": "Never" } })));
 }

@@ -189,3 +189,32 @@ fn a_route_that_loses_its_gateway_is_still_probed() {
         [false, true, true, true, false]
     );
 }
+
+#[test]
+fn a_route_is_probed_at_the_port_that_its_clients_use() {
+    let by = |controller: &str| {
+        let status = json!({ "parentRef": parent(&json!({})), "controllerName": controller });
+        json!({ "status": { "parents": [status] } })
+    };
+    let traefik = by("traefik.io/gateway-controller");
+    let named: Value = object(traefik.clone(), &annotated(&[("port", "81")]));
+    for (protocol, port, patch, expected) in [
+        ("http", 8000, &traefik, 80),
+        ("https", 8443, &traefik, 443),
+        ("http", 9000, &traefik, 9000),
+        ("http", 8000, &by("example.org/other"), 8000),
+        ("http", 8000, &named, 81),
+    ] {
+        let found = places(&[listener(protocol, port, &json!({}))], patch);
+        assert_eq!(found, [format!("a.shop.test a.shop.test:{expected}")]);
+    }
+}
+
+#[test]
+fn a_route_leads_to_the_services_of_the_rule_that_is_probed() {
+    let all = json!([{ "name": "a" }, { "name": "b", "namespace": "x" }, { "name": "c", "kind": "Bucket" }]);
+    let rules = json!([{}, { "backendRefs": all }, { "backendRefs": [{ "name": "d" }] }]);
+    let found = target::<HttpMethod>(&both(), &json!({ "spec": { "rules": rules } }));
+    let expected = [("shop", "a"), ("x", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
+    assert_eq!(found.backends["a.shop.test"], expected);
+}

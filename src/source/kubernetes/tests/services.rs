@@ -151,3 +151,21 @@ fn an_ingress_without_a_host_is_probed_at_its_address() {
     assert_eq!(at(ip(), json!({ "host": "*.test" })), (String::new(), true));
     assert_eq!(at(json!({ "hostname": "localhost" }), json!({})), (String::new(), true));
 }
+
+#[test]
+fn an_ingress_leads_to_the_service_of_the_path_that_is_probed_at_the_port_that_it_names() {
+    let path = |path, kind, name| json!({ "path": path, "pathType": kind, "backend": { "service": { "name": name } } });
+    let paths =
+        [path("/", "Prefix", "web"), path("/api", "Prefix", "api"), path("/api/up", "Exact", "up")];
+    let spec = json!({ "rules": [{ "host": "a.test", "http": { "paths": paths } }] });
+    for (path, service) in [("/x", "web"), ("/api/up/1", "api"), ("/api/up", "up")] {
+        let found = ingress(&object(
+            annotated(&[("path", path), ("port", "81")]),
+            &json!({ "spec": spec }),
+        ));
+        assert_eq!(found.backends["a.test"], [("shop".to_owned(), service.to_owned())]);
+        assert_eq!(checks(found.instance.as_ref()), ["a.test http a.test:81 10s/2s 3/1"]);
+    }
+    let lines = ingress(&annotated(&[("port", "0")])).problems.unwrap().lines;
+    assert_eq!(lines, ["rollcall.dev/port: expected a number from 1 to 65535"]);
+}

@@ -19,6 +19,7 @@ struct Found {
     lists: Lists,
     /// The series of `rollcall_discovery_up`, as `SOURCE=VALUE`.
     up: Vec<String>,
+    forbidden: Vec<String>,
 }
 
 impl Found {
@@ -42,7 +43,11 @@ async fn after(seconds: u64, answer: impl FnMut(&str) -> Answer + Send + 'static
     });
     let mut up: Vec<_> = series.collect();
     up.sort();
-    Found { lists: reader.borrow().clone(), up }
+    let family = metrics.forbidden.collect().remove(0);
+    let resources = family.get_metric().iter().map(|it| it.get_label()[0].value().to_owned());
+    let mut forbidden: Vec<_> = resources.collect();
+    forbidden.sort();
+    Found { lists: reader.borrow().clone(), up, forbidden }
 }
 
 fn page(items: &[Value]) -> Answer {
@@ -173,7 +178,7 @@ fn with_route(refusal: fn(u64) -> Option<u16>) -> impl FnMut(&str) -> Answer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn routes_are_silently_absent_where_they_are_unknown_forbidden_or_removed() {
+async fn routes_are_absent_where_they_are_unknown_forbidden_or_removed() {
     let refusals: [fn(u64) -> Option<u16>; 4] = [
         |_| Some(404),
         |_| Some(403),
@@ -197,4 +202,16 @@ async fn routes_are_found_when_they_come_and_kept_when_they_are_forbidden_later(
     let found = after(100, with_route(|second| (second > 10).then_some(403))).await;
     assert_eq!(found.checks("kubernetes-httproutes"), route);
     assert_eq!(found.up[..3], ["gateways=0", "grpcroutes=0", "httproutes=0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kind_is_forbidden_for_as_long_as_it_may_not_be_listed() {
+    let all = ["gateways", "grpcroutes", "httproutes"];
+    assert_eq!(after(700, with_route(|_| Some(403))).await.forbidden, all);
+    assert_eq!(after(100, with_route(|second| (second > 10).then_some(403))).await.forbidden, all);
+    let ends: [fn(u64) -> Option<u16>; 2] =
+        [|second| (second < 10).then_some(403), |second| Some(if second < 10 { 403 } else { 404 })];
+    for refusal in ends {
+        assert_eq!(after(400, with_route(refusal)).await.forbidden, [""; 0]);
+    }
 }

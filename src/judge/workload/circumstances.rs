@@ -1,0 +1,125 @@
+//! What happened shortly before a workload failed: a rollout of it, or the outage of a Service that it names.
+//!
+//! Both only add to the cause. Neither changes a verdict, or withholds a page.
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{MINUTE, Millis, pod::Pod};
+
+/// How long before a failure a rollout is mentioned, and an outage.
+const ROLLOUT_WITHIN: Millis = 30 * MINUTE;
+const OUTAGE_WITHIN: Millis = 10 * MINUTE;
+
+/// How long after it an outage may be noticed that has caused it.
+const NOTICED_WITHIN: Millis = 15_000;
+
+/// Times that differ by less are not told apart.
+const SAME_TIME: Millis = 1000;
+
+/// A successor of the hub reads it: a new field needs a default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Circumstances {
+    /// Those of the pods that it had last, and the images of the newest by container.
+    releases: Vec<u64>,
+    images: Vec<(ArcStr, ArcStr)>,
+    pub(super) rollout: Option<Rollout>,
+    /// When its condition last became worse, unless it is fine.
+    began: Option<Millis>,
+    /// What is said of that moment.
+    need: Option<String>,
+    change: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Rollout {
+    at: Millis,
+    release: u64,
+    what: String,
+}
+
+/// A Service that a workload names, and behind which nothing serves.
+#[derive(Debug, Clone)]
+pub(crate) struct Need {
+    /// Such as `its REDIS_URL`.
+    pub(crate) by: String,
+    pub(crate) service: ArcStr,
+    pub(crate) out_since: Millis,
+}
+
+impl Circumstances {
+    /// Notes a rollout if a pod is of a release that no pod was before.
+    pub(super) fn follow_pods(&mut self, pods: &[&Pod], now: Millis) {
+        self.rollout.take_if(|it| (now - it.at).abs() > ROLLOUT_WITHIN);
+        let live = || pods.iter().filter(|it| !it.is_ending);
+        let Some(newest) = live().max_by_key(|it| it.created) else { return };
+        if self.releases.is_empty() {
+            if let Some(old) = live().find(|it| it.release != newest.release) {
+                let first = live().filter(|it| it.release == newest.release);
+                let at = first.map(|it| it.created).min().unwrap_or(now);
+                self.rollout = Some(Rollout::new(&old.images, newest, at));
+            }
+        } else if let Some(new) = live().find(|it| !self.releases.contains(&it.release)) {
+            self.rollout = Some(Rollout::new(&self.images, new, now));
+        }
+        self.releases.clear();
+        for pod in live() {
+            if !self.releases.contains(&pod.release) {
+                self.releases.push(pod.release);
+            }
+        }
+        // It has been taken back.
+        self.rollout.take_if(|it| !self.releases.contains(&it.release));
+        self.images.clone_from(&newest.images);
+    }
+
+    pub(super) fn worsen(&mut self, at: Millis) {
+        self.began = Some(at);
+        let recent =
+            self.rollout.as_ref().filter(|it| (0..=ROLLOUT_WITHIN).contains(&(at - it.at)));
+        if let Some(Rollout { what, at: then, .. }) = recent {
+            self.change = Some(format!("{what} {}", earlier(at - then)));
+        }
+    }
+
+    pub(super) fn recover(&mut self) {
+        (self.began, self.need, self.change) = (None, None, None);
+    }
+
+    pub(super) fn awaits_needs(&self, now: Millis) -> bool {
+        self.began.is_some_and(|it| (now - it).abs() <= NOTICED_WITHIN)
+    }
+
+    /// Takes the first of these that went down around the failure.
+    pub(super) fn add_needs(&mut self, needs: Vec<Need>) {
+        let Some(began) = self.began else { return };
+        let recent = needs.into_iter().filter(|it| began - it.out_since <= OUTAGE_WITHIN);
+        if let Some(Need { by, service, out_since }) = recent.min_by_key(|it| it.out_since) {
+            let when = earlier(began - out_since);
+            self.need = Some(format!("{by} names {service}, which went down {when}"));
+        }
+    }
+
+    pub(super) fn statements(&self) -> impl Iterator<Item = &String> {
+        self.need.iter().chain(&self.change)
+    }
+}
+
+impl Rollout {
+    fn new(before: &[(ArcStr, ArcStr)], pod: &Pod, at: Millis) -> Self {
+        let replaced = pod.images.iter().find_map(|(container, image)| {
+            let (_, old) = before.iter().find(|(name, old)| name == container && old != image)?;
+            Some(format!("image {image} replaced {old}"))
+        });
+        let what = replaced.unwrap_or_else(|| "a new revision was rolled out".to_owned());
+        Self { at, release: pod.release, what }
+    }
+}
+
+fn earlier(time: Millis) -> String {
+    match time {
+        ..SAME_TIME => "at about the same time".to_owned(),
+        _ if time < 2 * MINUTE => format!("{} s earlier", time / 1000),
+        _ => format!("{} minutes earlier", time / MINUTE),
+    }
+}

@@ -1,0 +1,83 @@
+//! What an agent has reported of a check, and how far it is believed.
+
+use arcstr::ArcStr;
+
+use super::Millis;
+use crate::{
+    judge::incident::{is_response, with_reason},
+    model::Reason,
+};
+
+/// How long an agent may hold back the news of a recovery.
+pub(super) const REPORT_DELAY: Millis = 10_000;
+
+/// How long it takes to confirm a failure, and to pass it on.
+pub(super) const CONFIRMATION: Millis = 5000;
+
+/// What a check is to kubelet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It decides whether the container is ready.
+    Readiness,
+    /// The container is restarted if it fails.
+    Liveness,
+    /// Nothing: kubelet does not make this probe.
+    #[default]
+    Other,
+}
+
+/// A critical check.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Failure {
+    /// For kubelet's probes, the name of the container.
+    pub(crate) check: ArcStr,
+    pub(crate) role: Role,
+    pub(crate) interval: Millis,
+    pub(crate) since: Millis,
+    pub(crate) reason: Option<Reason>,
+    /// The status of an HTTP response.
+    pub(crate) code: Option<u16>,
+    /// Whether it has ever passed for this agent.
+    pub(crate) has_passed: bool,
+}
+
+impl Failure {
+    fn has_responded(&self) -> bool {
+        self.reason.is_some_and(is_response)
+    }
+
+    fn is_unconnected(&self) -> bool {
+        use Reason::{ConnectionRefused, TimeoutConnect, Unreachable};
+        matches!(self.reason, Some(ConnectionRefused | TimeoutConnect | Unreachable))
+    }
+
+    /// The one that says most of a pod. kubelet gets through where a network policy or a list of allowed addresses
+    /// stops an agent, so it alone judges the failures of its own probes that these would explain.
+    pub(crate) fn of_pod(all: &[Self]) -> Option<&Self> {
+        let is_stopped = all.iter().any(|it| it.role != Role::Other && it.is_unconnected());
+        let believed = all.iter().filter(|it| {
+            (it.role == Role::Other || it.has_passed) && !(is_stopped && it.is_unconnected())
+        });
+        believed.min_by_key(|it| (!it.has_responded(), it.since))
+    }
+
+    /// Whether a further probe has yet to show that it lasts: the pod has become ready since, or may only have
+    /// paused, or its container may have ended without kubelet's having said so yet.
+    pub(super) fn is_in_doubt(&self, ready_since: Millis, now: Millis) -> bool {
+        (self.since <= ready_since || !self.has_responded())
+            && now - self.since.max(ready_since) < self.interval + REPORT_DELAY
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let Self { check, role, reason, code, .. } = self;
+        let how = match (reason, code) {
+            (Some(Reason::Status), Some(code)) => format!(" with status {code}"),
+            _ => with_reason(*reason),
+        };
+        match role {
+            Role::Readiness => format!("the readiness probe of container {check} fails{how}"),
+            Role::Liveness => format!("the liveness probe of container {check} fails{how}"),
+            Role::Other => format!("the check {check} fails{how}"),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! What an agent tells the hub: its critical checks, as JSON in an annotation of its node's Lease.
+//!
+//! Many operators may read Leases, so it has no text from targets. Agents and hubs of different releases read
+//! each other's: a new field needs a default.
+
+use std::time::Duration;
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use crate::{judge::incident::Millis, model::closed_set};
+
+pub(crate) const ANNOTATION: &str = "rollcall.dev/report";
+
+/// Most bytes of one. All annotations of an object together may have twice as many.
+pub(crate) const MAX_SIZE: usize = 128 << 10;
+
+/// How often one that is not empty is written again, and after how long the hub ignores it.
+pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
+const MAX_AGE: Millis = 3 * 60_000;
+
+closed_set! {
+    /// Why a report is ignored, or an entry of it.
+    pub(crate) Flaw {
+        Malformed = "malformed",
+        Oversized = "oversized",
+        Old = "old",
+        /// It is about a pod of another node, or a target that other agents probe.
+        Foreign = "foreign",
+        /// There is no such object, or it has no such check.
+        Unknown = "unknown",
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeReport {
+    /// When it was written.
+    pub(crate) at: Millis,
+    pub(crate) critical: Vec<Entry>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// That of the pod, Service, Ingress or route.
+    pub(crate) uid: ArcStr,
+    pub(crate) check: ArcStr,
+    pub(crate) since: Millis,
+    /// The name of a `Reason`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<ArcStr>,
+    /// The status of an HTTP response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) code: Option<u16>,
+    /// Whether the check has ever passed for an agent of this node.
+    #[serde(default)]
+    pub(crate) has_passed: bool,
+}
+
+impl NodeReport {
+    pub(crate) fn parse(text: &str) -> Result<Self, Flaw> {
+        if text.len() > MAX_SIZE {
+            return Err(Flaw::Oversized);
+        }
+        serde_json::from_str(text).map_err(|_| Flaw::Malformed)
+    }
+
+    /// Leaves out the latest failures until it fits.
+    pub(crate) fn into_text(mut self) -> String {
+        self.critical.sort_by_key(|it| it.since);
+        loop {
+            let text = serde_json::to_string(&self).expect("it is JSON");
+            if text.len() <= MAX_SIZE {
+                return text;
+            }
+            self.critical.truncate(self.critical.len() * 9 / 10);
+        }
+    }
+
+    /// One from the future would never become old.
+    pub(crate) const fn is_old(&self, now: Millis) -> bool {
+        self.at.abs_diff(now) > MAX_AGE.unsigned_abs()
+    }
+}

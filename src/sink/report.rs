@@ -1,0 +1,229 @@
+//! Tells the hub of an agent's critical checks, through the Lease of its node. Without any, nothing is written.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use arcstr::ArcStr;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{Patch, PatchParams},
+};
+use serde_json::json;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tracing::{info, warn};
+
+#[cfg(test)]
+mod tests;
+
+use crate::{
+    model::{Answer, Outcome, Status, clock},
+    monitor::{
+        checks::{Check, CheckTable, discovered},
+        node_report::{ANNOTATION, Entry, NodeReport, RENEW_EVERY},
+    },
+    runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
+};
+
+/// So many new failures are written at once. After that, and for recoveries, there is this time between two writes,
+/// which is that between kubelet's heartbeats.
+const BURST: u32 = 3;
+const SPACING: Duration = Duration::from_secs(10);
+
+/// Failures within this time share a write.
+const GATHER: Duration = Duration::from_millis(250);
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For how long a failure may be missing from the Lease before the agent tells people itself.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// By the object's UID and the id of the check.
+type Entries = BTreeMap<(ArcStr, ArcStr), Entry>;
+
+pub(crate) struct Reporter {
+    pub(crate) client: Client,
+    /// The name of the Lease, in the agent's namespace.
+    pub(crate) lease: String,
+    pub(crate) check_table: Arc<CheckTable>,
+    pub(crate) metrics: Metrics,
+    /// False while failures do not reach the Lease.
+    pub(crate) is_heard: watch::Sender<bool>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Api(#[from] kube::Error),
+    #[error("the API server does not answer")]
+    Timeout(#[from] tokio::time::error::Elapsed),
+}
+
+/// What is known of the Lease, and when it may be used again.
+struct Progress {
+    /// `None` until it has been read.
+    stored: Option<Entries>,
+    /// Whether it may have something else, so that it has to be written.
+    is_uncertain: bool,
+    has_failed: bool,
+    written: Option<Instant>,
+    /// When a whole burst is allowed again.
+    rested: Instant,
+    /// Since when it lacks a failure.
+    behind: Option<Instant>,
+}
+
+impl Progress {
+    /// When the next request is due, if the Lease is to have these entries.
+    fn due(&self, wanted: &Entries) -> Option<Instant> {
+        let now = Instant::now();
+        let after = |pause| self.written.map_or(now, |at| at + pause);
+        let allowed = self.rested.checked_sub(SPACING * (BURST - 1)).unwrap_or(now);
+        let due = match &self.stored {
+            _ if self.has_failed => after(SPACING),
+            None => now,
+            Some(_) if self.behind.is_some() => now,
+            Some(stored) if self.is_uncertain || stored.len() > wanted.len() => after(SPACING),
+            Some(stored) if stored.is_empty() => return None,
+            Some(_) => after(RENEW_EVERY),
+        };
+        Some(due.max(allowed))
+    }
+}
+
+impl Reporter {
+    /// Never returns. `has_listed` says whether a check that the agent lacks is gone.
+    pub(crate) async fn run(self, has_listed: impl Fn() -> bool) {
+        let mut changes = self.check_table.changes();
+        let mut progress = Progress {
+            stored: None,
+            is_uncertain: false,
+            has_failed: false,
+            written: None,
+            rested: Instant::now(),
+            behind: None,
+        };
+        let mut wanted = Entries::new();
+        loop {
+            changes.look();
+            wanted = self.survey(wanted, has_listed());
+            let is_stored = |key| progress.stored.as_ref().is_some_and(|it| it.contains_key(key));
+            let is_behind = !wanted.keys().all(is_stored);
+            progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
+            self.set_heard(progress.behind.is_none_or(|since| since.elapsed() < PATIENCE));
+            let Some(due) = progress.due(&wanted) else {
+                changes.wait().await;
+                sleep(GATHER).await;
+                continue;
+            };
+            if due <= Instant::now() {
+                self.exchange(&mut progress, &mut wanted).await;
+            } else {
+                // The end of the first lists is no change.
+                tokio::select! {
+                    () = changes.wait() => sleep(GATHER).await,
+                    () = sleep_until(due.min(Instant::now() + SPACING)) => {}
+                }
+            }
+        }
+    }
+
+    fn set_heard(&self, is_so: bool) {
+        if *self.is_heard.borrow() != is_so {
+            self.is_heard.send_replace(is_so);
+            if is_so {
+                info!("Reports reach the hub again");
+            } else {
+                warn!("Reports do not reach the hub; this agent tells of its failures itself");
+            }
+        }
+    }
+
+    /// The critical checks. Those that were so `before` stay until they have a verdict from this process.
+    fn survey(&self, mut before: Entries, has_listed: bool) -> Entries {
+        let (mut entries, mut visit) = (Entries::new(), self.check_table.visit());
+        while visit.advance(|instance| {
+            let Some(uid) = discovered::object_uid(instance.meta()) else { return };
+            for check in instance.checks() {
+                let key = (uid.clone(), check.definition.id.shared());
+                let entry = entry(uid, check, before.remove(&key));
+                entries.extend(entry.map(|it| (key, it)));
+            }
+        }) {}
+        entries.extend(before.into_iter().filter(|_| !has_listed));
+        entries
+    }
+
+    /// Reads the Lease if that has not been done, and otherwise writes it.
+    async fn exchange(&self, progress: &mut Progress, wanted: &mut Entries) {
+        let (api, began) = (Api::<Lease>::default_namespaced(self.client.clone()), Instant::now());
+        let is_write = progress.stored.is_some();
+        let result = if is_write {
+            let result = self.write(&api, wanted).await;
+            let label = if result.is_ok() { "success" } else { "failure" };
+            self.metrics.report_writes.with_label_values(&[label]).inc();
+            progress.rested = progress.rested.max(began) + SPACING;
+            result.map(|()| (wanted.clone(), false))
+        } else {
+            self.read(&api).await.inspect(|(found, _)| wanted.extend(found.clone()))
+        };
+        let is_refused = matches!(&result, Err(Error::Api(kube::Error::Api(it))) if it.code == 403);
+        if is_refused || result.is_ok() {
+            self.metrics.set_forbidden(LEASES, is_refused);
+        }
+        if is_write || result.is_err() {
+            progress.written = Some(began);
+        }
+        let has_failed = std::mem::replace(&mut progress.has_failed, result.is_err());
+        match result {
+            Ok((stored, is_uncertain)) => {
+                (progress.stored, progress.is_uncertain) = (Some(stored), is_uncertain);
+            }
+            // The hub has yet to create it.
+            Err(Error::Api(kube::Error::Api(status))) if status.code == 404 && !is_write => {
+                (progress.stored, progress.has_failed) = (Some(Entries::new()), false);
+            }
+            Err(_) if has_failed => {}
+            Err(error) => warn!(lease = self.lease, %error, "Cannot report to the hub; will retry"),
+        }
+    }
+
+    /// What an earlier agent of this node has left, and whether there is anything else.
+    async fn read(&self, api: &Api<Lease>) -> Result<(Entries, bool), Error> {
+        let lease = timeout(TIMEOUT, Box::pin(api.get(&self.lease))).await??;
+        let Some(text) = lease.annotations().get(ANNOTATION) else { return Ok(Default::default()) };
+        let report = NodeReport::parse(text).ok().filter(|it| !it.is_old(clock::now().millis()));
+        let entries = report.into_iter().flat_map(|it| it.critical);
+        Ok((entries.map(|it| ((it.uid.clone(), it.check.clone()), it)).collect(), true))
+    }
+
+    async fn write(&self, api: &Api<Lease>, entries: &Entries) -> Result<(), Error> {
+        let (at, critical) = (clock::now().millis(), entries.values().cloned().collect());
+        let text = (!entries.is_empty()).then(|| NodeReport { at, critical }.into_text());
+        let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION: text } } }));
+        timeout(TIMEOUT, Box::pin(api.patch(&self.lease, &PatchParams::default(), &patch)))
+            .await??;
+        Ok(())
+    }
+}
+
+fn entry(uid: &ArcStr, check: &Check, before: Option<Entry>) -> Option<Entry> {
+    let stats = check.slot.read_numbers();
+    match (stats.status, stats.last_outcome) {
+        (Status::Critical, Some(Outcome::Failure(reason))) if stats.probes > 0 => Some(Entry {
+            uid: uid.clone(),
+            check: check.definition.id.shared(),
+            since: before
+                .as_ref()
+                .map_or(stats.changed.unwrap_or_else(clock::now).millis(), |it| it.since),
+            reason: Some(reason.as_str().into()),
+            code: if let Answer::Http(code) = stats.answer { Some(code) } else { None },
+            has_passed: stats.last_success.is_some() || before.is_some_and(|it| it.has_passed),
+        }),
+        (Status::Critical | Status::Unknown, _) => before,
+        (Status::Passing | Status::Warning, _) if stats.probes == stats.inconclusive => before,
+        (Status::Passing | Status::Warning | Status::Maintenance, _) => None,
+    }
+}

@@ -1,0 +1,183 @@
+//! An agent and its Lease, in paused time.
+
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
+
+use http::{Method, Request, Response};
+use http_body_util::BodyExt as _;
+use kube::client::Body;
+use serde_json::Value;
+
+use super::*;
+use crate::{
+    model::sync::Mutex,
+    monitor::{checks::Source, node_report::MAX_SIZE},
+    runtime::metrics::Daemon,
+    sink::testing::{FAILS, World},
+    source::{SourceId, testing::discovered},
+};
+
+#[derive(Default)]
+struct Server {
+    text: Mutex<Option<String>>,
+    /// Each as `SECOND:UIDS`.
+    writes: Mutex<Vec<String>>,
+    /// The status of all answers, unless it is 0.
+    refusal: AtomicU16,
+}
+
+struct Rig {
+    world: World,
+    server: Arc<Server>,
+    metrics: Metrics,
+    is_heard: watch::Sender<bool>,
+    has_listed: AtomicBool,
+}
+
+impl Server {
+    async fn answer(&self, request: Request<Body>, began: Instant) -> Response<Body> {
+        assert!(request.uri().path().ends_with("/namespaces/rollcall/leases/node-a"));
+        if let refusal @ 1.. = self.refusal.load(Relaxed) {
+            return Response::builder().status(refusal).body(Body::empty()).unwrap();
+        }
+        if request.method() == Method::PATCH {
+            let patch = request.into_body().collect().await.unwrap().to_bytes();
+            let patch: Value = serde_json::from_slice(&patch).unwrap();
+            let text = patch["metadata"]["annotations"][ANNOTATION].as_str();
+            let entries = text.into_iter().flat_map(|it| NodeReport::parse(it).unwrap().critical);
+            let mut uids: Vec<_> = entries.map(|it| it.uid).collect();
+            uids.sort();
+            self.writes.lock().push(format!("{}:{}", began.elapsed().as_secs(), uids.concat()));
+            *self.text.lock() = text.map(str::to_owned);
+        }
+        let annotations = self.text.lock().as_ref().map(|it| json!({ ANNOTATION: it }));
+        let lease = json!({ "metadata": { "annotations": annotations } });
+        Response::new(lease.to_string().into_bytes().into())
+    }
+}
+
+impl Rig {
+    /// Each letter is a pod, whose name is also its UID.
+    fn new(pods: &str, server: Arc<Server>) -> Self {
+        let world = World::new(&["other"], None);
+        for id in pods.chars().map(String::from) {
+            let registration = discovered(SourceId("kubernetes-pods"), &id, &id).registration;
+            world.observed.check_table.put(registration, Source::Config);
+        }
+        let (metrics, is_heard) = (Metrics::register(&Daemon::new()), watch::Sender::new(true));
+        Self { world, server, metrics, is_heard, has_listed: true.into() }
+    }
+
+    /// Returns the writes during the script.
+    async fn run(&self, script: impl Future<Output = ()>) -> Vec<String> {
+        let (server, began) = (Arc::clone(&self.server), Instant::now());
+        let service = tower::service_fn(move |request| {
+            let server = Arc::clone(&server);
+            async move { Ok::<_, std::io::Error>(server.answer(request, began).await) }
+        });
+        let reporter = Reporter {
+            client: Client::new(service, "rollcall"),
+            lease: "node-a".to_owned(),
+            check_table: Arc::clone(&self.world.observed.check_table),
+            metrics: self.metrics.clone(),
+            is_heard: self.is_heard.clone(),
+        };
+        tokio::select! {
+            () = Box::pin(reporter.run(|| self.has_listed.load(Relaxed))) => {}
+            () = script => {}
+        }
+        std::mem::take(&mut self.server.writes.lock())
+    }
+
+    async fn observe(&self, id: &str, outcome: Outcome, then_wait: u64) {
+        self.world.observe(id, outcome);
+        sleep(Duration::from_secs(then_wait)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_written_of_what_passes_or_is_no_object() {
+    let rig = Rig::new("a", Arc::default());
+    let script = async {
+        rig.observe("a", Outcome::Success, 1).await;
+        rig.observe("other", FAILS, 600).await;
+    };
+    assert_eq!(rig.run(script).await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_are_written_at_once_three_times_and_then_every_ten_seconds() {
+    let rig = Rig::new("abcde", Arc::default());
+    let script = async {
+        for id in ["a", "b", "c", "d", "e"] {
+            rig.observe(id, FAILS, 1).await;
+        }
+        sleep(Duration::from_secs(70)).await;
+        for id in ["a", "b", "c", "d", "e"] {
+            rig.observe(id, Outcome::Success, 0).await;
+        }
+        sleep(Duration::from_secs(600)).await;
+    };
+    assert_eq!(rig.run(script).await, ["0:a", "1:ab", "2:abc", "10:abcde", "70:abcde", "80:"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_agent_keeps_the_entries_that_it_has_not_probed_and_may_have() {
+    let first = Rig::new("abcd", Arc::default());
+    let script = async {
+        first.observe("a", Outcome::Success, 0).await;
+        for id in ["a", "b", "c", "d"] {
+            first.observe(id, FAILS, 0).await;
+        }
+        sleep(SPACING).await;
+    };
+    first.run(script).await;
+    let entry = || NodeReport::parse(first.server.text.lock().as_ref().unwrap()).unwrap().critical;
+    let before = entry().remove(0);
+    assert_eq!((before.has_passed, before.reason.as_deref()), (true, Some("connection_refused")));
+
+    let rig = Rig::new("abc", Arc::clone(&first.server));
+    rig.has_listed.store(false, Relaxed);
+    let script = async {
+        sleep(Duration::from_secs(15)).await;
+        rig.has_listed.store(true, Relaxed);
+        rig.observe("a", FAILS, 20).await;
+        rig.observe("b", Outcome::Success, 5).await;
+    };
+    assert_eq!(rig.run(script).await, ["0:abcd", "15:abc", "35:ac"]);
+    assert_eq!(entry()[0], before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_cannot_report_a_failure_for_a_minute_tells_of_it_itself() {
+    for (status, is_forbidden) in [(403, 1), (404, 0), (500, 0)] {
+        let rig = Rig::new("a", Arc::new(Server { refusal: status.into(), ..Server::default() }));
+        let forbidden = || rig.metrics.forbidden.with_label_values(&[LEASES]).get();
+        let script = async {
+            sleep(Duration::from_secs(105)).await;
+            assert_eq!(forbidden(), is_forbidden);
+            rig.observe("a", FAILS, 55).await;
+            assert!(*rig.is_heard.borrow());
+            sleep(SPACING * 2).await;
+            assert!(!*rig.is_heard.borrow());
+            rig.server.refusal.store(0, Relaxed);
+            sleep(SPACING * 2).await;
+            assert_eq!((*rig.is_heard.borrow(), forbidden()), (true, 0));
+        };
+        assert_eq!(rig.run(script).await.len(), 1);
+    }
+}
+
+#[test]
+fn a_report_that_is_too_large_keeps_its_first_failures() {
+    let entry = |since| Entry {
+        uid: "u".repeat(36).into(),
+        check: "web".into(),
+        since,
+        reason: None,
+        code: None,
+        has_passed: true,
+    };
+    let text = NodeReport { at: 0, critical: (0..5000).rev().map(entry).collect() }.into_text();
+    assert!(text.len() > MAX_SIZE * 8 / 10);
+    assert_eq!(NodeReport::parse(&text).unwrap().critical[0], entry(0));
+}

@@ -1,0 +1,149 @@
+//! The watches of a hub, and what they know.
+
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
+use k8s_openapi::api::{coordination::v1::Lease, core::v1 as core};
+use kube::{Api, Client, Resource, runtime::watcher};
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+
+use super::{
+    Hub,
+    node_leases::{Creator, LABEL, NodeLease},
+    pods::Owned,
+    services::Service,
+    summary::{self, Machine, Owner},
+    targets::Probed,
+    verdicts::Objects,
+};
+use crate::source::{
+    SourceId,
+    kubernetes::{
+        agents::Agent,
+        config::{AGENTS, PODS},
+        targets::{Lists, Targets},
+        watch::{Cache, Watch},
+    },
+};
+
+/// Watches that have metrics like a source.
+const NODES: SourceId = SourceId("kubernetes-nodes");
+const DEPLOYMENTS: SourceId = SourceId("kubernetes-deployments");
+const STATEFUL_SETS: SourceId = SourceId("kubernetes-statefulsets");
+const DAEMON_SETS: SourceId = SourceId("kubernetes-daemonsets");
+const JOBS: SourceId = SourceId("kubernetes-jobs");
+const SELECTORS: SourceId = SourceId("kubernetes-selectors");
+const REPORTS: SourceId = SourceId("kubernetes-reports");
+
+type Reader<T> = watch::Receiver<Cache<T>>;
+
+pub(super) struct Caches {
+    pods: Reader<Owned>,
+    nodes: Reader<Machine>,
+    owners: [Reader<Owner>; 4],
+    services: Option<Reader<Service>>,
+    reports: Option<OfReports>,
+}
+
+/// What only a hub needs that hears its agents.
+struct OfReports {
+    leases: Reader<NodeLease>,
+    agents: Reader<Agent>,
+    /// With the number of lists once all have been read.
+    targets: (watch::Receiver<Lists>, usize),
+}
+
+/// The watches that have been set up.
+struct Watches<'a> {
+    hub: &'a Hub,
+    all: Vec<BoxFuture<'a, ()>>,
+}
+
+impl<'a> Watches<'a> {
+    fn add<K, T: PartialEq + Send + Sync + 'static>(
+        &mut self,
+        (source, api): (SourceId, fn(Client) -> Api<K>),
+        labels: &str,
+        summarise: impl Fn(&K) -> Option<T> + Send + Sync + 'a,
+    ) -> Reader<T>
+    where
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
+    {
+        let Hub { client, metrics, .. } = self.hub;
+        let (reader, watch) = Watch::of_hub(source, summarise, metrics);
+        let config = watcher::Config::default().labels(labels);
+        self.all.push(async move { watch.run(client, api, config).await }.boxed());
+        reader
+    }
+
+    fn add_reports(&mut self, prefix: &'a str, nodes: Reader<Machine>) -> OfReports {
+        let Hub { config, own, client, metrics, contact, .. } = self.hub;
+        let (labels, summarise) =
+            (format!("{LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
+        let leases = self.add((REPORTS, Api::default_namespaced), &labels, summarise);
+        let agents = self.add((AGENTS, Api::default_namespaced), &config.agent_selector, Agent::of);
+        let (lists, targets) = watch::channel(Lists::new());
+        self.all.push(Targets { config, client, metrics, lists }.run().boxed());
+        let (hub, contact) = (own.name.as_str(), contact.clone());
+        let creator =
+            Creator { client, hub, prefix, metrics, contact, nodes, leases: leases.clone() };
+        self.all.push(creator.run().boxed());
+        OfReports { leases, agents, targets: (targets, config.shared_sources().count()) }
+    }
+}
+
+impl Caches {
+    /// Also returns what keeps them up to date.
+    pub(super) fn watch(hub: &Hub) -> (Self, impl Future<Output = Vec<()>>) {
+        let (Hub { config, own, .. }, mut watches) = (hub, Watches { hub, all: Vec::new() });
+        let of_pod = |it: &core::Pod| Owned::of(it, config);
+        let pods = watches.add((PODS, Api::all), &config.label_selector, of_pod);
+        let nodes = watches.add((NODES, Api::all), "", |it| summary::node(it, &own.removal_taints));
+        let owners = [
+            watches.add((DEPLOYMENTS, Api::all), "", |it| Owner::of_deployment(it, config)),
+            watches.add((STATEFUL_SETS, Api::all), "", |it| Owner::of_stateful_set(it, config)),
+            watches.add((DAEMON_SETS, Api::all), "", |it| Owner::of_daemon_set(it, config)),
+            watches.add((JOBS, Api::all), "", |it| Owner::of_job(it, config)),
+        ];
+        let of_service = |it: &core::Service| Service::of(it, config);
+        let services = config.services.then(|| watches.add((SELECTORS, Api::all), "", of_service));
+        let reports = own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone()));
+        (Self { pods, nodes, owners, services, reports }, join_all(watches.all))
+    }
+
+    /// Whether all are being watched, and what the API server refuses.
+    pub(super) fn state(&self) -> (bool, Option<String>) {
+        let mut all = vec![self.pods.borrow().state(), self.nodes.borrow().state()];
+        all.extend(self.owners.iter().map(|it| it.borrow().state()));
+        all.extend(self.services.as_ref().map(|it| it.borrow().state()));
+        if let Some(OfReports { leases, agents, targets: (lists, count) }) = &self.reports {
+            let are_listed = lists.borrow().len() == *count;
+            all.extend([leases.borrow().state(), agents.borrow().state(), (are_listed, None)]);
+        }
+        all.into_iter().fold((true, None), |(all, first), (is_current, refusal)| {
+            (all && is_current, first.or(refusal))
+        })
+    }
+
+    pub(super) fn objects(&self) -> Objects {
+        fn list<T>(reader: &Reader<T>) -> Vec<std::sync::Arc<T>> {
+            reader.borrow().list().unwrap_or_default()
+        }
+        // Reports before pods, and these before the rest: what is missing would give them another meaning.
+        let reports = self.reports.as_ref();
+        let leases = reports.map(|it| list(&it.leases)).unwrap_or_default();
+        let pods = list(&self.pods);
+        let targets = reports.map(|it| it.targets.0.borrow().clone()).unwrap_or_default();
+        Objects {
+            leases,
+            pods,
+            owners: self.owners.iter().flat_map(list).collect(),
+            nodes: list(&self.nodes),
+            services: self.services.as_ref().map(list).unwrap_or_default(),
+            targets: targets.into_values().flatten().filter_map(Probed::of).collect(),
+            agents: reports.map(|it| list(&it.agents)).unwrap_or_default(),
+        }
+    }
+}

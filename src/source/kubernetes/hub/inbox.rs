@@ -1,0 +1,145 @@
+//! Takes from the agents' reports what they may say.
+//!
+//! A report creates nothing. An entry counts only for a check that the hub derives itself, of a pod on the agent's
+//! node or of a target that is that agent's to probe.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use arcstr::ArcStr;
+
+use super::{
+    node_leases::NodeLease,
+    pods::Owned,
+    targets::Probed,
+    verdicts::{Objects, Setting},
+};
+use crate::{
+    judge::{
+        incident::Millis,
+        workload::{
+            STEADY,
+            probe::{Failure, Role},
+        },
+    },
+    model::Reason,
+    monitor::node_report::{Entry, Flaw},
+    source::kubernetes::{agents, pod::Expected},
+};
+
+/// The entries about one object, each with the node that has written it.
+type Claims<'a> = Vec<(&'a ArcStr, &'a Entry)>;
+
+/// What the last round has to pass on.
+#[derive(Debug, Default)]
+pub(super) struct Inbox {
+    /// The reports by node, each with the flaws that have been counted.
+    seen: HashMap<ArcStr, (Arc<NodeLease>, BTreeSet<Flaw>)>,
+    /// When pods last had a failure, by UID, while that is recent.
+    failed: HashMap<ArcStr, Millis>,
+}
+
+impl Inbox {
+    /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
+    pub(super) fn deliver(&mut self, objects: &mut Objects, setting: Setting) -> Vec<Flaw> {
+        let Objects { pods, targets, leases, agents, .. } = objects;
+        let (now, mut before) = (setting.now, std::mem::take(&mut self.seen));
+        let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
+        for lease in leases.iter() {
+            let Some(report) = &lease.report else { continue };
+            let known = before.remove(&lease.node).filter(|it| it.0 == *lease);
+            // Its agent has had no chance to renew it.
+            let is_spared = setting.is_after_outage()
+                && known.as_ref().is_some_and(|it| !it.1.contains(&Flaw::Old));
+            match report {
+                Err(flaw) => flaws.push((&lease.node, *flaw)),
+                Ok(report) if report.is_old(now) && !is_spared => {
+                    flaws.push((&lease.node, Flaw::Old));
+                }
+                Ok(report) => {
+                    for entry in &report.critical {
+                        claims.entry(&entry.uid).or_default().push((&lease.node, entry));
+                    }
+                }
+            }
+            let known = known.unwrap_or_else(|| (Arc::clone(lease), BTreeSet::new()));
+            self.seen.insert(lease.node.clone(), known);
+        }
+        self.failed.retain(|_, at| (now - *at).abs() < STEADY);
+        let has_news = !claims.is_empty() || !self.failed.is_empty();
+        for owned in pods.iter_mut().filter(|_| has_news) {
+            let claims = claims.remove(&owned.uid).unwrap_or_default();
+            self.add_to_pod(owned, claims, now, &mut flaws);
+        }
+        let agents: Vec<_> = agents.iter().map(Arc::as_ref).collect();
+        for target in targets {
+            let Some(claims) = claims.remove(&target.uid) else { continue };
+            let probers = agents::probers(&target.shared, &agents, setting.agents_per_target);
+            let nodes: Vec<_> = probers.iter().map(|it| &it.node).collect();
+            add_to_target(target, claims, &nodes, now, &mut flaws);
+        }
+        flaws.extend(claims.into_values().flatten().map(|(node, _)| (node, Flaw::Unknown)));
+        flaws.retain(|(node, flaw)| self.seen.get_mut(*node).is_some_and(|it| it.1.insert(*flaw)));
+        flaws.into_iter().map(|(_, flaw)| flaw).collect()
+    }
+
+    fn add_to_pod<'a>(
+        &mut self,
+        owned: &mut Arc<Owned>,
+        claims: Claims<'a>,
+        now: Millis,
+        flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+    ) {
+        let mut failures = Vec::new();
+        for (node, entry) in claims {
+            match Expected::find(&owned.checks, &entry.check) {
+                _ if owned.pod.node.as_ref() != Some(node) => flaws.push((node, Flaw::Foreign)),
+                None => flaws.push((node, Flaw::Unknown)),
+                Some((role, interval)) => failures.push(failure(entry, role, interval, now)),
+            }
+        }
+        if Failure::of_pod(&failures).is_some() {
+            self.failed.insert(owned.uid.clone(), now);
+        }
+        let is_recovering = self.failed.contains_key(&owned.uid);
+        if is_recovering || !failures.is_empty() {
+            let pod = &mut Arc::make_mut(owned).pod;
+            (pod.failures, pod.has_just_failed) = (failures, is_recovering);
+        }
+    }
+}
+
+/// A check fails only if it does for all these nodes, so that one which is cut off pages no team.
+fn add_to_target<'a>(
+    target: &mut Probed,
+    claims: Claims<'a>,
+    nodes: &[&ArcStr],
+    now: Millis,
+    flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+) {
+    let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(&it.0));
+    flaws.extend(foreign.into_iter().map(|(node, _)| (node, Flaw::Foreign)));
+    let unknown = own.iter().filter(|(_, entry)| target.checks().all(|it| it.0 != entry.check));
+    flaws.extend(unknown.map(|(node, _)| (*node, Flaw::Unknown)));
+    let agreed = target.checks().filter_map(|(id, interval)| {
+        let of = |node| own.iter().find(|it| it.0 == node && it.1.check == id).map(|it| it.1);
+        let entries: Vec<_> = nodes.iter().copied().map(of).collect::<Option<_>>()?;
+        let has_passed = entries.iter().any(|it| it.has_passed);
+        Some(Failure { has_passed, ..failure(entries.first()?, Role::Other, interval, now) })
+    });
+    target.failures = agreed.collect();
+}
+
+fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure {
+    Failure {
+        check: entry.check.clone(),
+        role,
+        interval,
+        since: entry.since.clamp(0, now),
+        reason: entry.reason.as_deref().and_then(Reason::named),
+        code: entry.code,
+        has_passed: entry.has_passed,
+    }
+}

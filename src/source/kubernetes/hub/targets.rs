@@ -1,0 +1,135 @@
+//! Has the probed Services, Ingresses and routes judged, after the workloads behind them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use arcstr::ArcStr;
+
+use super::{
+    summary::millis_of,
+    verdicts::{Objects, Setting},
+    workloads::Workloads,
+};
+use crate::{
+    judge::{
+        incident::{Millis, dependencies},
+        workload::{
+            self,
+            probe::Failure,
+            target::{Backend, Memory, Target},
+        },
+    },
+    model::hash,
+    monitor::{
+        checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
+        hub::{Report, Subject},
+    },
+    source::kubernetes::{agents, annotations::Kind, service::Shared},
+};
+
+/// A target that agents probe.
+#[derive(Debug)]
+pub(super) struct Probed {
+    pub(super) shared: Arc<Shared>,
+    pub(super) uid: ArcStr,
+    subject: Subject,
+    /// Those on which its agents agree.
+    pub(super) failures: Vec<Failure>,
+}
+
+/// The verdicts that are open, by the id of the target.
+pub(super) type Memories = BTreeMap<ArcStr, Memory>;
+
+impl Probed {
+    pub(super) fn of(shared: Arc<Shared>) -> Option<Self> {
+        let instance = &shared.instance.as_ref()?.registration.instance;
+        let meta = |key| instance.meta.get(key).cloned();
+        let subject = Subject {
+            id: instance.id.clone(),
+            service: instance.service.clone(),
+            kind: meta(KIND)?,
+            namespace: meta(NAMESPACE)?,
+            name: meta(WORKLOAD)?,
+            is_target: true,
+            depends_on: meta(dependencies::KEY).map(|it| it.to_string()),
+        };
+        Some(Self { uid: meta(UID)?, subject, shared, failures: Vec::new() })
+    }
+
+    /// Their ids and intervals.
+    pub(super) fn checks(&self) -> impl Iterator<Item = (&str, Millis)> {
+        let all = self.shared.instance.iter().flat_map(|it| &it.registration.checks);
+        all.map(|it| (it.definition.id.as_str(), millis_of(it.definition.schedule.interval)))
+    }
+
+    fn interval(&self) -> Millis {
+        self.checks().map(|it| it.1).max().unwrap_or_default()
+    }
+
+    fn is_service(&self) -> bool {
+        self.subject.kind == Kind::Service.as_str()
+    }
+}
+
+/// Replaces the `memories`. `verdicts` are those on the `workloads`, by the id of their instances.
+pub(super) fn judge(
+    memories: &mut Memories,
+    objects: &Objects,
+    (workloads, verdicts): (&Workloads<'_>, &BTreeMap<ArcStr, workload::Memory>),
+    setting: Setting,
+) -> Vec<Report> {
+    let (mut last, mut reports) = (std::mem::take(memories), Vec::new());
+    let agents: Vec<_> = objects.agents.iter().map(Arc::as_ref).collect();
+    let (services, others): (Vec<_>, Vec<_>) =
+        objects.targets.iter().partition(|it| it.is_service());
+    // What each probed Service is to an Ingress or a route that leads to it.
+    let mut fronts = BTreeMap::<(&str, &str), Backend>::new();
+    for probed in services.into_iter().chain(others) {
+        let Probed { shared, subject, failures, .. } = probed;
+        let memory = last.remove(subject.id.as_str()).unwrap_or_default();
+        let behind = |namespace: &str, name: &str| {
+            let own = workloads.backend(namespace, name, verdicts);
+            match (fronts.get(&(namespace, name)), own) {
+                (_, own @ Backend::Down(_)) | (None, own) => own,
+                (Some(Backend::Serving { lag }), Backend::Serving { lag: other }) => {
+                    Backend::Serving { lag: other.max(*lag) }
+                }
+                (Some(Backend::Serving { .. }), own) if own != Backend::Unknown => own,
+                (Some(front), _) => front.clone(),
+            }
+        };
+        let backend = |failure: &Failure| {
+            if probed.is_service() {
+                return behind(&subject.namespace, &subject.name);
+            }
+            let all = shared.backends.get(failure.check.as_str()).into_iter().flatten();
+            all.map(|(namespace, name)| behind(namespace, name)).max().unwrap_or_default()
+        };
+        let mut target = Target::default();
+        if memory.is_open() || !failures.is_empty() {
+            let probers = agents::probers(shared, &agents, setting.agents_per_target);
+            target = Target {
+                failing: failures.iter().map(|it| (it.clone(), backend(it))).collect(),
+                agents: probers.iter().map(|it| hash::check(&it.uid, "")).reduce(|a, b| a ^ b),
+                interval: probed.interval(),
+                starts_until: shared.created + setting.grace,
+            };
+        }
+        let memory = memory.judge(&target, setting.now);
+        if probed.is_service() {
+            let own = Backend::of(&subject.service.shared(), &memory.verdict, || probed.interval());
+            fronts.insert((&subject.namespace, &subject.name), own);
+        }
+        let depends_on = workloads.resolve(subject.depends_on.as_deref());
+        reports.push(Report {
+            follows: memory.follows.clone(),
+            ..Report::new(
+                Arc::new(Subject { depends_on, ..subject.clone() }),
+                memory.verdict.clone(),
+            )
+        });
+        if memory.is_open() {
+            memories.insert(subject.id.shared(), memory);
+        }
+    }
+    reports
+}

@@ -1,0 +1,249 @@
+//! A cluster of three nodes with agents, whose objects the hub judges once a second.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::{
+    monitor::{hub::Report, node_report::ANNOTATION},
+    source::kubernetes::{
+        agents::{self, Agent},
+        hub::{node_leases::NodeLease, services::Service, targets::Probed},
+        service::Shared,
+    },
+};
+
+pub(super) const NODES: [&str; 3] = ["node0", "node1", "node2"];
+
+/// Objects are JSON, by name, which is also their UID.
+pub(super) struct Cluster {
+    pub(super) now: Millis,
+    pub(super) pods: BTreeMap<String, Value>,
+    pub(super) deployments: BTreeMap<String, Value>,
+    pub(super) services: BTreeMap<String, Value>,
+    pub(super) ingresses: BTreeMap<String, Value>,
+    /// The UID of the ready agent of each node.
+    pub(super) agents: BTreeMap<&'static str, &'static str>,
+    /// What each node's agent reports and renews; and texts that stay as they are.
+    pub(super) entries: BTreeMap<String, Vec<Value>>,
+    pub(super) texts: BTreeMap<&'static str, String>,
+    pub(super) outage_ended: Option<Millis>,
+    pub(super) flaws: Vec<Flaw>,
+    pub(super) verdicts: Verdicts,
+    inbox: Inbox,
+    reports: Reports,
+}
+
+fn metadata(name: &str, uid: &str) -> Value {
+    json!({ "name": name, "namespace": "shop", "uid": uid, "creationTimestamp": ago(86_400) })
+}
+
+fn parsed<K: DeserializeOwned>(value: &Value) -> K {
+    object(value.clone(), &json!({}))
+}
+
+impl Cluster {
+    /// With the Deployment `web`, whose pods have the annotated check `deep`.
+    pub(super) fn of(replicas: usize) -> Self {
+        let mut cluster = Self {
+            now: NOW,
+            pods: BTreeMap::new(),
+            deployments: BTreeMap::new(),
+            services: BTreeMap::new(),
+            ingresses: BTreeMap::new(),
+            agents: NODES.map(|it| (it, it)).into(),
+            entries: BTreeMap::new(),
+            texts: BTreeMap::new(),
+            outage_ended: None,
+            flaws: Vec::new(),
+            verdicts: Verdicts::default(),
+            inbox: Inbox::default(),
+            reports: Reports::new(),
+        };
+        cluster.deploy("web", replicas).wait(1);
+        cluster
+    }
+
+    pub(super) fn deploy(&mut self, name: &str, replicas: usize) -> &mut Self {
+        let template = json!({ "metadata": { "labels": { "app": name } } });
+        let spec = json!({ "replicas": replicas, "selector": {}, "template": template });
+        self.deployments
+            .insert(name.into(), json!({ "metadata": metadata(name, name), "spec": spec }));
+        for (nth, node) in NODES.iter().enumerate().take(replicas) {
+            let pod = format!("{name}-{nth}");
+            let mut metadata = metadata(&pod, &pod);
+            metadata["labels"] = json!({ "app": name, "pod-template-hash": "5d" });
+            metadata["annotations"] = json!({ "rollcall.dev/probe.http.deep": ":80/deep" });
+            metadata["ownerReferences"] = owned_by("ReplicaSet", &format!("{name}-5d"));
+            let probe = json!({ "httpGet": { "port": 80 } });
+            let container = json!({ "name": "web", "image": "web:1.7", "readinessProbe": probe });
+            let ready =
+                json!({ "type": "Ready", "status": "True", "lastTransitionTime": ago(86_000) });
+            let spec = json!({ "nodeName": node, "containers": [container] });
+            let status = json!({ "startTime": ago(86_400), "conditions": [ready] });
+            self.pods.insert(pod, json!({ "metadata": metadata, "spec": spec, "status": status }));
+        }
+        self
+    }
+
+    /// Adds a probed Service for a Deployment, and a probed Ingress for that.
+    pub(super) fn expose(&mut self, name: &str, app: &str) -> &mut Self {
+        let with = |suffix: &str, spec: Value| {
+            let mut metadata = metadata(name, &format!("{name}.{suffix}"));
+            metadata["annotations"] = json!({ "rollcall.dev/probe": "true" });
+            json!({ "metadata": metadata, "spec": spec })
+        };
+        let ports = json!([{ "name": "http", "port": 80 }]);
+        let spec = json!({ "clusterIP": "10.96.0.7", "selector": { "app": app }, "ports": ports });
+        self.services.insert(name.into(), with("svc", spec));
+        let backend = json!({ "service": { "name": name } });
+        let spec = json!({ "defaultBackend": backend, "rules": [{ "host": "a.test" }] });
+        self.ingresses.insert(name.into(), with("ing", spec));
+        self
+    }
+
+    pub(super) fn pod(&mut self, name: &str) -> &mut Value {
+        self.pods.get_mut(name).unwrap()
+    }
+
+    pub(super) fn set_ready(&mut self, pod: &str, is_so: bool) -> &mut Self {
+        let since = Timestamp::from_millis(self.now).to_string();
+        let status = if is_so { "True" } else { "False" };
+        self.pod(pod)["status"]["conditions"] =
+            json!([{ "type": "Ready", "status": status, "lastTransitionTime": since }]);
+        self
+    }
+
+    /// A check that has begun to fail now, with status 503 unless the patch says otherwise.
+    pub(super) fn entry(&self, uid: &str, check: &str, patch: &Value) -> Value {
+        let usual = json!({
+            "uid": uid, "check": check, "since": self.now, "reason": "status", "code": 503, "has_passed": true,
+        });
+        object(usual, patch)
+    }
+
+    pub(super) fn claim(&mut self, node: &str, uid: &str, check: &str, patch: &Value) -> &mut Self {
+        let entry = self.entry(uid, check, patch);
+        self.entries.entry(node.into()).or_default().push(entry);
+        self
+    }
+
+    /// Has the agent of a pod's node report a check of it.
+    pub(super) fn fail(&mut self, pod: &str, check: &str, patch: &Value) -> &mut Self {
+        let node = self.pods[pod]["spec"]["nodeName"].as_str().unwrap().to_owned();
+        self.claim(&node, pod, check, patch)
+    }
+
+    /// Has all agents of a Service or an Ingress report it.
+    pub(super) fn fail_target(&mut self, uid: &str) -> &mut Self {
+        let check = if uid.split('.').next_back() == Some("svc") { "http" } else { "a.test" };
+        for node in self.probers(uid) {
+            self.claim(&node, uid, check, &json!({}));
+        }
+        self
+    }
+
+    pub(super) fn mend(&mut self, uid: &str) -> &mut Self {
+        self.entries.values_mut().for_each(|all| all.retain(|it| it["uid"] != uid));
+        self
+    }
+
+    pub(super) fn probers(&self, uid: &str) -> Vec<String> {
+        let Objects { targets, agents, .. } = self.objects();
+        let target = targets.iter().find(|it| it.uid == uid).unwrap();
+        let agents: Vec<_> = agents.iter().map(Arc::as_ref).collect();
+        agents::probers(&target.shared, &agents, 2).iter().map(|it| it.node.to_string()).collect()
+    }
+
+    fn objects(&self) -> Objects {
+        fn each<K: DeserializeOwned, T>(
+            all: impl IntoIterator<Item = Value>,
+            summarise: impl Fn(&K) -> Option<T>,
+        ) -> Vec<Arc<T>> {
+            all.into_iter().map(|it| Arc::new(summarise(&parsed(&it)).unwrap())).collect()
+        }
+        let config = &Config::default();
+        let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
+        let nodes = NODES.map(|it| json!({ "metadata": metadata(it, it), "status": ready }));
+        let agents = self.agents.iter().map(|(node, uid)| {
+            let spec = json!({ "nodeName": node, "containers": [] });
+            json!({ "metadata": metadata(node, uid), "spec": spec, "status": ready })
+        });
+        let leases = NODES.map(|node| {
+            let renewed =
+                self.entries.get(node).map(|it| json!({ "at": self.now, "critical": it }));
+            let text = self.texts.get(node).cloned().or(renewed.map(|it| it.to_string()));
+            let annotations = text.map(|it| json!({ ANNOTATION: it }));
+            json!({ "metadata": { "name": format!("node-{node}"), "annotations": annotations } })
+        });
+        let services = || self.services.values().cloned();
+        let targets = each(services(), |it| Shared::of_service(it, &[], config))
+            .into_iter()
+            .chain(each(self.ingresses.values().cloned(), |it| Shared::of_ingress(it, config)));
+        Objects {
+            pods: each(self.pods.values().cloned(), |it| Owned::of(it, config)),
+            owners: each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config)),
+            nodes: each(nodes, |it| summary::node(it, &[])),
+            services: each(services(), |it| Service::of(it, config)),
+            targets: targets.filter_map(Probed::of).collect(),
+            agents: each(agents, Agent::of),
+            leases: each(leases, |it| NodeLease::of(it, "node-")),
+        }
+    }
+
+    pub(super) fn wait(&mut self, seconds: u32) -> &mut Self {
+        for _ in 0..seconds {
+            self.now += 1000;
+            let setting = Setting { outage_ended: self.outage_ended, ..setting(self.now) };
+            let mut objects = self.objects();
+            self.flaws.extend(self.inbox.deliver(&mut objects, setting));
+            self.reports = self.verdicts.judge(&objects, setting);
+        }
+        self
+    }
+
+    /// Has a new hub take over from the state.
+    pub(super) fn fail_over(&mut self) -> &mut Self {
+        let state = State::new(self.verdicts.open(), Arc::default(), [].into());
+        (self.verdicts, self.inbox) = Default::default();
+        self.verdicts.adopt(State::unpack(&state.pack(1 << 20)).unwrap().verdicts);
+        self
+    }
+
+    pub(super) fn report(&self, service: &str) -> &Report {
+        &self.reports[service][0]
+    }
+
+    pub(super) fn cause(&self, service: &str) -> &str {
+        &self.report(service).verdict.evidence.cause
+    }
+
+    /// The services that are down and follow no other.
+    pub(super) fn pages(&self) -> Vec<&str> {
+        let pages = |it: &&Report| it.verdict.condition == Condition::Down && it.follows.is_empty();
+        self.reports
+            .values()
+            .flatten()
+            .filter(pages)
+            .map(|it| it.subject.service.as_str())
+            .collect()
+    }
+
+    /// After how many seconds, within so many, exactly these page. Nothing else may meanwhile.
+    pub(super) fn until(&mut self, pages: &[&str], most: u32) -> Option<u32> {
+        let before: Vec<_> = self.pages().into_iter().map(str::to_owned).collect();
+        (1..=most).find(|_| {
+            let now = self.wait(1).pages();
+            assert!(now == pages || now == before, "{now:?}");
+            now == pages
+        })
+    }
+
+    /// Asserts that exactly these page for so many seconds.
+    #[track_caller]
+    pub(super) fn stays(&mut self, pages: &[&str], seconds: u32) -> &mut Self {
+        for second in 1..=seconds {
+            assert_eq!(self.wait(1).pages(), pages, "after {second} s");
+        }
+        self
+    }
+}

@@ -1,0 +1,175 @@
+//! Sorts pods into workloads, and finds those behind a Service.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use arcstr::ArcStr;
+
+use super::{
+    pods::Owned,
+    references::service_key,
+    services::{Labels, Service},
+    summary::Key,
+    verdicts::Objects,
+};
+use crate::{
+    judge::workload::{Controller, Kind, Memory, Need, target::Backend},
+    monitor::hub::Subject,
+};
+
+#[derive(Debug, Default)]
+pub(super) struct Workload<'a> {
+    pub(super) controller: Controller,
+    depends_on: Option<&'a String>,
+    /// Those of its template, which count even while it has no pod.
+    labels: Option<&'a Labels>,
+    pub(super) pods: Vec<&'a Owned>,
+    is_watched: bool,
+}
+
+/// The workloads that are watched.
+#[derive(Debug)]
+pub(super) struct Workloads<'a> {
+    pub(super) all: BTreeMap<&'a Key, Workload<'a>>,
+    services: HashMap<u64, &'a Service>,
+}
+
+impl<'a> Workloads<'a> {
+    /// Those that are `awaited` are among them even without an object.
+    pub(super) fn sort(objects: &'a Objects, awaited: &'a BTreeSet<Key>, sees_all: bool) -> Self {
+        let (mut all, mut owners) = (BTreeMap::<&Key, Workload<'_>>::new(), BTreeMap::new());
+        for owner in &objects.owners {
+            owners.insert(&owner.key, owner);
+            let known = all.entry(&owner.workload).or_insert_with(|| Workload {
+                controller: owner.controller.clone(),
+                depends_on: owner.depends_on.as_ref(),
+                labels: Some(&owner.labels),
+                ..Workload::default()
+            });
+            known.is_watched |= owner.is_watched && sees_all;
+            let ended = |it: &Controller| it.run.as_ref().map(|run| run.ended);
+            if ended(&owner.controller) > ended(&known.controller) {
+                known.controller = owner.controller.clone();
+            }
+        }
+        for owned in &objects.pods {
+            let owner = owners.get(&owned.owner);
+            let workload = all.entry(owner.map_or(&owned.owner, |it| &it.workload));
+            let workload = workload.or_insert_with(|| unlisted(owned));
+            workload.is_watched |=
+                owner.map_or(owned.is_watched && !owned.has_ended, |it| it.is_watched);
+            workload.controller.created = workload.controller.created.min(owned.pod.created);
+            workload.controller.is_deleted &= owner.is_some() || owned.pod.is_ending;
+            workload.pods.push(owned);
+        }
+        for key in awaited {
+            all.entry(key).or_insert(Workload { is_watched: true, ..Workload::default() });
+        }
+        all.retain(|_, it| it.is_watched);
+        Self { all, services: objects.services.iter().map(|it| (it.key(), &**it)).collect() }
+    }
+
+    pub(super) fn subject(&self, key: &Key, workload: &Workload<'_>) -> Option<Arc<Subject>> {
+        Some(Arc::new(Subject {
+            id: key.id().parse().ok()?,
+            service: key.service().parse().ok()?,
+            kind: key.kind.clone(),
+            namespace: key.namespace.clone(),
+            name: key.name.clone(),
+            is_target: false,
+            depends_on: self.resolve(workload.depends_on.map(String::as_str)),
+        }))
+    }
+
+    /// Those in a namespace, from the first with this name on.
+    fn from(&self, namespace: &str, name: &str) -> impl Iterator<Item = (&Key, &Workload<'a>)> {
+        let first = Key::new(namespace, name, "");
+        let all = self.all.range::<Key, _>(&first..).map(|(key, it)| (*key, it));
+        all.take_while(move |it| it.0.namespace == first.namespace)
+    }
+
+    /// A Job often has the labels of its application, but takes no requests.
+    fn behind(&self, service: u64) -> impl Iterator<Item = (&Key, &Workload<'a>)> {
+        self.services.get(&service).into_iter().flat_map(|service| {
+            self.from(&service.namespace, "").filter(|(key, it)| {
+                let of_pods = it.pods.iter().map(|pod| &pod.labels);
+                kind_of(key) != Kind::Job
+                    && it.labels.into_iter().chain(of_pods).any(|labels| service.selects(labels))
+            })
+        })
+    }
+
+    /// Replaces each dependency that names no workload but a Service by the workloads behind that.
+    pub(super) fn resolve(&self, depends_on: Option<&str>) -> Option<String> {
+        let each = depends_on?.split(',').flat_map(|written| {
+            let (name, namespace) = written.rsplit_once('.').unwrap_or_default();
+            let is_workload = self.from(namespace, name).next().is_some_and(|it| it.0.name == name);
+            let behind = self.behind(service_key(namespace, name)).take_while(|_| !is_workload);
+            let found: Vec<_> = behind.map(|it| it.0.service()).collect();
+            if found.is_empty() { vec![written.to_owned()] } else { found }
+        });
+        Some(each.collect::<Vec<_>>().join(","))
+    }
+
+    /// What is behind a Service. `verdicts` are by the id of the instance.
+    pub(super) fn backend(
+        &self,
+        namespace: &str,
+        name: &str,
+        verdicts: &BTreeMap<ArcStr, Memory>,
+    ) -> Backend {
+        let each = self.behind(service_key(namespace, name)).filter_map(|(key, workload)| {
+            let lag = || workload.pods.iter().map(|it| it.lag()).max().unwrap_or_default();
+            Some(Backend::of(&key.service().into(), &verdicts.get(&*key.id())?.verdict, lag))
+        });
+        each.max().unwrap_or_default()
+    }
+
+    /// The Services that a workload names, and behind which nothing serves.
+    pub(super) fn needs(&self, own: &Key, verdicts: &BTreeMap<ArcStr, Memory>) -> Vec<Need> {
+        let pods = self.all.get(own).into_iter().flat_map(|it| &it.pods);
+        let references = pods.max_by_key(|it| it.pod.created).map(|it| &it.references);
+        let needs = references.into_iter().flatten().filter_map(|reference| {
+            let service = self.services.get(&reference.service)?;
+            let out_since =
+                |key: &Key| verdicts.get(&*key.id()).filter(|_| key != own)?.out_since();
+            let behind = self.behind(reference.service).map(|it| out_since(it.0));
+            Some(Need {
+                by: (reference.variable.as_ref())
+                    .map_or_else(|| "an argument".to_owned(), |it| format!("its {it}")),
+                service: format!("{}.{}", service.name, service.namespace).into(),
+                out_since: behind.collect::<Option<Vec<_>>>()?.into_iter().max()?,
+            })
+        });
+        needs.collect()
+    }
+}
+
+/// Whether the hub would have the owner of this workload if it existed.
+pub(super) fn is_listed(key: &Key) -> bool {
+    ["Deployment", "StatefulSet"].contains(&&*key.kind)
+}
+
+pub(super) fn kind_of(key: &Key) -> Kind {
+    match &*key.kind {
+        "StaticPod" | "DaemonSet" => Kind::PerNode,
+        "Pod" => Kind::BarePod,
+        "Job" | "CronJob" => Kind::Job,
+        _ => Kind::Replicas,
+    }
+}
+
+/// The workload of a pod whose owner is of another kind, or is gone.
+fn unlisted(owned: &Owned) -> Workload<'_> {
+    let kind = Some(kind_of(&owned.owner)).filter(|it| *it != Kind::BarePod || !owned.opts_in);
+    let (kind, created) = (kind.unwrap_or(Kind::Replicas), owned.pod.created);
+    // Other programs have kinds of the same names, so it is deleted only if its pods are too.
+    let is_deleted = is_listed(&owned.owner);
+    Workload {
+        controller: Controller { kind, created, is_deleted, ..Controller::default() },
+        depends_on: owned.depends_on.as_ref(),
+        ..Workload::default()
+    }
+}

@@ -1,0 +1,379 @@
+"""The hub's scenes in which the agents' reports matter."""
+
+import json
+import time
+
+import monitoring
+import told
+from hub_workloads import (
+    RECREATE,
+    change,
+    change_container,
+    deploy,
+    hub,
+    paged,
+    program,
+    remove,
+    serving,
+)
+from lab import (
+    CLUSTER,
+    agent_token,
+    agents,
+    api,
+    await_rollout,
+    call,
+    expect,
+    fetch,
+    items,
+    path,
+    run,
+    throughout,
+    until,
+)
+from outages import PARTITION
+from told import DIRECT, PAGE
+from workloads import (
+    SERVER,
+    annotated,
+    container,
+    create_service,
+    fail,
+    http_probe,
+    mend,
+    page,
+    ready_pods,
+)
+
+REPORT = "rollcall.dev/report"
+PROBED = {"probe": "true"}
+DEEP = {"probe.http.deep": ":http/deep"}
+PASSWORD = "hunter2"
+
+# The further chats of scenes with several outages.
+CHATS = "named-redis", "named-cart", "named-search"
+
+
+def reports():
+    """By the name of the Lease."""
+    leases = items("leases", DIRECT, "rollcall.dev/hub")
+    found = {it["metadata"]["name"]: it["metadata"].get("annotations") for it in leases}
+    return {name: it[REPORT] for name, it in found.items() if it and REPORT in it}
+
+
+def await_probes(*services):
+    """Until each has passed for all agents that are to probe it."""
+    for service, count in services:
+        passing = f'sum(rollcall_targets{{service_name="{service}",state="passing"}})'
+        until(f"probes of {service}", lambda it=passing: monitoring.total(it), count)
+
+
+def expose(name):
+    """There is no ingress controller, so the host is a name that leads to the Service."""
+    create_service("shop", name, PROBED)
+    backend = {"service": {"name": name, "port": {"number": 80}}}
+    paths = [{"path": "/", "pathType": "Prefix", "backend": backend}]
+    rule = {"host": f"{name}.shop.svc.cluster.local", "http": {"paths": paths}}
+    metadata = {"name": name, "annotations": annotated(PROBED)}
+    body = {"metadata": metadata, "spec": {"rules": [rule]}}
+    api("POST", path("ingresses", "shop"), body)
+    await_probes((f"{name}.shop.svc", 2), (f"{name}.shop.ing", 2))
+
+
+def withdraw(name):
+    for kind in "ingresses", "services", "deployments":
+        remove(name, kind)
+
+
+def restart_agents():
+    for release in told.releases:
+        run("kubectl", f"--namespace={release}", "rollout", "restart", "ds/rollcall")
+    for release in told.releases:
+        await_rollout("daemonset", release, "rollcall")
+
+
+def behind_service():
+    """a workload behind a probed Service and Ingress fails: the workload's page, and one incident"""
+    name = "behind-service"
+    pods = serving(name, 2)
+    expose(name)
+    for pod in pods:
+        fail(pod)
+    paged(name, "readiness probe of container web")
+    followers = f"{name}.shop.ing and {name}.shop.svc depend on it"
+    until("the incident", lambda: followers in hub("incidents", "--json"))
+    for pod in pods:
+        mend(pod)
+
+
+def service_alone():
+    """a Service leads to the wrong port, and its pods serve: one page, for the Service and not its Ingress"""
+    name = "service-alone"
+    serving(name)
+    expose(name)
+
+    def lead_to(port):
+        ports = [{"port": 80, "targetPort": port}]
+        api("PATCH", path("services", "shop", name), {"spec": {"ports": ports}})
+
+    lead_to(9)
+    words = "connection_refused", "pods behind it serve"
+    told.alert(PAGE, f"{name}.shop.svc", *words)
+    told.message(name, f"{name}.shop.svc is down", *words)
+    time.sleep(40)
+    lead_to("http")
+
+
+def rollout():
+    """a rolling update and a slow Recreate behind a probed Service and Ingress"""
+    name = "rollout"
+    serving(name, 2, annotations=DEEP, readinessProbe=http_probe(10))
+    expose(name)
+    change_container(name, env=[{"name": "START", "value": "5"}])
+    await_rollout("deployment", "shop", name)
+    change(name, strategy=RECREATE | {"rollingUpdate": None})
+    change_container(name, env=[{"name": "START", "value": "25"}])
+    await_rollout("deployment", "shop", name)
+
+
+def new_image():
+    """the pods of a new image fail an annotated check: a page that names both images"""
+    name, image = "new-image", container()["image"]
+    serving(name, strategy=RECREATE, annotations=DEEP)
+    for node in "node1", "node2", "node3":
+        tag = "ctr", "--namespace=k8s.io", "images", "tag", image, f"{image}2"
+        run(CLUSTER, "exec", node, *tag)
+    change_container(name, image=f"{image}2")
+    await_rollout("deployment", "shop", name)
+    (pod,) = ready_pods("shop", name)
+    time.sleep(15)
+    fail(pod, "deep")
+    paged(name, "the check deep fails", f"image {image}2 replaced {image} ")
+    mend(pod, "deep")
+
+
+def client(name, server, env=(), annotations=None):
+    """It is ready for as long as it reaches the Service `server`. This busybox cannot resolve names."""
+    address = f"${server.upper().replace('-', '_')}_SERVICE_HOST"
+    check = f"wget -q -T 2 -O /dev/null http://{address}/"
+    loop = f"while sleep 2; do {check} && echo ok >/www/healthz || rm -f /www/healthz; done &"
+    env = [*container()["env"], *({"name": key, "value": it} for key, it in env)]
+    command = ["sh", "-c", f"{loop}\n{SERVER}"]
+    deploy(name, annotations=annotations, command=command, env=env)
+
+
+def await_clients(*names):
+    """Until they have served for long enough to count."""
+    pods = [pod for name in names for pod in ready_pods("shop", name)]
+    time.sleep(12)
+    for pod in pods:
+        until("a client that reaches its server", page(pod, "healthz").exists)
+    await_probes(*((f"{name}.shop", 1) for name in names))
+
+
+def mortal(name):
+    """A server behind a Service. Once the returned function is called, it ends whenever it is started."""
+    script = (
+        "echo ok >/www/index.html; [ -e /www/dead ] || httpd -p $PORT -h /www\n"
+        "until [ -e /www/dead ]; do sleep 1; done; exit 1"
+    )
+    probe = {"tcpSocket": {"port": "http"}, "periodSeconds": 2}
+    deploy(name, **program(script) | {"readinessProbe": probe})
+    create_service("shop", name)
+    (pod,) = ready_pods("shop", name)
+    return page(pod, "dead").touch
+
+
+def named():
+    """Redis dies, and two workloads whose env names it follow: three pages, with the variable but no value"""
+    kill = mortal("named-redis")
+    clients = {
+        "named-cart": ("REDIS_URL", f"redis://:{PASSWORD}@named-redis:80/0"),
+        "named-search": ("CACHE_HOST", "named-redis.shop.svc.cluster.local"),
+    }
+    for name, variable in clients.items():
+        client(name, "named-redis", [variable])
+    await_clients(*clients)
+    kill()
+    for name, (variable, _) in clients.items():
+        paged(name, f"its {variable} names named-redis.shop, which went down")
+    paged("named-redis", "crash loop")
+    state = api("GET", path("configmaps", DIRECT, "rollcall-hub-state"))
+    said = [monitoring.messages, told.chats, reports(), hub("incidents", "--json")]
+    said.append(told.unpack(state))
+    for value in PASSWORD, "redis://", clients["named-search"][1]:
+        expect(f"{value} appears", value in json.dumps(said), False)
+    for name in *clients, "named-redis":
+        remove(name)
+
+
+def declared():
+    """a workload follows its declared dependency into one page; a misspelt one is reported"""
+    (pod,) = serving("declared-db", spec={"nodeName": "node1"})
+    create_service("shop", "declared-db")
+    client("declared-app", "declared-db", annotations={"depends-on": "declared-db"})
+    deploy("declared-typo", annotations={"depends-on": "declared-bd"})
+    await_clients("declared-app")
+    problem = (
+        "declared-typo.shop depends on declared-bd.shop, which is no known service"
+    )
+    until("the problem", lambda: problem in hub("incidents", "--json"))
+    fail(pod)
+    paged("declared-db", chat="declared")
+    follower = "declared-app.shop depends on it"
+    until("the incident", lambda: follower in hub("incidents", "--json"))
+    time.sleep(30)
+    mend(pod)
+
+
+def rejected():
+    """The counts of a hub, by reason."""
+    hub_pod, *_ = items("pods", DIRECT, "app.kubernetes.io/name=rollcall-hub")
+    _, text = fetch(f"http://{hub_pod['status']['podIP']}:9850/metrics")
+    lines = (it for it in text.splitlines() if it.startswith("rollcall_hub_reports_r"))
+    return {it.split('"')[1]: float(it.split()[-1]) for it in lines}
+
+
+def forged():
+    """an agent's token changes no other Lease, and what it may not report changes no verdict and is counted"""
+    (pod,) = serving("forged", spec={"nodeName": "node2"})
+    until("reports of a healthy cluster", reports, {}, 90)
+    tokens = {node: agent_token(agent) for node, agent in agents().items()}
+
+    def patch(node, lease, body):
+        return call("PATCH", path("leases", DIRECT, lease), body, tokens[node])
+
+    def report(text):
+        return {"metadata": {"annotations": {REPORT: text}}}
+
+    for lease, body, why in [
+        ("node-node2", report("{}"), "only the Lease of its own node"),
+        ("rollcall-hub", report("{}"), "only the Lease of its own node"),
+        ("node-node1", {"spec": {"holderIdentity": "me"}}, "only the annotation"),
+        ("node-node1", {"metadata": {"labels": None}}, "only the annotation"),
+        (
+            "node-node1",
+            {"metadata": {"annotations": {"a": "b"}}},
+            "only the annotation",
+        ),
+    ]:
+        status, text = patch("node1", lease, body)
+        expect(f"{lease} {body} is refused: {text}", status == 403 and why in text)
+
+    def claim(uid=pod["metadata"]["uid"], age=0):
+        at = int((time.time() - age) * 1000)
+        entry = {"uid": uid, "check": "web", "since": at, "reason": "status"}
+        return json.dumps({"at": at, "critical": [entry | {"has_passed": True}]})
+
+    def status():
+        return "forged.shop" in hub("ls", "--status=passing")
+
+    for reason, node, text in [
+        ("foreign", "node1", claim()),
+        ("unknown", "node2", claim(uid="no-such-pod")),
+        ("old", "node2", claim(age=200)),
+        ("malformed", "node2", claim()[:-1]),
+        ("oversized", "node2", claim() + " " * 140_000),
+    ]:
+        before = rejected()[reason]
+        answer = patch(node, f"node-{node}", report(text))
+        expect(f"its own Lease: {answer[1][:300]}", answer[0], 200)
+        until(f"{reason} reports", lambda it=reason: rejected()[it], before + 1)
+        throughout("the workload passes", status, True, 2)
+    for node in tokens:
+        patch(node, f"node-{node}", report(None))
+    remove("forged")
+
+
+def restarted_agents():
+    """an annotated check fails on all pods, which stay ready, and all agents are restarted: one page"""
+    name = "restarted-agents"
+    pods = serving(name, 3, annotations=DEEP)
+    await_probes((f"{name}.shop", 6))
+    for pod in pods:
+        fail(pod, "deep")
+    paged(name, "the check deep fails with status 404")
+    restart_agents()
+    throughout("messages", lambda: len(told.chat(name)), 1, 60)
+    ready_pods("shop", name, 3)
+    for pod in pods:
+        mend(pod, "deep")
+    until("its end", lambda: len(told.chat(name)), 2)
+    remove(name)
+
+
+def quiet():
+    """a healthy cluster writes no report, also while all agents are restarted"""
+    serving("quiet", 3, annotations=DEEP)
+    expose("quiet")
+    until("reports", reports, {})
+
+    def versions():
+        leases = items("leases", DIRECT, "rollcall.dev/hub")
+        return {
+            it["metadata"]["name"]: it["metadata"]["resourceVersion"] for it in leases
+        }
+
+    before = versions()
+    expect("the Leases", sorted(before), [f"node-node{nth}" for nth in (1, 2, 3)])
+    restart_agents()
+    throughout("the Leases", versions, before, 70)
+    withdraw("quiet")
+
+
+def all_503():
+    """with a period of 10 s, a Deployment whose pods all answer 503 reaches Alertmanager within 15 s"""
+    name, status = "all-503", "[ -e ../healthz ] || echo 'Status: 503 Unavailable'"
+    cgi = f'mkdir /www/cgi-bin; echo "#!/bin/sh\n{status}\necho; echo" >/www/cgi-bin/up'
+    command = ["sh", "-c", f"{cgi}; chmod +x /www/cgi-bin/up\n{SERVER}"]
+    probe = {"httpGet": {"path": "/cgi-bin/up", "port": "http"}}
+    pods = serving(name, 2, command=command, readinessProbe=probe)
+    await_probes((f"{name}.shop", 2))
+    began = time.time()
+    for pod in pods:
+        fail(pod)
+    alerts = f"http://{monitoring.ALERTMANAGER}/api/v2/alerts"
+    until("the alert", lambda: f"{name}.shop" in fetch(alerts)[1])
+    took = time.time() - began
+    print(f"seconds to Alertmanager: {took:.1f}")
+    paged(name, "fails with status 503")
+    expect(f"{took:.1f} s are at most 15", took <= 15)
+    for pod in pods:
+        mend(pod)
+
+
+def partition():
+    """a node is cut from the others, but not from the API server: only that node's page"""
+    names = [f"partition-{letter}" for letter in "abcd"]
+    for name in names:
+        deploy(name, spec={"nodeName": "node1"})
+        ready_pods("shop", name)
+        expose(name)
+    run(CLUSTER, "exec", "node3", "nft", "-f", "-", stdin=PARTITION)
+    try:
+        until("a report of the node", lambda: "node-node3" in reports())
+        alert = told.alert("RollcallNodeUnreachable", None)
+        expect("the node", alert["labels"]["node"], "node3")
+        time.sleep(30)
+    finally:
+        run(CLUSTER, "exec", "node3", "nft", "delete", "table", "ip", "partition")
+    until("reports", reports, {})
+    for name in names:
+        withdraw(name)
+
+
+def forbidden():
+    """routes that the agents are to probe, but may not list: a ticket"""
+    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/rollcall"
+    rules = api("GET", role)["rules"]
+    fewer = [it for it in rules if "httproutes" not in it["resources"]]
+    for granted in fewer, rules:
+        api("PATCH", role, {"rules": granted})
+        restart_agents()
+        told.alert("RollcallKubernetesForbidden", None, "httproutes")
+    time.sleep(240)
+
+
+SHORT = behind_service, named
+LONG = service_alone, rollout, new_image, declared
+ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden
