@@ -123,9 +123,9 @@ pub(crate) struct Verdict {
     /// Whether it is meant to have no pod.
     #[serde(skip)]
     pub(crate) is_scaled_to_zero: bool,
-    /// Whether it has never served, and its allowance is not over.
+    /// Whether it pages nobody although no pod may serve: it is new, or has been down since long before the hub.
     #[serde(skip)]
-    pub(crate) is_young: bool,
+    pub(crate) is_exempt: bool,
     #[serde(skip)]
     pub(crate) pods: Tally,
 }
@@ -228,7 +228,7 @@ impl Memory {
         memory.is_old_news &= !survey.is_up_again();
         let found = memory.present_condition(&survey, now);
         let condition = found.max(memory.lasting_condition(&survey, now));
-        let is_young = memory.is_young(&survey, now);
+        let is_exempt = memory.is_exempt(&survey, now);
         let verdict = &mut memory.verdict;
         if verdict.condition == Condition::Fine {
             verdict.since = since;
@@ -244,7 +244,7 @@ impl Memory {
         } else if found == condition {
             verdict.evidence = cause::evidence(&survey, setting.nodes);
         }
-        verdict.is_young = is_young;
+        verdict.is_exempt = is_exempt;
         if condition == Condition::Fine && !memory.trouble.is_running() {
             memory.probation = 0;
         }
@@ -309,8 +309,7 @@ impl Memory {
             let is_degraded = self.has_failed_run(controller, now) || tally.blocked > 0;
             return if is_degraded { Condition::Degraded } else { Condition::Fine };
         }
-        let may_page =
-            !self.is_young(survey, now) && !self.is_old_news && controller.kind != Kind::BarePod;
+        let may_page = !self.is_exempt(survey, now) && controller.kind != Kind::BarePod;
         let has_lasted = self.is_old_news || self.trouble.shows(MINUTE, now);
         if tally.is_down() && may_page {
             Condition::Down
@@ -321,8 +320,8 @@ impl Memory {
         }
     }
 
-    const fn is_young(&self, survey: &Survey<'_>, now: Millis) -> bool {
-        !self.has_served && now - survey.controller.created < survey.allowance
+    const fn is_exempt(&self, survey: &Survey<'_>, now: Millis) -> bool {
+        self.is_old_news || (!self.has_served && now - survey.controller.created < survey.allowance)
     }
 
     fn has_failed_run(&mut self, controller: &Controller, now: Millis) -> bool {

@@ -19,7 +19,8 @@ use tracing::{info, warn};
 mod tests;
 
 use crate::{
-    model::{Answer, Outcome, Status, clock},
+    judge::workload::probe::is_unconnected,
+    model::{Answer, Outcome, Reason, Status, clock},
     monitor::{
         checks::{Check, CheckTable, discovered},
         node_report::{ANNOTATION, Entry, NodeReport, RENEW_EVERY},
@@ -37,7 +38,7 @@ const GATHER: Duration = Duration::from_millis(250);
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For how long a failure may be missing from the Lease before the agent tells people itself.
+/// For how long a failure may be missing from the Lease, or overdue there, before the agent tells people itself.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// By the object's UID and the id of the check.
@@ -71,7 +72,7 @@ struct Progress {
     written: Option<Instant>,
     /// When a whole burst is allowed again.
     rested: Instant,
-    /// Since when it lacks a failure.
+    /// Since when it lacks a failure, or cannot be renewed.
     behind: Option<Instant>,
 }
 
@@ -110,7 +111,7 @@ impl Reporter {
             changes.look();
             wanted = self.survey(wanted, has_listed());
             let is_stored = |key| progress.stored.as_ref().is_some_and(|it| it.contains_key(key));
-            let is_behind = !wanted.keys().all(is_stored);
+            let is_behind = wanted.keys().any(|it| progress.has_failed || !is_stored(it));
             progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
             self.set_heard(progress.behind.is_none_or(|since| since.elapsed() < PATIENCE));
             let Some(due) = progress.due(&wanted) else {
@@ -146,9 +147,17 @@ impl Reporter {
         let (mut entries, mut visit) = (Entries::new(), self.check_table.visit());
         while visit.advance(|instance| {
             let Some(uid) = discovered::object_uid(instance.meta()) else { return };
+            // What keeps the agent from one port of a pod that works may refuse it at another.
+            let graces = self.check_table.graces();
+            let is_stopped = || instance.checks().iter().any(|it| graces.is_unreachable(it));
+            let is_explained = |it: &Entry| {
+                it.reason.as_deref().and_then(Reason::named).is_some_and(is_unconnected)
+                    && !it.has_passed
+                    && is_stopped()
+            };
             for check in instance.checks() {
                 let key = (uid.clone(), check.definition.id.shared());
-                let entry = entry(uid, check, before.remove(&key));
+                let entry = entry(uid, check, before.remove(&key)).filter(|it| !is_explained(it));
                 entries.extend(entry.map(|it| (key, it)));
             }
         }) {}

@@ -4,7 +4,7 @@
 # cluster.sh), says so and exits with 77.
 #
 #   tests/kubernetes/hub.sh BINARY           the short scenes, with direct alerts: four minutes
-#   tests/kubernetes/hub.sh BINARY --all     all scenes, also by the rules alone: 35 minutes
+#   tests/kubernetes/hub.sh BINARY --all     all scenes, also by the rules alone: an hour
 #   tests/kubernetes/hub.sh BINARY SCENE...  these functions of hub_stage.py's modules, in the same way
 #
 # The scene `upgrade` builds the previous release from git, unless PREVIOUS_BINARY names its binary.

@@ -153,9 +153,9 @@ def new_image():
 
 
 def client(name, server, env=(), annotations=None):
-    """It is ready for as long as it reaches the Service `server`. This busybox cannot resolve names."""
+    """It is ready for as long as it reaches the Service `server`. kubelet adds its address."""
     address = f"${server.upper().replace('-', '_')}_SERVICE_HOST"
-    check = f"wget -q -T 2 -O /dev/null http://{address}/"
+    check = f"timeout 3 wget -q -O /dev/null http://{address}/"
     loop = f"while sleep 2; do {check} && echo ok >/www/healthz || rm -f /www/healthz; done &"
     env = [*container()["env"], *({"name": key, "value": it} for key, it in env)]
     command = ["sh", "-c", f"{loop}\n{SERVER}"]
@@ -371,7 +371,6 @@ def forbidden():
         api("PATCH", role, {"rules": granted})
         restart_agents()
         told.alert("RollcallKubernetesForbidden", None, "httproutes")
-    time.sleep(240)
 
 
 SHORT = behind_service, named

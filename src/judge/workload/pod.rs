@@ -129,7 +129,11 @@ impl Pod {
         let node = self.node.as_ref().map_or(Ready, |name| nodes.effect_of(name));
         let node_ready = self.node.as_ref().map_or(Millis::MIN, |name| nodes.ready_since(name));
         let is_excused = !self.is_ending && self.excused_until.is_some_and(|until| now < until);
-        let is_reported = |ready_since| self.failure().map(|it| !it.is_in_doubt(ready_since, now));
+        // Without the API server, its agent could not withdraw a report, and a controller may well have failed.
+        let is_reported = |ready_since: Millis| {
+            let since = ready_since.max(outage_ended.unwrap_or(Millis::MIN));
+            self.failure().map(|it| !it.is_in_doubt(since, now))
+        };
         let state = match (node, self.readiness) {
             _ if is_excused || (is_per_node && node != Ready) => State::Excused,
             _ if self.is_ending || node == Removed => State::Ignored,

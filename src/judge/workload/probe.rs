@@ -41,14 +41,25 @@ pub(crate) struct Failure {
     pub(crate) has_passed: bool,
 }
 
+/// Whether a network policy could cause this failure.
+pub(crate) const fn is_unconnected(reason: Reason) -> bool {
+    matches!(reason, Reason::ConnectionRefused | Reason::TimeoutConnect | Reason::Unreachable)
+}
+
 impl Failure {
     fn has_responded(&self) -> bool {
         self.reason.is_some_and(is_response)
     }
 
     fn is_unconnected(&self) -> bool {
-        use Reason::{ConnectionRefused, TimeoutConnect, Unreachable};
-        matches!(self.reason, Some(ConnectionRefused | TimeoutConnect | Unreachable))
+        self.reason.is_some_and(is_unconnected)
+    }
+
+    /// Whether a request to a pod on a dead node would fail so, directly or through a proxy.
+    pub(super) const fn is_silence(&self) -> bool {
+        use Reason::{TimeoutConnect, TimeoutResponse, Unreachable};
+        matches!(self.reason, Some(TimeoutConnect | TimeoutResponse | Unreachable))
+            || matches!(self.code, Some(502 | 504))
     }
 
     /// The one that says most of a pod. kubelet gets through where a network policy or a list of allowed addresses

@@ -10,7 +10,8 @@ use super::{
     probe::{CONFIRMATION, Failure, REPORT_DELAY},
 };
 
-/// The longest wait for a workload to show the failure of a target that leads to it.
+/// The longest wait for a workload to show the failure of a target that leads to it. Kubernetes needs
+/// almost as long to notice a dead node.
 const MAX_LAG: Millis = MINUTE;
 
 /// What is behind a check. Of several workloads, the last in this order counts.
@@ -39,6 +40,8 @@ pub(crate) struct Target {
     pub(crate) interval: Millis,
     /// Until when a check may fail that has never passed, because the target is new.
     pub(crate) starts_until: Millis,
+    /// When the API server last came back. Until then, agents could not withdraw a report.
+    pub(crate) outage_ended: Option<Millis>,
 }
 
 /// The verdict on a target. A successor of the hub reads it: a new field needs a default.
@@ -57,18 +60,20 @@ pub(crate) struct Memory {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Wait {
     since: Millis,
-    /// When the backend last explained the failure.
+    /// When the backend, or an outage of the API server, last explained the failure.
     explained: Option<Millis>,
 }
 
 impl Backend {
-    pub(crate) fn of(service: &ArcStr, verdict: &Verdict, lag: impl FnOnce() -> Millis) -> Self {
-        match verdict.condition {
-            Condition::Down => Self::Down(service.clone()),
-            _ if verdict.is_scaled_to_zero => Self::ScaledToZero(service.clone()),
-            _ if verdict.pods.serving > 0 => Self::Serving { lag: lag() },
-            _ if verdict.pods.starting > 0 || verdict.is_young => Self::Starting,
-            Condition::Fine | Condition::Degraded => Self::Unknown,
+    /// A workload by its verdict. `serving` is the lag of its pods that get the requests, if any is ready.
+    pub(crate) fn of(service: &ArcStr, verdict: &Verdict, serving: Option<Millis>) -> Self {
+        match (verdict.condition, serving) {
+            (Condition::Down, _) => Self::Down(service.clone()),
+            (_, Some(lag)) if verdict.pods.serving > 0 => Self::Serving { lag },
+            // Its pods are in maintenance, or their owner may be about to replace them.
+            _ if verdict.is_scaled_to_zero => Self::Starting,
+            _ if verdict.pods.starting > 0 || verdict.is_exempt => Self::Starting,
+            (Condition::Fine | Condition::Degraded, _) => Self::Unknown,
         }
     }
 }
@@ -81,10 +86,12 @@ impl Wait {
                 self.explained = Some(now);
                 return false;
             }
-            // It may have been away for less time than the agents need to see it come back.
-            Backend::Serving { lag } => (*lag).max(failure.interval).min(MAX_LAG) + CONFIRMATION,
+            Backend::Serving { .. } if failure.is_silence() => MAX_LAG,
+            Backend::Serving { lag } => *lag,
             Backend::Unknown | Backend::ScaledToZero(_) => 0,
         };
+        // It may have been away for less time than the agents need to see it come back.
+        let lag = lag.max(failure.interval).min(MAX_LAG) + CONFIRMATION;
         let settling = failure.interval + REPORT_DELAY + STEADY;
         (now - self.since).abs() >= lag
             && self.explained.is_none_or(|at| (now - at).abs() >= settling)
@@ -103,6 +110,7 @@ impl Memory {
         for (failure, backend) in &target.failing {
             let wait = waits.remove(&failure.check).unwrap_or(Wait { since: now, explained: None });
             let wait = self.waits.entry(failure.check.clone()).or_insert(wait);
+            wait.explained = wait.explained.max(target.outage_ended);
             let is_starting = !failure.has_passed && now < target.starts_until;
             if wait.is_over(failure, backend, now) && !is_starting {
                 own.get_or_insert((failure, backend));

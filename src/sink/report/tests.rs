@@ -9,8 +9,11 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    model::sync::Mutex,
-    monitor::{checks::Source, node_report::MAX_SIZE},
+    model::{Observation, sync::Mutex},
+    monitor::{
+        checks::{Source, grace::Grace},
+        node_report::MAX_SIZE,
+    },
     runtime::metrics::Daemon,
     sink::testing::{FAILS, World},
     source::{SourceId, testing::discovered},
@@ -165,6 +168,37 @@ async fn an_agent_that_cannot_report_a_failure_for_a_minute_tells_of_it_itself()
         };
         assert_eq!(rig.run(script).await.len(), 1);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn so_does_one_that_cannot_renew_its_report_before_that_expires() {
+    let rig = Rig::new("a", Arc::default());
+    let script = async {
+        rig.observe("a", FAILS, 1).await;
+        rig.server.refusal.store(500, Relaxed);
+        sleep(Duration::from_secs(130)).await;
+        assert!(!*rig.is_heard.borrow());
+    };
+    rig.run(script).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_not_reported_of_a_pod_that_only_kubelet_reaches() {
+    let (rig, id) = (Rig::new("", Arc::default()), "a".parse().unwrap());
+    let new = || discovered(SourceId("kubernetes-pods"), "a", "a").registration;
+    let (mut registration, mut deep) = (new(), new().checks.remove(0));
+    Arc::get_mut(&mut deep.definition).unwrap().id = "deep".parse().unwrap();
+    registration.checks.push(deep);
+    let check_table = &rig.world.observed.check_table;
+    check_table.put(registration, Source::Config);
+    check_table.graces().set(&id, &[("tcp".parse().unwrap(), Grace::ProbePasses)]);
+    let mut refused = Observation::new(clock::now(), Duration::ZERO, FAILS);
+    assert!(check_table.graces().excuse(&rig.world.check("a"), &mut refused));
+    let script = async {
+        rig.observe("a:deep", FAILS, 100).await;
+        rig.observe("a", Outcome::Success, 1).await;
+    };
+    assert_eq!(rig.run(script).await, ["100:a"]);
 }
 
 #[test]

@@ -1,7 +1,11 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
+use std::{
+    collections::{BTreeSet, BinaryHeap},
+    net::IpAddr,
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
@@ -90,11 +94,15 @@ pub(super) fn probers<'a>(
     replicas: usize,
 ) -> Vec<&'a Agent> {
     let is_near = |it: &Agent| target.nodes.is_empty() || target.nodes.contains(&it.node);
-    let mut all: Vec<_> = agents.iter().copied().filter(|it| it.is_ready && is_near(it)).collect();
-    all.sort_by_cached_key(|it| Reverse(sharding::rank(&it.node, &target.id)));
-    all.dedup_by(|one, other| one.node == other.node);
-    all.truncate(replicas);
-    all
+    let able = agents.iter().enumerate().filter(|(_, it)| it.is_ready && is_near(it));
+    let mut ranked: BinaryHeap<_> =
+        able.map(|(at, it)| (sharding::rank(&it.node, &target.id), at)).collect();
+    let mut chosen = Vec::<&Agent>::new();
+    while let Some((_, at)) = ranked.pop().filter(|_| chosen.len() < replicas) {
+        chosen.push(agents[at]);
+        chosen.dedup_by(|one, other| one.node == other.node);
+    }
+    chosen
 }
 
 /// The agents that this one probes: those that follow it on a ring, up to the `count`th that is ready.

@@ -8,7 +8,7 @@
 //!   probed.
 //! - An agent that has probed a route goes on when it is no longer accepted, since its clients have
 //!   lost it.
-//! - If the kinds are missing or may not be listed, the agent asks again every five minutes.
+//! - If the kinds are missing, the agent asks again every five minutes; if they may not be listed, every minute.
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::ObjectMeta;

@@ -40,8 +40,9 @@ const RENEWAL: Duration = Duration::from_secs(WATCH_SECONDS as u64);
 /// Objects in a page of a list. A whole pod takes far more memory than its summary.
 const PAGE_SIZE: u32 = 50;
 
-/// The wait before an absent kind is asked for again.
+/// The wait before an absent kind is asked for again, and a forbidden one. That ends before its ticket begins.
 const ABSENT_WAIT: Duration = Duration::from_secs(300);
+const FORBIDDEN_WAIT: Duration = Duration::from_secs(60);
 
 /// What is known of one kind of object.
 #[derive(Debug)]
@@ -203,7 +204,8 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
             self.interrupt(&K::plural(&()), error.as_ref());
             if self.finds_absent(error.as_ref()) {
                 events = restart();
-                sleep(ABSENT_WAIT).await;
+                let is_forbidden = self.cache.borrow().refusal.is_some();
+                sleep(if is_forbidden { FORBIDDEN_WAIT } else { ABSENT_WAIT }).await;
                 continue;
             }
             if self.up().get() == 1 && began.elapsed() > RENEWAL {

@@ -53,7 +53,7 @@ pub(super) struct Owned {
     pub(super) labels: Labels,
     pub(super) references: Vec<Reference>,
     pub(super) checks: Vec<Expected>,
-    /// How long kubelet needs to call it unready, and whether its agent makes all these probes too.
+    /// How long kubelet needs to call it unready or restart it, and whether its agent makes all its readiness probes.
     kubelet: (Millis, bool),
     pub(super) pod: Pod,
 }
@@ -108,7 +108,9 @@ impl Owned {
         };
         let checks = Expected::all(spec, &annotations);
         let probes = || spec_containers(spec).filter_map(|it| it.readiness_probe.as_ref());
-        let slowest = probes().map(|it| times(it, it.failure_threshold, 3)).max().unwrap_or(0);
+        let deciding = spec_containers(spec)
+            .filter_map(|it| it.readiness_probe.as_ref().or(it.liveness_probe.as_ref()));
+        let slowest = deciding.map(|it| times(it, it.failure_threshold, 3)).max().unwrap_or(0);
         let inherited = checks.iter().filter(|it| it.role == Role::Readiness).count();
         Some(Self {
             uid: pod.uid().unwrap_or_default().into(),
@@ -125,15 +127,13 @@ impl Owned {
         })
     }
 
-    /// How long it may take until the hub hears that it has ceased to serve.
-    pub(super) fn lag(&self) -> Millis {
+    /// How long it may take until the hub hears that it has ceased to serve; `None` unless it is ready.
+    pub(super) fn lag(&self) -> Option<Millis> {
         let (of_kubelet, is_inherited) = self.kubelet;
         let of_agent = self.checks.iter().map(|it| it.interval).max().unwrap_or(0);
-        if is_inherited && self.pod.failures.is_empty() {
-            of_agent
-        } else {
-            of_agent.max(of_kubelet)
-        }
+        let needs_kubelet = !is_inherited || !self.pod.failures.is_empty();
+        let is_ready = matches!(self.pod.readiness, Readiness::Ready { .. }) && !self.pod.is_ending;
+        is_ready.then_some(if needs_kubelet { of_agent.max(of_kubelet) } else { of_agent })
     }
 }
 

@@ -112,11 +112,13 @@ pub(super) fn judge(
                 agents: probers.iter().map(|it| hash::check(&it.uid, "")).reduce(|a, b| a ^ b),
                 interval: probed.interval(),
                 starts_until: shared.created + setting.grace,
+                outage_ended: setting.outage_ended,
             };
         }
         let memory = memory.judge(&target, setting.now);
         if probed.is_service() {
-            let own = Backend::of(&subject.service.shared(), &memory.verdict, || probed.interval());
+            let own =
+                Backend::of(&subject.service.shared(), &memory.verdict, Some(probed.interval()));
             fronts.insert((&subject.namespace, &subject.name), own);
         }
         let depends_on = workloads.resolve(subject.depends_on.as_deref());

@@ -106,8 +106,8 @@ impl<'a> Workloads<'a> {
         let each = depends_on?.split(',').flat_map(|written| {
             let (name, namespace) = written.rsplit_once('.').unwrap_or_default();
             let is_workload = self.from(namespace, name).next().is_some_and(|it| it.0.name == name);
-            let behind = self.behind(service_key(namespace, name)).take_while(|_| !is_workload);
-            let found: Vec<_> = behind.map(|it| it.0.service()).collect();
+            let behind = (!is_workload).then(|| self.behind(service_key(namespace, name)));
+            let found: Vec<_> = behind.into_iter().flatten().map(|it| it.0.service()).collect();
             if found.is_empty() { vec![written.to_owned()] } else { found }
         });
         Some(each.collect::<Vec<_>>().join(","))
@@ -120,9 +120,17 @@ impl<'a> Workloads<'a> {
         name: &str,
         verdicts: &BTreeMap<ArcStr, Memory>,
     ) -> Backend {
-        let each = self.behind(service_key(namespace, name)).filter_map(|(key, workload)| {
-            let lag = || workload.pods.iter().map(|it| it.lag()).max().unwrap_or_default();
-            Some(Backend::of(&key.service().into(), &verdicts.get(&*key.id())?.verdict, lag))
+        let Some(service) = self.services.get(&service_key(namespace, name)) else {
+            return Backend::Unknown;
+        };
+        let each = self.behind(service.key()).filter_map(|(key, workload)| {
+            let (name, verdict) = (key.service().into(), &verdicts.get(&*key.id())?.verdict);
+            if workload.controller.wanted == Some(0) && verdict.is_scaled_to_zero {
+                return Some(Backend::ScaledToZero(name));
+            }
+            // It may select only some of them, such as the primary of a database.
+            let selected = workload.pods.iter().filter(|it| service.selects(&it.labels));
+            Some(Backend::of(&name, verdict, selected.filter_map(|it| it.lag()).max()))
         });
         each.max().unwrap_or_default()
     }

@@ -26,10 +26,9 @@ impl Expected {
         spec: &PodSpec,
         annotations: &Annotations,
     ) -> Vec<Self> {
-        let Tuning { interval, timeout, expected_status, body_contains, .. } = &annotations.tuning;
+        let Tuning { interval, expected_status, body_contains, .. } = &annotations.tuning;
         // Then it asks something else than kubelet does.
-        let is_tuned = timeout.is_some()
-            || expected_status.is_some()
+        let is_tuned = expected_status.is_some()
             || body_contains.is_some()
             || matches!(annotations.family, Family::Ipv4 | Family::Ipv6);
         let new = |id: &str, role, usual: Duration| Self {

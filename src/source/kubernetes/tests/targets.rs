@@ -212,6 +212,6 @@ async fn a_kind_is_forbidden_for_as_long_as_it_may_not_be_listed() {
     let ends: [fn(u64) -> Option<u16>; 2] =
         [|second| (second < 10).then_some(403), |second| Some(if second < 10 { 403 } else { 404 })];
     for refusal in ends {
-        assert_eq!(after(400, with_route(refusal)).await.forbidden, [""; 0]);
+        assert_eq!(after(70, with_route(refusal)).await.forbidden, [""; 0]);
     }
 }

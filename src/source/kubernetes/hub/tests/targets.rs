@@ -47,10 +47,60 @@ fn a_rollout_without_pods_is_no_outage_but_what_outlasts_it_is() {
 }
 
 #[test]
-fn one_whose_workload_wants_no_pod_is_down_at_once() {
+fn a_workload_that_wants_no_pod_is_one_page_for_its_service() {
     let mut cluster = exposed(0);
-    cluster.fail_target("web.svc").stays(SERVICE, 1);
-    assert!(cluster.cause("web.shop.svc").ends_with("; web.shop behind it wants no pod"));
+    cluster.fail_target("web.ing").stays(&[], 11).fail_target("web.svc");
+    assert_eq!(cluster.until(SERVICE, 99), Some(16));
+    assert!(
+        cluster
+            .stays(SERVICE, 60)
+            .cause("web.shop.svc")
+            .ends_with("; web.shop behind it wants no pod")
+    );
+}
+
+#[test]
+fn silence_waits_until_kubernetes_would_have_noticed_a_dead_node() {
+    for how in [json!({ "reason": "timeout_connect", "code": null }), json!({ "code": 504 })] {
+        let mut cluster = exposed(1);
+        for node in cluster.probers("web.svc") {
+            cluster.claim(&node, "web.svc", "http", &how);
+        }
+        assert_eq!(cluster.until(SERVICE, 99), Some(66));
+    }
+}
+
+#[test]
+fn the_restart_of_the_one_pod_that_it_selects_is_no_outage() {
+    let mut cluster = exposed(3);
+    cluster.services.get_mut("web").unwrap()["spec"]["selector"]["role"] = "primary".into();
+    let started = Timestamp::from_millis(cluster.now).to_string();
+    let primary = cluster.set_ready("web-0", false).pod("web-0");
+    primary["status"]["startTime"] = started.into();
+    primary["metadata"]["labels"]["role"] = "primary".into();
+    cluster.fail_target("web.svc").stays(&[], 200);
+}
+
+#[test]
+fn pods_in_maintenance_or_long_dead_at_the_installation_page_through_no_target() {
+    let mut cluster = exposed(1);
+    cluster.pod("web-0")["metadata"]["annotations"]["rollcall.dev/maintenance-until"] =
+        ago(-999).into();
+    cluster.fail_target("web.svc").stays(&[], 200);
+    let mut cluster = exposed(1);
+    cluster.pod("web-0")["status"]["conditions"][0]["status"] = "False".into();
+    cluster.verdicts = Verdicts::at_installation();
+    cluster.fail_target("web.svc").stays(&[], 200);
+}
+
+#[test]
+fn what_was_reported_before_the_api_server_came_back_may_yet_be_withdrawn() {
+    let mut cluster = exposed(1);
+    cluster.fail_target("web.svc").wait(1).now += 300_000;
+    cluster.outage_ended = Some(cluster.now);
+    cluster.stays(&[], 29).mend("web.svc");
+    cluster.outage_ended = Some(cluster.now);
+    assert_eq!(cluster.fail("web-0", "web", &json!({})).until(&["web.shop"], 99), Some(20));
 }
 
 #[test]
