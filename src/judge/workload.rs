@@ -32,6 +32,9 @@ const MINUTE: Millis = 60_000;
 /// How long pods must serve, or a node be ready, to count as recovered.
 pub(crate) const STEADY: Millis = 10_000;
 
+/// How long agents take to probe all pods of a workload: a default interval, and its jitter.
+const ROUND: Millis = 11_000;
+
 /// For how long a Job that has failed is degraded.
 const FAILED_JOB: Millis = 60 * MINUTE;
 
@@ -311,7 +314,12 @@ impl Memory {
         }
         let may_page = !self.is_exempt(survey, now) && controller.kind != Kind::BarePod;
         let has_lasted = self.is_old_news || self.trouble.shows(MINUTE, now);
-        if tally.is_down() && may_page {
+        // The rest may only not have been probed yet, and the page is to say how many fail.
+        let is_spreading = self.verdict.condition != Condition::Down
+            && tally.serving > 0
+            && !self.trouble.shows(ROUND, now)
+            && survey.pods.iter().any(|it| it.0.failure().is_some());
+        if tally.is_down() && may_page && !is_spreading {
             Condition::Down
         } else if (tally.troubled() > 0 && has_lasted) || controller.is_past_deadline {
             Condition::Degraded

@@ -18,6 +18,17 @@ fn pods_that_stay_ready_fail_at_once_by_a_report_and_recover_after_ten_seconds()
 }
 
 #[test]
+fn a_page_waits_for_one_round_of_probes_while_pods_still_serve() {
+    let most = || {
+        let mut cluster = Cluster::of(3);
+        cluster.fail("web-0", "deep", &json!({})).wait(3).fail("web-1", "deep", &json!({}));
+        cluster
+    };
+    assert_eq!(most().until(WEB, 99), Some(9));
+    assert_eq!(most().stays(&[], 5).fail("web-2", "deep", &json!({})).until(WEB, 99), Some(1));
+}
+
+#[test]
 fn what_only_the_agent_may_be_kept_from_is_left_to_kubelet() {
     let refused = json!({ "reason": "connection_refused" });
     let mut cluster = Cluster::of(1);
