@@ -340,6 +340,8 @@ def all_503():
     expect(f"{took:.1f} s are at most 15", took <= 15)
     for pod in pods:
         mend(pod)
+    until("its end", lambda: len(told.chat(name)), 2)
+    remove(name)
 
 
 def partition():
