@@ -29,6 +29,7 @@ EVERYTHING = {
     "configMaps": ["services"],
     "priorityClassName": "system-node-critical",
 }
+NO_HUB = {"hub": {"enabled": False}}
 NO_REPORTS = {"hub": {"reports": False}}
 LEASES = "coordination.k8s.io", "leases"
 
@@ -100,7 +101,7 @@ def manifests_in_step():
 def least_permissions():
     """the agents get no permission that their settings do not need"""
     always = {"list pods", "watch pods", "create events"}
-    default = always | {
+    alone = always | {
         "list services",
         "watch services",
         "list endpointslices",
@@ -113,25 +114,23 @@ def least_permissions():
             for resource in ("gateways", "httproutes", "grpcroutes")
         ),
     }
-    expect("by default", permissions(), default)
-    expect(
-        "with the gate",
-        permissions(readinessGate={"enabled": True}),
-        default | {"patch pods/status"},
-    )
-    expect(
-        "pods only",
-        permissions(config={"kubernetes": {"services": False, "ingresses": False}}),
-        always,
-    )
-    leases = {(verb, *LEASES, "*") for verb in ("get", "patch")}
+    pods_only = {"kubernetes": {"services": False, "ingresses": False}}
+    for values, wanted in ({}, always), (NO_REPORTS, alone), (NO_HUB, alone):
+        expect(f"with {values}", permissions(**values), wanted)
+        expect(
+            f"with the gate and {values}",
+            permissions(readinessGate={"enabled": True}, **values),
+            wanted | {"patch pods/status"},
+        )
+        expect(f"pods only, {values}", permissions(config=pods_only, **values), always)
+    leases = {(verb, *LEASES, "*") for verb in ("get", "list", "watch", "patch")}
     expect_role(of_agents(), "Role", "rollcall", leases)
     kinds = {each["kind"] for each in of_agents(**NO_REPORTS)}
     expect("without reports", kinds & {"Role", "RoleBinding"}, set())
 
 
 def least_permissions_of_hub():
-    """the hub may read what it judges, create the nodes' Leases, and change only its own and its state"""
+    """the hub may read what it judges, create and patch Leases, and update only its own and its state"""
 
     def reads(group, *resources):
         return {
@@ -149,7 +148,7 @@ def least_permissions_of_hub():
     routes = reads("gateway.networking.k8s.io", "gateways", "httproutes", "grpcroutes")
     own = (*LEASES, "rollcall-hub"), ("", "configmaps", "rollcall-hub-state")
     at_home = {(verb, *each) for verb in ("get", "update") for each in own}
-    of_nodes = reads(*LEASES) | {("create", *LEASES, "*")}
+    of_nodes = reads(*LEASES) | {(verb, *LEASES, "*") for verb in ("create", "patch")}
 
     def probing(**kinds):
         return {"config": {"kubernetes": kinds}}

@@ -250,6 +250,10 @@ def cluster():
         expect("/metrics, without a token", get(metrics, "/metrics", tls)[0], 403)
 
 
+def metrics_of(pod):
+    return fetch(f"http://{pod['status']['podIP']}:9850/metrics")[1]
+
+
 def overrides():
     """an agent with an account that exists, and the hub, work under another name in another namespace"""
     create_namespace("elsewhere", **RESTRICTED)
@@ -277,9 +281,11 @@ def overrides():
         with background("port-forward", *forward):
             until("the hub's page", lambda: status_of(page), 200)
         selector = "example.com/team=sre,app.kubernetes.io/name=health"
-        (pod,) = items("pods", "elsewhere", selector)
-        url = f"http://{pod['status']['podIP']}:9850/metrics"
-        await_text("agents", lambda: fetch(url)[1], "\nrollcall_kubernetes_agents 1")
+        (agent,) = items("pods", "elsewhere", selector)
+        hub, _ = items("pods", "elsewhere", f"{selector}-hub")
+        await_text("agents", lambda: metrics_of(hub), "\nrollcall_kubernetes_agents 1")
+        following = '\nrollcall_discovery_up{source="kubernetes-work"} 1'
+        await_text("the agent's work", lambda: metrics_of(agent), following)
         log = run("kubectl", "--namespace=elsewhere", "logs", "daemonset/team-health")
         expect(f"the log is text: {log[:200]}", log[:1] not in ("", "{"))
 

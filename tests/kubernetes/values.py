@@ -3,6 +3,7 @@
 import yaml
 from chart import (
     EVERYTHING,
+    NO_HUB,
     NO_REPORTS,
     is_of_hub,
     named,
@@ -22,7 +23,6 @@ SELECTOR = {
     "app.kubernetes.io/instance": "rollcall",
 }
 HUB_SELECTOR = SELECTOR | {"app.kubernetes.io/name": "rollcall-hub"}
-NO_HUB = {"hub": {"enabled": False}}
 POLICY = {"networkPolicy": {"enabled": True}}
 ADMISSION = "ValidatingAdmissionPolicy"
 
@@ -270,7 +270,7 @@ def reports_on_and_off():
         for mark in "ROLLCALL_REPORT_LEASE", "lease_prefix", f"kind: {ADMISSION}\n":
             expect(f"{mark} on {version} with {values}", mark in manifest, wanted)
         has_roles = wanted and "rbac" not in values
-        for verbs in "[get, patch]", "[create, list, watch]":
+        for verbs in "[get, list, watch, patch]", "[create, list, watch, patch]":
             expect(f"{verbs} on {version} with {values}", verbs in manifest, has_roles)
 
     old = "--kube-version=v1.29.8-eks-abc"
@@ -300,14 +300,27 @@ def leases_of_nodes():
 
 
 def agents_with_reports():
-    """reports change nothing in the agents' ConfigMap, and only add a variable, a Role and a policy"""
+    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add a variable, a Role and a policy"""
     reporting = of_agents(**AGENTS, hub={"reports": True})
     for kind, name in ("Role", "rollcall"), (ADMISSION, "rollcall-reports.rollcall"):
         reporting.remove(named(kind, name, reporting))
         reporting.remove(named(f"{kind}Binding", name, reporting))
     env = workload(reporting)["template"]["spec"]["containers"][0]["env"]
     env.remove({"name": "ROLLCALL_REPORT_LEASE", "value": "node-$(NODE_NAME)"})
-    expect("the rest is the same", reporting == of_agents(**AGENTS, **NO_REPORTS))
+    silent = of_agents(**AGENTS, **NO_REPORTS)
+    # chart.least_permissions compares these.
+    for objects in reporting, silent:
+        del only("ClusterRole", objects)["rules"]
+    expect("the rest is the same", reporting == silent)
+
+
+def host_network():
+    """agents that get their work from the hub are told that they have the node's network"""
+    on = {"hostNetwork": True}
+    told = {"name": "ROLLCALL_HOST_NETWORK", "value": "true"}
+    expect("with reports", told in container(**on)["env"])
+    for values in {}, on | NO_REPORTS, on | NO_HUB:
+        expect(f"with {values}", told["name"] not in helm("template", **values))
 
 
 def agents_beside_hub():
@@ -363,6 +376,7 @@ def hub_configuration():
         "ingresses": False,
         "routes": True,
         "agents_per_target": 3,
+        "peers": 1,
     }
     config = shared | {
         "services": [{"name": "billing"}],
@@ -370,7 +384,7 @@ def hub_configuration():
         "heartbeats": [{"name": "backup"}],
         "webhooks": [*transitions, chat],
         "alerting": {"check_down": False, "notify_after": "1m"},
-        "kubernetes": scope | {"peers": 1},
+        "kubernetes": scope | {"startup_grace": "1m"},
     }
     rules = {"grace": "45s", "removal_taints": ["example.com/spot"]}
     wanted = shared | {
@@ -451,6 +465,7 @@ SCENARIOS = (
     reports_on_and_off,
     leases_of_nodes,
     agents_with_reports,
+    host_network,
     agents_beside_hub,
     hub_configuration,
     hub_pods,

@@ -20,7 +20,8 @@ config:
   kubernetes:
     # all, annotated (only pods with rollcall.dev/probe: "true") or "off".
     pods: all
-    # Whether to probe annotated Services and Ingresses. False also drops the permission to list them.
+    # Whether to probe annotated Services and Ingresses. False also drops the permission to list them,
+    # which the hub has in place of the agents with hub.reports.
     services: true
     ingresses: true
     # `routes` does the same for HTTPRoutes and GRPCRoutes. It is as `ingresses` unless you set it.
@@ -39,8 +40,10 @@ config:
 hub:
   # Unless you set this, the hub is on if rbac.create is. With cluster.enabled it is always off.
   # enabled: true
-  # Agents report failing checks to the hub, through one Lease for each node. An admission policy limits each
-  # agent to its own. Unless you set this, it is on if rbac.create is and Kubernetes is 1.30 or later.
+  # Through one Lease for each node, agents report failing checks to the hub, and get their peers and their
+  # share of the Services, Ingresses and routes from it. They then watch only that Lease and their node's pods,
+  # and an admission policy lets each change only its own report.
+  # Unless you set this, it is on if rbac.create is and Kubernetes is 1.30 or later.
   # reports: true
   # All of them judge, and one sends.
   replicas: 2

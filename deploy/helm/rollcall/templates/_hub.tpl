@@ -7,7 +7,7 @@
 {{- if and $enabled (not .Values.cluster.enabled) -}}true{{- end -}}
 {{- end }}
 
-{{/* "true" if the agents report to the hub. */}}
+{{/* "true" if the agents report to the hub, and get their work from it. */}}
 {{- define "rollcall.hub.reports" -}}
 {{- if include "rollcall.hub.enabled" . -}}
   {{- $version := .Capabilities.KubeVersion.Version -}}
@@ -86,7 +86,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
   {{- end -}}
 {{- end -}}
 {{- $kubernetes := pick ($given.kubernetes | default dict)
-  "namespaces" "exclude_namespaces" "label_selector" "pods" "services" "ingresses" "routes" "agents_per_target"
+  "namespaces" "exclude_namespaces" "label_selector" "pods" "services" "ingresses" "routes" "agents_per_target" "peers"
 -}}
 {{- $_ := set $kubernetes "enabled" true -}}
 {{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}

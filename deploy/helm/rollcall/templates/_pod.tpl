@@ -101,6 +101,10 @@ spec:
         {{- if include "rollcall.hub.reports" . }}
         - name: ROLLCALL_REPORT_LEASE
           value: {{ include "rollcall.hub.leasePrefix" . }}$(NODE_NAME)
+        {{- if .Values.hostNetwork }}
+        - name: ROLLCALL_HOST_NETWORK
+          value: "true"
+        {{- end }}
         {{- end }}
         {{- end }}
         {{- if .Values.cluster.enabled }}

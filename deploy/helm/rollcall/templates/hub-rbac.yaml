@@ -59,7 +59,7 @@ rules:
   {{- if include "rollcall.hub.reports" . }}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [create, list, watch]
+    verbs: [create, list, watch, patch]
   {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
 ---

@@ -25,8 +25,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
+  {{- if not (include "rollcall.hub.reports" .) }}
   {{- with include "rollcall.sharedTargetRules" . | trim }}
   {{- . | nindent 2 }}
+  {{- end }}
   {{- end }}
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -63,7 +65,7 @@ metadata:
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
