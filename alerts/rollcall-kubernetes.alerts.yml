@@ -83,9 +83,56 @@ groups:
             images, failing exec probes and other failures that only the hub sees may go unnoticed.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallHubAbsent.md'
 
+      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
+      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
+      # at which Prometheus has last scraped a node's agent.
+      - record: target_address:rollcall_agent_scraped:group
+        expr: |
+          group by (job, target, address) (
+            label_replace(label_replace(
+              topk by (job, node) (1,
+                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
+              ),
+            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
+          )
+
+      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
+      - record: job:rollcall_scraped_as_probed:group
+        expr: |
+          group by (job) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target, address) target_address:rollcall_agent_scraped:group
+          )
+
+      - record: instance_target:rollcall_peer_outdated:group
+        expr: |
+          group by (job, instance, target) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target) target_address:rollcall_agent_scraped:group
+            and on (job) last_over_time(job:rollcall_scraped_as_probed:group[1w])
+            unless on (job, target, address) target_address:rollcall_agent_scraped:group
+          )
+
+      # The other probes between agents.
+      - record: path:rollcall_peer_healthy:max
+        expr: |
+          max by (job, instance, source_node, target) (
+            rollcall_target_healthy{service_name="rollcall-peers"}
+            unless on (job, instance, target) instance_target:rollcall_peer_outdated:group
+          )
+
+      # The agents that have only old addresses. They reach no peer, but need not be cut off.
+      - record: instance:rollcall_peers_outdated:group
+        expr: |
+          group by (job, instance) (instance_target:rollcall_peer_outdated:group)
+          unless on (job, instance) path:rollcall_peer_healthy:max
+
       # Each agent is the target NODE.peer of a few others; `source_node` is who probes. A node is
       # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
       # witnesses must not be unreachable itself, unless no path at all works.
+      #
+      # An agent that is probed only at its old address is its own witness. Its node is named if it
+      # reaches no peer, although others reach one of them.
       #
       # It does not begin for a node that is lost or leaving. Kubernetes needs up to a minute to notice
       # a dead node, so where a hub is ready, it waits that much longer.
@@ -95,20 +142,29 @@ groups:
         expr: |
           max by (job, node) (
             label_replace(
-              max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0
+              max by (job, target) (path:rollcall_peer_healthy:max) == 0
               and on (job, target)
               (
-                rollcall_target_healthy{service_name="rollcall-peers"}
+                path:rollcall_peer_healthy:max
                 unless on (job, source_node)
                 label_replace(
-                  max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0,
+                  max by (job, target) (path:rollcall_peer_healthy:max) == 0,
                   "source_node", "$1", "target", "(.+)\\.peer"
                 )
                 or
-                rollcall_target_healthy{service_name="rollcall-peers"}
+                path:rollcall_peer_healthy:max
                 and on (job)
-                max by (job) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0
-              ),
+                max by (job) (path:rollcall_peer_healthy:max) == 0
+              )
+              or
+              label_replace(
+                max by (job, source_node) (path:rollcall_peer_healthy:max) == 0
+                and on (job, source_node)
+                (path:rollcall_peer_healthy:max and on (job, target) path:rollcall_peer_healthy:max == 1),
+                "target", "$1.peer", "source_node", "(.+)"
+              )
+              and on (job, target) instance_target:rollcall_peer_outdated:group
+              unless on (job, target) path:rollcall_peer_healthy:max,
               "node", "$1", "target", "(.+)\\.peer"
             )
           )
@@ -159,10 +215,21 @@ groups:
       #
       # One that is refused is left to RollcallKubernetesForbidden. But the refusal of an optional kind or
       # of Leases can last into an outage, so it counts only while some watch works.
+      #
+      # The upgrade that brings a hub takes permissions from the old agents before it replaces them. Those
+      # report no refusals, so only their watches of pods and agents count.
       - alert: RollcallKubernetesApiUnreachable
         expr: |
           count by (job) (
-            min by (job, instance, node) (rollcall_discovery_up{source=~"kubernetes-.+"}) == 0
+            min by (job, instance, node) (
+              rollcall_discovery_up{source=~"kubernetes-.+"}
+              unless
+              (
+                rollcall_discovery_up{source!~"kubernetes-(pods|agents)"}
+                and on (job) (rollcall_hub_expected or rollcall_hub_ready)
+                unless on (job, instance) (rollcall_hub_expected or rollcall_hub_ready)
+              )
+            ) == 0
             unless on (job, instance)
             (
               rollcall_kubernetes_forbidden{resource!~"gateways|httproutes|grpcroutes|endpointslices|leases"}
@@ -172,7 +239,7 @@ groups:
             unless on (job, node) node:rollcall_left_to_hub:group
             unless on (job, node)
             label_replace(
-              max by (job, target) (rollcall_target_healthy{service_name="rollcall-peers"}) == 0,
+              max by (job, target) (path:rollcall_peer_healthy:max) == 0,
               "node", "$1", "target", "(.+)\\.peer"
             )
           )

@@ -361,6 +361,7 @@ groups:
             unless on (job, instance, target_node)
             (
               count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance) instance:rollcall_peers_outdated:group
               unless on (job, instance)
               rollcall_target_healthy{service_name="rollcall-peers"} == 1
             )
@@ -407,7 +408,8 @@ groups:
 
       # The critical targets about which their daemon is believed. An agent that reaches none of
       # several peers is cut off. It is believed about the pods of its node (series with a
-      # `target_node`), but not about other targets.
+      # `target_node`), but not about other targets. rollcall-kubernetes.alerts.yml records the agents
+      # that only have old addresses of their peers.
       - record: instance_check:rollcall_targets_believed_critical:sum
         expr: |
           sum by (job, instance, target_namespace, check, service_name, protocol) (
@@ -415,6 +417,7 @@ groups:
             unless on (job, instance, target_node)
             (
               count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance) instance:rollcall_peers_outdated:group
               unless on (job, instance)
               rollcall_target_healthy{service_name="rollcall-peers"} == 1
             )
@@ -617,6 +620,7 @@ groups:
                 unless on (job, instance, target_node)
                 (
                   count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                  unless on (job, instance) instance:rollcall_peers_outdated:group
                   unless on (job, instance)
                   rollcall_target_healthy{service_name="rollcall-peers"} == 1
                 )
@@ -904,6 +908,7 @@ groups:
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance) instance:rollcall_peers_outdated:group
                 unless on (job, instance)
                 rollcall_target_healthy{service_name="rollcall-peers"} == 1
               )
