@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Measures a binary for docs/performance.md, beside HAProxy, blackbox_exporter and etcd. Installs those
-# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about 45 minutes
+# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about an hour
 # after the build. Goes on after a part that fails or misses a bound.
 #
 #   benches/run.sh BINARY [PART...]
 #
-# Parts: probes million detection registry cluster kubernetes blackbox outage
+# Parts: probes million detection registry cluster kubernetes scale blackbox outage
 set -euo pipefail
 
 if [[ ! -f ${1-} || ! -x $1 ]]; then
@@ -15,7 +15,7 @@ fi
 ROLLCALL_MEASURED=$(readlink -f "$1")
 export ROLLCALL_MEASURED
 shift
-(($#)) || set -- probes million detection registry cluster kubernetes blackbox outage
+(($#)) || set -- probes million detection registry cluster kubernetes scale blackbox outage
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source tests/debian.sh
@@ -55,6 +55,7 @@ for part; do
         registry) bench registry --only write,read,wake,restart,memory ;;
         cluster) run env PYTHONPATH=tests/cluster tests/netns.sh benches/cluster.py "$ROLLCALL_MEASURED" ;;
         kubernetes) run benches/kubernetes.sh "$ROLLCALL_MEASURED" ;;
+        scale) run benches/scale.sh "$ROLLCALL_MEASURED" ;;
         blackbox) run benches/blackbox.py "$ROLLCALL_MEASURED" ;;
         outage) run benches/outage.py "$ROLLCALL_MEASURED" ;;
         *) echo "$0: there is no part $part" >&2 && exit 2 ;;
