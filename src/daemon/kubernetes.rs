@@ -9,6 +9,7 @@ use super::{Fault, sources::Sources};
 use crate::{
     api::Readiness,
     daemon::config::Settings,
+    monitor::node_report::Coverage,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
     sink::{readiness_gate::ReadinessGate, report::Reporter},
     source::{
@@ -51,14 +52,18 @@ pub(super) async fn start(
         };
         tasks.spawn_until(&sources.stop, "readiness gate", gate.run(gated_pods));
     }
-    let is_heard = watch::Sender::new(config.kubernetes.report_lease.is_some());
+    let coverage = watch::Sender::new(match config.kubernetes.report_lease {
+        Some(_) => Coverage::All,
+        None if config.kubernetes.has_hub => Coverage::KubeletsProbes,
+        None => Coverage::None,
+    });
     if let Some(lease) = config.kubernetes.report_lease.clone() {
         let reporter = Reporter {
             client: client.clone(),
             lease,
             check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
-            is_heard: is_heard.clone(),
+            coverage: coverage.clone(),
         };
         let readiness = core.readiness.subscribe();
         let reporting = reporter.run(move || *readiness.borrow() == Readiness::Ready);
@@ -72,7 +77,7 @@ pub(super) async fn start(
         metrics,
         sharding: watch::Sender::default(),
         gated,
-        is_heard: is_heard.subscribe(),
+        coverage: coverage.subscribe(),
         lists: Vec::new(),
     };
     sources.sharding = Some(discovery.sharding.subscribe());

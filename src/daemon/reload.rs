@@ -42,7 +42,7 @@ use crate::{
     monitor::services::Services,
     runtime::{log, metrics, tasks::Tasks},
     sink::links::Links,
-    source::sharding::{self, Sharding},
+    source::sharding::{self, Share},
 };
 
 /// Identifies the configuration as a source of instances.
@@ -102,7 +102,7 @@ impl Reloaded {
 #[derive(Debug)]
 struct ShardedConfig {
     all: Vec<Registration>,
-    sharding: watch::Receiver<Option<Sharding>>,
+    sharding: watch::Receiver<Option<Share>>,
     /// Stops the daemon, which its supervisor then starts again.
     restart: CancellationToken,
     needs_restart: bool,
@@ -158,7 +158,7 @@ impl Reloader {
     /// Has the daemon probe only its share of the configured instances, if there is a sharding.
     pub(super) fn share_by(
         &mut self,
-        sharding: Option<watch::Receiver<Option<Sharding>>>,
+        sharding: Option<watch::Receiver<Option<Share>>>,
         restart: CancellationToken,
     ) {
         self.sharded = sharding.map(|sharding| ShardedConfig {

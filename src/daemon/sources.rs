@@ -17,7 +17,7 @@ use crate::{
         consul::{self, Catalog},
         feed::{Feed, Registered, Source},
         sd,
-        sharding::Sharding,
+        sharding::Share,
     },
 };
 
@@ -34,7 +34,7 @@ pub(super) struct Sources<'a> {
     pub(super) core: &'a Core,
     pub(super) stop: CancellationToken,
     /// This daemon's share of the configured instances, if it shares them with others.
-    pub(super) sharding: Option<watch::Receiver<Option<Sharding>>>,
+    pub(super) sharding: Option<watch::Receiver<Option<Share>>>,
     /// Each turns true once a source has listed.
     listed: Vec<watch::Receiver<bool>>,
 }

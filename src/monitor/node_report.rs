@@ -12,12 +12,24 @@ use crate::{judge::incident::Millis, model::closed_set};
 
 pub(crate) const ANNOTATION: &str = "rollcall.dev/report";
 
+/// The label of these Leases, whose value is the name of the hub and of its own Lease.
+pub(crate) const HUB_LABEL: &str = "rollcall.dev/hub";
+
 /// Most bytes of one. All annotations of an object together may have twice as many.
 pub(crate) const MAX_SIZE: usize = 128 << 10;
 
 /// How often one that is not empty is written again, and after how long the hub ignores it.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
-const MAX_AGE: Millis = 3 * 60_000;
+pub(crate) const MAX_AGE: Millis = 3 * 60_000;
+
+/// Of which failures of an agent a hub tells people. The agent tells of the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Coverage {
+    None,
+    /// Those of kubelet's probes, which the hub sees without a report.
+    KubeletsProbes,
+    All,
+}
 
 closed_set! {
     /// Why a report is ignored, or an entry of it.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use percent_encoding::{CONTROLS, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
 
 use super::{
     Close, Probe, ProbeSpec,
@@ -24,8 +25,9 @@ const MAX_REDIRECTS: u8 = 10;
 /// kubelet makes ten requests at most.
 const KUBELETS_REDIRECTS: u8 = 9;
 
-/// What a probe does.
-#[derive(Debug, Clone, PartialEq)]
+/// What a probe does. A hub hands it to agents of other releases: a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Action {
     Http(HttpGet),
     Tcp,
@@ -33,7 +35,8 @@ pub(crate) enum Action {
 }
 
 /// A `GET` request, which succeeds with a status from 200 to 399 unless others are given.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct HttpGet {
     pub(crate) path: String,
     pub(crate) transport: Transport,
@@ -41,11 +44,13 @@ pub(crate) struct HttpGet {
     pub(crate) expected_status: Option<StatusSet>,
     pub(crate) body_contains: Option<String>,
     /// Whether kubelet makes this request too. Redirects of other requests stay within the origin.
+    #[serde(skip)]
     pub(crate) is_kubelets: bool,
 }
 
 /// Whether and how a request uses TLS.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Transport {
     #[default]
     Plain,

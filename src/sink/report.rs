@@ -15,15 +15,17 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+mod presence;
 #[cfg(test)]
 mod tests;
 
+use self::presence::Presence;
 use crate::{
     judge::workload::probe::is_unconnected,
     model::{Answer, Outcome, Reason, Status, clock},
     monitor::{
         checks::{Check, CheckTable, discovered},
-        node_report::{ANNOTATION, Entry, NodeReport, RENEW_EVERY},
+        node_report::{ANNOTATION, Coverage, Entry, HUB_LABEL, NodeReport, RENEW_EVERY},
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
 };
@@ -50,8 +52,8 @@ pub(crate) struct Reporter {
     pub(crate) lease: String,
     pub(crate) check_table: Arc<CheckTable>,
     pub(crate) metrics: Metrics,
-    /// False while failures do not reach the Lease.
-    pub(crate) is_heard: watch::Sender<bool>,
+    /// Is less than all while failures do not reach the Lease, or no hub reads it.
+    pub(crate) coverage: watch::Sender<Coverage>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -74,6 +76,7 @@ struct Progress {
     rested: Instant,
     /// Since when it lacks a failure, or cannot be renewed.
     behind: Option<Instant>,
+    hub: Presence,
 }
 
 impl Progress {
@@ -105,6 +108,7 @@ impl Reporter {
             written: None,
             rested: Instant::now(),
             behind: None,
+            hub: Presence::default(),
         };
         let mut wanted = Entries::new();
         loop {
@@ -113,7 +117,16 @@ impl Reporter {
             let is_stored = |key| progress.stored.as_ref().is_some_and(|it| it.contains_key(key));
             let is_behind = wanted.keys().any(|it| progress.has_failed || !is_stored(it));
             progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
-            self.set_heard(progress.behind.is_none_or(|since| since.elapsed() < PATIENCE));
+            if wanted.is_empty() {
+                progress.hub.forget();
+            } else if !is_behind {
+                progress.hub.look(&self.client).await;
+            }
+            self.set_coverage(match progress.behind {
+                _ if progress.hub.is_away() => Coverage::None,
+                Some(since) if since.elapsed() >= PATIENCE => Coverage::KubeletsProbes,
+                Some(_) | None => Coverage::All,
+            });
             let Some(due) = progress.due(&wanted) else {
                 changes.wait().await;
                 sleep(GATHER).await;
@@ -131,14 +144,17 @@ impl Reporter {
         }
     }
 
-    fn set_heard(&self, is_so: bool) {
-        if *self.is_heard.borrow() != is_so {
-            self.is_heard.send_replace(is_so);
-            if is_so {
-                info!("Reports reach the hub again");
-            } else {
+    fn set_coverage(&self, coverage: Coverage) {
+        if *self.coverage.borrow() == coverage {
+            return;
+        }
+        self.coverage.send_replace(coverage);
+        match coverage {
+            Coverage::All => info!("This agent leaves its failures to the hub again"),
+            Coverage::KubeletsProbes => {
                 warn!("Reports do not reach the hub; this agent tells of its failures itself");
             }
+            Coverage::None => warn!("No hub runs; this agent tells of its failures itself"),
         }
     }
 
@@ -174,7 +190,10 @@ impl Reporter {
             let label = if result.is_ok() { "success" } else { "failure" };
             self.metrics.report_writes.with_label_values(&[label]).inc();
             progress.rested = progress.rested.max(began) + SPACING;
-            result.map(|()| (wanted.clone(), false))
+            result.map(|lease| {
+                progress.hub.name = lease.labels().get(HUB_LABEL).cloned();
+                (wanted.clone(), false)
+            })
         } else {
             self.read(&api).await.inspect(|(found, _)| wanted.extend(found.clone()))
         };
@@ -208,13 +227,12 @@ impl Reporter {
         Ok((entries.map(|it| ((it.uid.clone(), it.check.clone()), it)).collect(), true))
     }
 
-    async fn write(&self, api: &Api<Lease>, entries: &Entries) -> Result<(), Error> {
+    async fn write(&self, api: &Api<Lease>, entries: &Entries) -> Result<Lease, Error> {
         let (at, critical) = (clock::now().millis(), entries.values().cloned().collect());
         let text = (!entries.is_empty()).then(|| NodeReport { at, critical }.into_text());
         let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION: text } } }));
-        timeout(TIMEOUT, Box::pin(api.patch(&self.lease, &PatchParams::default(), &patch)))
-            .await??;
-        Ok(())
+        let params = PatchParams::default();
+        Ok(timeout(TIMEOUT, Box::pin(api.patch(&self.lease, &params, &patch))).await??)
     }
 }
 

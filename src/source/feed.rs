@@ -13,7 +13,7 @@ use tokio::{
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::warn;
 
-use super::{Change, Differ, Discovered, SourceId, sharding::Sharding};
+use super::{Change, Differ, Discovered, SourceId, sharding::Share};
 use crate::{
     runtime::{files, metrics, refreshes::Refreshes},
     store::row::Service,
@@ -75,7 +75,7 @@ pub(crate) struct Feed {
     /// Where its readings are counted, unless it has metrics of its own.
     pub(crate) metrics: Option<metrics::Daemon>,
     /// This daemon's share of the instances, if it shares them with others.
-    pub(crate) sharding: Option<watch::Receiver<Option<Sharding>>>,
+    pub(crate) sharding: Option<watch::Receiver<Option<Share>>>,
     /// Turns true once there has been a list, or an attempt to get one.
     pub(crate) listed: watch::Sender<bool>,
     /// What the registry has of the source at the start.
@@ -232,7 +232,7 @@ async fn apply_all<F: Future<Output = bool>>(
     is_stored
 }
 
-async fn resharded(sharding: Option<&mut watch::Receiver<Option<Sharding>>>) -> Option<()> {
+async fn resharded(sharding: Option<&mut watch::Receiver<Option<Share>>>) -> Option<()> {
     sharding?.changed().await.ok()
 }
 
@@ -246,6 +246,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+    use crate::source::sharding::Sharding;
     use crate::{runtime::tasks::Tasks, source::testing::discovered};
 
     const ID: SourceId = SourceId("test");
@@ -338,7 +339,7 @@ mod tests {
         rig.list.send(Err("down".into())).unwrap();
         sleep(RETRY).await;
         let sharding = Sharding { own: "a".into(), members: vec!["a".into()], replicas: 1 };
-        members.send(Some(sharding)).unwrap();
+        members.send(Some(Share::Among(sharding))).unwrap();
         sleep(RETRY * 3).await;
         assert!(rig.changes.is_empty() && !unknown.is_empty());
         rig.list.send(Ok(Vec::new())).unwrap();
@@ -371,7 +372,11 @@ mod tests {
         let unknown = tokio_util::task::TaskTracker::new();
         let registered = Registered { rows: vec![Service::default()], unknown: unknown.token() };
         let only = |member: &str| {
-            Some(Sharding { own: "me".into(), members: vec![member.into()], replicas: 1 })
+            Some(Share::Among(Sharding {
+                own: "me".into(),
+                members: vec![member.into()],
+                replicas: 1,
+            }))
         };
         let (members, sharding) = watch::channel(only("other"));
         let (registered, sharding) = (Some(registered), Some(sharding));

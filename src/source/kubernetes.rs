@@ -3,7 +3,8 @@
 //!
 //! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress`, `route` and
 //! `agents` make and turn into instances, without any I/O. `targets` follows what belongs to no node,
-//! whoever probes it. `discovery` ties them together for one agent, and `hub` follows the whole cluster.
+//! whoever probes it. `hub` follows the whole cluster and gives each agent its `work`. An agent's `assignment` is that
+//! work, or without a hub a share of its own choice, and `discovery` adds its pods.
 
 // An agent keeps its last list until it has a complete new one. `rollcall_discovery_up` turns 0
 // within about 45 seconds if the API server is silent. A 429 or a broken connection is first
@@ -20,6 +21,8 @@ pub use config::{Config, Pods};
 mod agents;
 #[cfg(feature = "kubernetes")]
 mod annotations;
+#[cfg(feature = "kubernetes")]
+mod assignment;
 #[cfg(feature = "kubernetes")]
 mod check;
 #[cfg(feature = "kubernetes")]
@@ -53,5 +56,7 @@ mod targets;
 mod tests;
 #[cfg(feature = "kubernetes")]
 mod watch;
+#[cfg(feature = "kubernetes")]
+mod work;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod workload;

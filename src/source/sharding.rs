@@ -12,7 +12,22 @@ use crate::{
     probe::Host,
 };
 
+/// A hub divides so many slots among its agents, which then need not know each other.
+pub(crate) const SLOTS: Slot = 1024;
+
+pub(crate) type Slot = u16;
+
 /// Which targets one daemon probes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(not(any(test, feature = "kubernetes")), expect(dead_code, reason = "only agents share"))]
+pub(crate) enum Share {
+    All,
+    Among(Sharding),
+    /// Those in these slots, which are sorted.
+    Slots(Vec<Slot>),
+}
+
+/// A daemon and those with which it shares targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Sharding {
     /// The name of this daemon. If it is not a member, it probes nothing.
@@ -20,6 +35,16 @@ pub(crate) struct Sharding {
     pub(crate) members: Vec<ArcStr>,
     /// How many members probe each target.
     pub(crate) replicas: usize,
+}
+
+impl Share {
+    fn has(&self, target: &InstanceId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Among(sharding) => sharding.owns(target),
+            Self::Slots(slots) => slots.binary_search(&slot_of(target)).is_ok(),
+        }
+    }
 }
 
 impl Sharding {
@@ -32,20 +57,25 @@ impl Sharding {
     }
 }
 
+/// It is the same in every release.
+pub(crate) fn slot_of(target: &InstanceId) -> Slot {
+    Slot::try_from(hash::check(target.as_str(), "") % u64::from(SLOTS)).unwrap_or_default()
+}
+
 /// The members with the highest ranks probe a target.
-pub(crate) fn rank<'a>(member: &'a str, target: &InstanceId) -> (u64, &'a str) {
+fn rank<'a>(member: &'a str, target: &InstanceId) -> (u64, &'a str) {
     (hash::check(member, target.as_str()), member)
 }
 
 /// Whether a daemon probes a configured instance: it is of its share, if it knows that yet, or is
 /// something else on every host.
-pub(crate) fn is_own(one: &Registration, sharding: Option<&Sharding>) -> bool {
-    is_local(one) || sharding.is_some_and(|of| of.owns(&one.instance.id))
+pub(crate) fn is_own(one: &Registration, share: Option<&Share>) -> bool {
+    is_local(one) || share.is_some_and(|it| it.has(&one.instance.id))
 }
 
 /// The configured instances that a daemon probes.
-pub(crate) fn share(all: &[Registration], sharding: Option<&Sharding>) -> Vec<Registration> {
-    all.iter().filter(|one| is_own(one, sharding)).cloned().collect()
+pub(crate) fn share(all: &[Registration], share: Option<&Share>) -> Vec<Registration> {
+    all.iter().filter(|one| is_own(one, share)).cloned().collect()
 }
 
 /// Whether no check of an instance leaves this host.
@@ -104,10 +134,15 @@ mod tests {
         let mut remote = discovered(SourceId(""), "remote", "").registration;
         remote.instance.endpoint.host = "db.example".parse().unwrap();
         let all = [local, remote];
-        let sharding =
-            |own: &str| Sharding { own: own.into(), members: vec!["a".into()], replicas: 1 };
+        let sharding = |own: &str| {
+            Share::Among(Sharding { own: own.into(), members: vec!["a".into()], replicas: 1 })
+        };
         assert_eq!(share(&all, Some(&sharding("a"))), all);
         assert_eq!(share(&all, Some(&sharding("b"))), all[..1]);
         assert_eq!(share(&all, None), all[..1]);
+        assert_eq!(share(&all, Some(&Share::All)), all);
+        let slot = slot_of(&all[1].instance.id);
+        assert_eq!(share(&all, Some(&Share::Slots(vec![slot]))), all);
+        assert_eq!(share(&all, Some(&Share::Slots(vec![slot ^ 1]))), all[..1]);
     }
 }

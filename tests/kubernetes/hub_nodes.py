@@ -3,6 +3,7 @@
 import time
 from contextlib import contextmanager
 
+import monitoring
 import told
 from hub_workloads import deploy, paged, remove, serving
 from lab import CLUSTER, api, await_rollout, call, expect, items, path, run, until
@@ -66,9 +67,11 @@ def kubelet_restart():
 
 
 def removed_node():
-    """the node of a single replica is drained, and then tainted, cut and deleted"""
+    """the node of a single replica is drained, and then tainted, cut and deleted: it is nobody's failed peer"""
     (pod,) = serving("removed-node", spec=on("node3"), start=10)
     expect("its node", pod["spec"]["nodeName"], "node3")
+    until("its peers", lambda: monitoring.health("node3.peer"), [1, 1])
+    began = time.time()
     drain("node3")
     ready_pods("shop", "removed-node")
     run(
@@ -78,6 +81,11 @@ def removed_node():
         time.sleep(45)
         api("DELETE", path("nodes", name="node3"))
         until("its pods", lambda: on_node("node3"), [], 120)
+    window = f"[{int(time.time() - began)}s]"
+    failed = (
+        f'min_over_time(rollcall_target_healthy{{target="node3.peer"}}{window}) == 0'
+    )
+    expect("probes of it that have failed", monitoring.query(failed), [])
     # A kubelet registers its node only when it starts.
     run(CLUSTER, "kubelet", "node3")
     await_node("node3")

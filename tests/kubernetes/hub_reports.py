@@ -1,7 +1,10 @@
 """The hub's scenes in which the agents' reports matter."""
 
+import base64
+import gzip
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import monitoring
 import told
@@ -45,7 +48,7 @@ from workloads import (
     ready_pods,
 )
 
-REPORT = "rollcall.dev/report"
+REPORT, WORK = "rollcall.dev/report", "rollcall.dev/work"
 PROBED = {"probe": "true"}
 DEEP = {"probe.http.deep": ":http/deep"}
 PASSWORD = "hunter2"
@@ -85,11 +88,15 @@ def withdraw(name):
         remove(name, kind)
 
 
+def restart(kind, name):
+    for release in told.releases:
+        run("kubectl", f"--namespace={release}", "rollout", "restart", f"{kind}/{name}")
+    for release in told.releases:
+        await_rollout(kind, release, name)
+
+
 def restart_agents():
-    for release in told.releases:
-        run("kubectl", f"--namespace={release}", "rollout", "restart", "ds/rollcall")
-    for release in told.releases:
-        await_rollout("daemonset", release, "rollcall")
+    restart("daemonset", "rollcall")
 
 
 def behind_service():
@@ -253,6 +260,11 @@ def forged():
         ("node-node1", {"metadata": {"labels": None}}, "only the annotation"),
         (
             "node-node1",
+            {"metadata": {"annotations": {WORK: ""}}},
+            "only the annotation",
+        ),
+        (
+            "node-node1",
             {"metadata": {"annotations": {"a": "b"}}},
             "only the annotation",
         ),
@@ -302,8 +314,22 @@ def restarted_agents():
     remove(name)
 
 
+def shares():
+    """The work in each Lease, without the peers."""
+    leases = items("leases", DIRECT, "rollcall.dev/hub")
+    return {
+        it["metadata"]["name"]: work_of(it["metadata"]) | {"peers": None}
+        for it in leases
+    }
+
+
+def work_of(metadata):
+    packed = base64.b64decode(metadata["annotations"][WORK])
+    return json.loads(gzip.decompress(packed))
+
+
 def quiet():
-    """a healthy cluster writes no report, also while all agents are restarted"""
+    """a healthy cluster writes nothing; a restart of all agents writes no report, and moves no share"""
     serving("quiet", 3, annotations=DEEP)
     expose("quiet")
     until("reports", reports, {})
@@ -314,21 +340,32 @@ def quiet():
             it["metadata"]["name"]: it["metadata"]["resourceVersion"] for it in leases
         }
 
-    before = versions()
+    before = shares()
     expect("the Leases", sorted(before), [f"node-node{nth}" for nth in (1, 2, 3)])
-    restart_agents()
-    throughout("the Leases", versions, before, 70)
+    with ThreadPoolExecutor() as pool:
+        restarting = pool.submit(restart_agents)
+        while not restarting.done():
+            throughout("the Leases", lambda: (shares(), reports()), (before, {}), 1)
+        restarting.result()
+    throughout("the Leases", versions, versions(), 70)
     withdraw("quiet")
+
+
+def answering_503(name, replicas):
+    """Its pods answer 503 once they are made to fail."""
+    status = "[ -e ../healthz ] || echo 'Status: 503 Unavailable'"
+    cgi = f'mkdir /www/cgi-bin; echo "#!/bin/sh\n{status}\necho; echo" >/www/cgi-bin/up'
+    command = ["sh", "-c", f"{cgi}; chmod +x /www/cgi-bin/up\n{SERVER}"]
+    probe = {"httpGet": {"path": "/cgi-bin/up", "port": "http"}}
+    pods = serving(name, replicas, command=command, readinessProbe=probe)
+    await_probes((f"{name}.shop", replicas))
+    return pods
 
 
 def all_503():
     """with a period of 10 s, a Deployment whose pods all answer 503 reaches Alertmanager within 15 s"""
-    name, status = "all-503", "[ -e ../healthz ] || echo 'Status: 503 Unavailable'"
-    cgi = f'mkdir /www/cgi-bin; echo "#!/bin/sh\n{status}\necho; echo" >/www/cgi-bin/up'
-    command = ["sh", "-c", f"{cgi}; chmod +x /www/cgi-bin/up\n{SERVER}"]
-    probe = {"httpGet": {"path": "/cgi-bin/up", "port": "http"}}
-    pods = serving(name, 2, command=command, readinessProbe=probe)
-    await_probes((f"{name}.shop", 2))
+    name = "all-503"
+    pods = answering_503(name, 2)
     began = time.time()
     for pod in pods:
         fail(pod)
@@ -365,16 +402,48 @@ def partition():
 
 
 def forbidden():
-    """routes that the agents are to probe, but may not list: a ticket"""
-    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/rollcall"
+    """routes that are to be probed, but that the hub may not list: a ticket"""
+    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/rollcall-hub"
     rules = api("GET", role)["rules"]
     fewer = [it for it in rules if "httproutes" not in it["resources"]]
     for granted in fewer, rules:
         api("PATCH", role, {"rules": granted})
-        restart_agents()
+        restart("deployment", "rollcall-hub")
         told.alert("RollcallKubernetesForbidden", None, "httproutes")
+
+
+def scale_hubs(replicas):
+    for release in told.releases:
+        hubs = path("deployments", release, "rollcall-hub")
+        api("PATCH", hubs, {"spec": {"replicas": replicas}})
+
+
+def no_hub():
+    """without a hub, new agents go on with their work, and a workload that answers 503 raises the agents' own alerts"""
+    name, other = "no-hub", "no-hub-other"
+    (pod,) = answering_503(name, 1)
+    serving(other)
+    expose(other)
+    scale_hubs(0)
+    try:
+        told.alert("RollcallHubAbsent", None)
+        restart_agents()
+        await_probes((f"{name}.shop", 1), (f"{other}.shop.svc", 2))
+        fail(pod)
+        told.message(name, f"{name}.shop", "status")
+        told.alert("RollcallTargetDown", f"{name}.shop", only=DIRECT)
+        alert = told.alert(PAGE, f"{name}.shop")
+        expect("the check", alert["labels"]["check"], "web")
+        mend(pod)
+        ready_pods("shop", name)
+        until("its end", lambda: len(told.chat(name)), 2)
+    finally:
+        scale_hubs(2)
+    for release in told.releases:
+        await_rollout("deployment", release, "rollcall-hub")
+    withdraw(other)
 
 
 SHORT = behind_service, named
 LONG = service_alone, rollout, new_image, declared
-ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden
+ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden, no_hub

@@ -231,14 +231,9 @@ impl Incident {
     pub(crate) fn cause(&self) -> Vec<Fact> {
         let (independent, dependent): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|(_, member)| member.dependency.is_none());
-        let overall = match self.place() {
-            Some(place) => Some(place),
-            None => (self.is_widespread && independent.len() > 1).then(|| {
-                let count = self.services.len() + self.omitted;
-                let text = format!("{count} services fail; no common cause is known");
-                Fact { kind: Kind::Widespread, text }
-            }),
-        };
+        let has_nodes = self.nodes().nth(1).is_some();
+        let is_wide = has_nodes || (self.is_widespread && independent.len() > 1);
+        let overall = self.place().or_else(|| is_wide.then(|| self.extent()));
         // While it goes on, a service that has recovered explains only those that follow it.
         let followed: HashSet<_> =
             dependent.iter().filter_map(|(_, it)| it.dependency.as_ref()).collect();
@@ -246,12 +241,30 @@ impl Incident {
         let explaining = independent
             .iter()
             .filter(|(name, member)| is_over || member.ended.is_none() || followed.contains(name));
+        // Of many lost nodes, each would only repeat that.
+        let has_many = self.is_widespread && has_nodes;
+        let explaining = explaining.filter(|(_, it)| !(has_many && it.description.is_node));
         let own = explaining.flat_map(|(name, member)| member.facts(name));
         let reported = dependent.iter().flat_map(|(_, member)| &member.description.facts);
         let reported = reported.filter(|fact| fact.kind == Kind::Component).cloned();
         let dependencies = self.dependencies().take(MAX_EVIDENCE / 2).map(|(_, fact)| fact);
         let all = overall.into_iter().chain(dependencies).chain(own).chain(reported);
         all.take(MAX_EVIDENCE).collect()
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = &ArcStr> {
+        self.services.iter().filter(|(_, it)| it.description.is_node).map(|(name, _)| name)
+    }
+
+    /// What is known of a burst, or of several lost nodes, as a whole.
+    fn extent(&self) -> Fact {
+        let count = self.services.len() + self.omitted;
+        let nodes: Vec<_> = self.nodes().cloned().collect();
+        let text = match nodes.len() {
+            ..2 => format!("{count} services fail; no common cause is known"),
+            lost => format!("{lost} nodes are lost: {}", list(&nodes, MAX_NAMED)),
+        };
+        Fact { kind: Kind::Widespread, text }
     }
 
     /// The cause in one line: what explains most, and how the instances fail. It has nothing of what

@@ -240,6 +240,8 @@ impl History {
         let mut emptied = BTreeMap::new();
         for (index, group) in &known {
             self.name_after(*index, group, round);
+            self.active[*index].is_widespread |=
+                group.place.as_ref().is_some_and(|it| it.lost_nodes > MAX_BURST);
             let joining = round.joining(group);
             // An outage is told as soon as that of any service which follows it is due.
             let dependents = group.services.iter().filter(|(_, dependency)| dependency.is_some());

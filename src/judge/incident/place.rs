@@ -23,7 +23,10 @@ pub(super) struct Place {
     /// Those that fail only there, sorted.
     pub(super) services: Vec<ArcStr>,
     pub(super) instances: usize,
-    /// `None` until an instance elsewhere has passed a probe: everything may be about to fail.
+    /// How many lost nodes it consists of.
+    pub(super) lost_nodes: usize,
+    /// `None` until an instance elsewhere has passed a probe, since everything may be about to fail; and for several
+    /// nodes, which their incident names.
     pub(super) evidence: Option<String>,
 }
 
@@ -35,7 +38,8 @@ pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec
     places
 }
 
-/// The nodes that a hub has found lost, each with the workloads that it has taken down.
+/// The nodes that a hub has found lost, with the workloads that they have taken down. Nodes that follow each other
+/// closely are one place: Kubernetes notices the loss of a rack or a zone node by node.
 fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
     let mut nodes = BTreeMap::<&ArcStr, (Option<(&ArcStr, Millis)>, Vec<_>)>::new();
     for (&service, &since) in services {
@@ -46,16 +50,26 @@ fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Plac
             None => {}
         }
     }
-    let places = nodes.into_iter().filter_map(|(node, (own, workloads))| {
+    let lost = nodes.into_iter().filter_map(|(node, (own, workloads))| {
         let (own, lost) = own?;
         let taken = workloads.into_iter().filter(|(_, since)| since + TOGETHER >= lost);
-        let mut services: Vec<_> = taken.map(|(name, _)| name.clone()).collect();
-        let names = Some(list(&services, MAX_NAMED)).filter(|_| !services.is_empty())?;
-        let evidence = Some(format!("node {node} is lost, and with it pods of {names}"));
-        services.push(own.clone());
+        Some((lost, node, own, taken.map(|(name, _)| name.clone()).collect::<Vec<_>>()))
+    });
+    let mut lost: Vec<_> = lost.collect();
+    lost.sort_unstable();
+    let places = lost.chunk_by(|one, next| one.0 + TOGETHER >= next.0).filter_map(|together| {
+        let evidence = match together {
+            [(.., taken)] if taken.is_empty() => return None,
+            [(_, node, _, taken)] => {
+                Some(format!("node {node} is lost, and with it pods of {}", list(taken, MAX_NAMED)))
+            }
+            _ => None,
+        };
+        let each = together.iter().flat_map(|(.., own, taken)| taken.iter().chain([*own]));
+        let mut services: Vec<_> = each.cloned().collect();
         services.sort_unstable();
         let instances = services.iter().map(|name| sample.failing[name].count).sum();
-        Some(Place { services, instances, evidence })
+        Some(Place { services, instances, lost_nodes: together.len(), evidence })
     });
     places.collect()
 }
@@ -95,7 +109,7 @@ fn silent_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<P
             )
         });
         taken.extend(services.iter().cloned());
-        places.push(Place { services, instances, evidence });
+        places.push(Place { services, instances, lost_nodes: 0, evidence });
     }
     places
 }

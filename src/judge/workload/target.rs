@@ -36,6 +36,8 @@ pub(crate) struct Target {
     pub(crate) failing: Vec<(Failure, Backend)>,
     /// A hash of these agents; `None` if there are none.
     pub(crate) agents: Option<u64>,
+    /// Whether it has none because the hub has no room to hand it to them.
+    pub(crate) is_left_out: bool,
     /// The longest of its checks.
     pub(crate) interval: Millis,
     /// Until when a check may fail that has never passed, because the target is new.
@@ -133,6 +135,12 @@ impl Memory {
             }
             None if self.held_until.is_some() => {
                 Verdict { is_recovering: true, pods: down, ..self.verdict }
+            }
+            None if target.is_left_out => {
+                let cause = "no agent probes it, because the Leases of its agents are full".into();
+                let evidence = Evidence { cause, failing: 1, ..Evidence::default() };
+                let condition = Condition::Degraded;
+                Verdict { condition, since, evidence, pods, ..Verdict::default() }
             }
             None if target.failing.is_empty() => {
                 Verdict { pods: Tally { serving: 1, ..pods }, ..Verdict::default() }

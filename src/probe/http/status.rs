@@ -109,6 +109,12 @@ fn in_range(code: u64) -> Result<u16, StatusSetError> {
     }
 }
 
+impl serde::Serialize for StatusSet {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 impl<'de> serde::Deserialize<'de> for StatusSet {
     fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut ranges = Vec::new();

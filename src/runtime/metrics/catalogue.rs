@@ -121,7 +121,7 @@ families! {
     KUBERNETES_PODS = "rollcall_kubernetes_pods" Gauge Process ["state"]
         "Pods of this node: probed, starting and not probed yet, or ignored because they have no check or are not selected.";
     KUBERNETES_AGENTS = "rollcall_kubernetes_agents" Gauge Process []
-        "Ready agents that this one sees, among which shared targets are divided.";
+        "Ready agents, among which shared targets are divided. Where a hub divides them, only the hub has it.";
     KUBERNETES_INVALID_ANNOTATIONS = "rollcall_kubernetes_invalid_annotations" Gauge Target ["target_namespace", "target_kind", "target_name"]
         "Annotations of an object that are ignored because they are invalid; absent if it has none.";
     KUBERNETES_FORBIDDEN = "rollcall_kubernetes_forbidden" Gauge Process ["resource"]

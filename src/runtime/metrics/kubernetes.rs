@@ -14,7 +14,6 @@ pub(crate) struct Kubernetes {
     pub(crate) discovery_up: IntGaugeVec,
     pub(crate) forbidden: IntGaugeVec,
     pub(crate) pods: IntGaugeVec,
-    pub(crate) agents: IntGauge,
     pub(crate) invalid_annotations: IntGaugeVec,
     pub(crate) gate_pods: IntGaugeVec,
     pub(crate) gate_updates: IntCounterVec,
@@ -37,6 +36,11 @@ impl Kubernetes {
         self.daemon.registry.gauge(&catalogue::HUB_EXPECTED).set(1);
     }
 
+    /// Adds the family of a daemon that watches all agents.
+    pub(crate) fn register_agents(&self) -> IntGauge {
+        self.daemon.registry.gauge(&catalogue::KUBERNETES_AGENTS)
+    }
+
     /// Adds the family of a hub that hears its agents.
     pub(crate) fn register_rejected_reports(&self) -> IntCounterVec {
         self.daemon.registry.counters(&catalogue::HUB_REPORTS_REJECTED)
@@ -57,7 +61,6 @@ impl Kubernetes {
             forbidden: daemon.registry.gauges(&catalogue::KUBERNETES_FORBIDDEN),
             report_writes: r.counters(&catalogue::HUB_REPORT_WRITES),
             pods: r.gauges(&catalogue::KUBERNETES_PODS),
-            agents: r.gauge(&catalogue::KUBERNETES_AGENTS),
             invalid_annotations: r.gauges(&catalogue::KUBERNETES_INVALID_ANNOTATIONS),
             gate_pods: r.gauges(&catalogue::READINESS_GATE_PODS),
             gate_updates: r.counters(&catalogue::READINESS_GATE_UPDATES),

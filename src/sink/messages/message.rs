@@ -329,6 +329,7 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
 fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
     let leading = match services.partition_point(|it| it.is_node) {
         1 if !is_widespread => 1,
+        nodes @ 2.. => return lost_nodes(nodes, &services[nodes..], is_past),
         _ => services.partition_point(|it| it.follows.is_none()),
     };
     let (independent, dependent) = services.split_at(leading);
@@ -372,6 +373,17 @@ fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String 
         }
     };
     if dependent.is_empty() { own } else { format!("{own}, and with it {}", names(dependent)) }
+}
+
+/// Such as `100 nodes are lost, and 12 services are down`.
+fn lost_nodes(nodes: usize, others: &[Service], is_past: bool) -> String {
+    let (is, are) = if is_past { ("was", "were") } else { ("is", "are") };
+    let down = match others.iter().filter(|it| it.verdict.pages).count() {
+        0 => String::new(),
+        1 => format!(", and 1 service {is} down"),
+        count => format!(", and {count} services {are} down"),
+    };
+    format!("{nodes} nodes {are} lost{down}")
 }
 
 /// Says which services of an incident that has ended are not well.

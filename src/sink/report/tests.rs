@@ -26,18 +26,27 @@ struct Server {
     writes: Mutex<Vec<String>>,
     /// The status of all answers, unless it is 0.
     refusal: AtomicU16,
+    /// When the hub last renewed its Lease, if it has stopped; and how often that has been read.
+    hub_stopped: Mutex<Option<clock::Timestamp>>,
+    looks: AtomicU16,
 }
 
 struct Rig {
     world: World,
     server: Arc<Server>,
     metrics: Metrics,
-    is_heard: watch::Sender<bool>,
+    coverage: watch::Sender<Coverage>,
     has_listed: AtomicBool,
 }
 
 impl Server {
     async fn answer(&self, request: Request<Body>, began: Instant) -> Response<Body> {
+        if request.uri().path().ends_with("/namespaces/rollcall/leases/hub") {
+            self.looks.fetch_add(1, Relaxed);
+            let renewed = self.hub_stopped.lock().unwrap_or_else(clock::now).to_string();
+            let lease = json!({ "spec": { "renewTime": renewed } });
+            return Response::new(lease.to_string().into_bytes().into());
+        }
         assert!(request.uri().path().ends_with("/namespaces/rollcall/leases/node-a"));
         if let refusal @ 1.. = self.refusal.load(Relaxed) {
             return Response::builder().status(refusal).body(Body::empty()).unwrap();
@@ -53,7 +62,8 @@ impl Server {
             *self.text.lock() = text.map(str::to_owned);
         }
         let annotations = self.text.lock().as_ref().map(|it| json!({ ANNOTATION: it }));
-        let lease = json!({ "metadata": { "annotations": annotations } });
+        let lease =
+            json!({ "metadata": { "annotations": annotations, "labels": { HUB_LABEL: "hub" } } });
         Response::new(lease.to_string().into_bytes().into())
     }
 }
@@ -66,8 +76,9 @@ impl Rig {
             let registration = discovered(SourceId("kubernetes-pods"), &id, &id).registration;
             world.observed.check_table.put(registration, Source::Config);
         }
-        let (metrics, is_heard) = (Metrics::register(&Daemon::new()), watch::Sender::new(true));
-        Self { world, server, metrics, is_heard, has_listed: true.into() }
+        let (metrics, coverage) =
+            (Metrics::register(&Daemon::new()), watch::Sender::new(Coverage::All));
+        Self { world, server, metrics, coverage, has_listed: true.into() }
     }
 
     /// Returns the writes during the script.
@@ -82,7 +93,7 @@ impl Rig {
             lease: "node-a".to_owned(),
             check_table: Arc::clone(&self.world.observed.check_table),
             metrics: self.metrics.clone(),
-            is_heard: self.is_heard.clone(),
+            coverage: self.coverage.clone(),
         };
         tokio::select! {
             () = Box::pin(reporter.run(|| self.has_listed.load(Relaxed))) => {}
@@ -159,12 +170,12 @@ async fn an_agent_that_cannot_report_a_failure_for_a_minute_tells_of_it_itself()
             sleep(Duration::from_secs(105)).await;
             assert_eq!(forbidden(), is_forbidden);
             rig.observe("a", FAILS, 55).await;
-            assert!(*rig.is_heard.borrow());
+            assert_eq!(*rig.coverage.borrow(), Coverage::All);
             sleep(SPACING * 2).await;
-            assert!(!*rig.is_heard.borrow());
+            assert_eq!(*rig.coverage.borrow(), Coverage::KubeletsProbes);
             rig.server.refusal.store(0, Relaxed);
             sleep(SPACING * 2).await;
-            assert_eq!((*rig.is_heard.borrow(), forbidden()), (true, 0));
+            assert_eq!((*rig.coverage.borrow(), forbidden()), (Coverage::All, 0));
         };
         assert_eq!(rig.run(script).await.len(), 1);
     }
@@ -177,7 +188,32 @@ async fn so_does_one_that_cannot_renew_its_report_before_that_expires() {
         rig.observe("a", FAILS, 1).await;
         rig.server.refusal.store(500, Relaxed);
         sleep(Duration::from_secs(130)).await;
-        assert!(!*rig.is_heard.borrow());
+        assert_eq!(*rig.coverage.borrow(), Coverage::KubeletsProbes);
+    };
+    rig.run(script).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_no_hub_runs_it_tells_of_all_its_failures() {
+    let rig = Rig::new("a", Arc::default());
+    let stop = |ago: i64| {
+        *rig.server.hub_stopped.lock() =
+            Some(clock::Timestamp::from_millis(clock::now().millis() - ago));
+    };
+    let after = async |seconds| {
+        sleep(Duration::from_secs(seconds)).await;
+        *rig.coverage.borrow()
+    };
+    let script = async {
+        stop(600_000);
+        assert_eq!((after(600).await, rig.server.looks.load(Relaxed)), (Coverage::All, 0));
+        rig.observe("a", FAILS, 0).await;
+        assert_eq!([after(15).await, after(10).await], [Coverage::All, Coverage::None]);
+        *rig.server.hub_stopped.lock() = None;
+        assert_eq!(after(20).await, Coverage::All);
+        // One that is being replaced.
+        stop(0);
+        assert_eq!(after(170).await, Coverage::All);
     };
     rig.run(script).await;
 }

@@ -1,15 +1,12 @@
 //! The agents of the cluster: which share the targets that belong to no node, and which this one
 //! probes to learn whether their nodes can be reached.
 
-use std::{
-    collections::{BTreeSet, BinaryHeap},
-    net::IpAddr,
-    time::Duration,
-};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
+use serde::{Deserialize, Serialize};
 
 use super::{
     annotations::Tuning,
@@ -25,10 +22,7 @@ use crate::{
         Host,
         kubernetes::{Action, Destination, HttpGet},
     },
-    source::{
-        Discovered,
-        sharding::{self, Sharding},
-    },
+    source::{Discovered, sharding::Sharding},
 };
 
 /// An agent probes at most this many times as many peers as it should, if some are not ready.
@@ -38,12 +32,26 @@ const MAX_PEERS_FACTOR: usize = 4;
 #[derive(Debug, PartialEq)]
 pub(super) struct Agent {
     pub(super) node: ArcStr,
-    pub(super) uid: String,
+    pub(super) uid: ArcStr,
     /// Its address, while its containers run. What a node that is cut off has last reported stays.
-    address: Option<IpAddr>,
+    pub(super) address: Option<IpAddr>,
     pub(super) is_ready: bool,
     pub(super) has_host_network: bool,
 }
+
+/// An agent as those know it that probe it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Peer {
+    pub(super) node: ArcStr,
+    uid: ArcStr,
+    address: IpAddr,
+    /// Has it probed at once when that changes.
+    #[serde(skip)]
+    is_ready: bool,
+}
+
+/// Agents in the order of a hash of their nodes, one for each.
+pub(super) struct Ring<'a>(Vec<(u64, &'a Agent)>);
 
 impl Agent {
     pub(super) fn of(pod: &Pod) -> Option<Self> {
@@ -54,7 +62,7 @@ impl Agent {
             && containers.all(|of| of.state.as_ref().is_some_and(|state| state.running.is_some()));
         Some(Self {
             node: spec.node_name.as_deref()?.into(),
-            uid: pod.uid()?,
+            uid: pod.uid()?.into(),
             address: status.pod_ip.as_ref().filter(|_| is_running).and_then(|ip| ip.parse().ok()),
             is_ready: gate::holds(pod, "Ready"),
             has_host_network: spec.host_network == Some(true),
@@ -87,55 +95,49 @@ pub(super) fn owns(target: &Shared, agents: &[&Agent], sharding: &Sharding) -> b
     Sharding { own, members: members.into_iter().collect(), replicas }.owns(&target.id)
 }
 
-/// The ready agents for which [`owns`] holds, one for each node.
-pub(super) fn probers<'a>(
-    target: &Shared,
-    agents: &[&'a Agent],
-    replicas: usize,
-) -> Vec<&'a Agent> {
-    let is_near = |it: &Agent| target.nodes.is_empty() || target.nodes.contains(&it.node);
-    let able = agents.iter().enumerate().filter(|(_, it)| it.is_ready && is_near(it));
-    let mut ranked: BinaryHeap<_> =
-        able.map(|(at, it)| (sharding::rank(&it.node, &target.id), at)).collect();
-    let mut chosen = Vec::<&Agent>::new();
-    while let Some((_, at)) = ranked.pop().filter(|_| chosen.len() < replicas) {
-        chosen.push(agents[at]);
-        chosen.dedup_by(|one, other| one.node == other.node);
+impl<'a> Ring<'a> {
+    pub(super) fn new(agents: impl Iterator<Item = &'a Agent>) -> Self {
+        let mut ring: Vec<_> = agents.map(|it| (hash::check(&it.node, PEERS), it)).collect();
+        ring.sort_by_key(|(position, agent)| (*position, !agent.is_ready));
+        // During a rollout with surge, a node has two.
+        ring.dedup_by(|later, first| later.1.node == first.1.node);
+        Self(ring)
     }
-    chosen
+
+    /// The agents that the one of a node probes: those that follow it, up to the `count`th that is ready.
+    /// So every agent is probed by `count` ready ones, also next to others that are cut off.
+    pub(super) fn peers(&self, own: &str, count: usize) -> Vec<Peer> {
+        let position = hash::check(own, PEERS);
+        let (before, after) = self.0.split_at(self.0.partition_point(|it| it.0 < position));
+        let others = after.iter().chain(before).map(|it| it.1).filter(|it| it.node != own);
+        let mut ready = 0;
+        let wanted = others.take(count * MAX_PEERS_FACTOR).take_while(|agent| {
+            let is_wanted = ready < count;
+            ready += usize::from(agent.is_ready);
+            is_wanted
+        });
+        let peer = |it: &Agent| {
+            let (node, uid) = (it.node.clone(), it.uid.clone());
+            Some(Peer { node, uid, address: it.address?, is_ready: it.is_ready })
+        };
+        wanted.filter_map(peer).collect()
+    }
 }
 
-/// The agents that this one probes: those that follow it on a ring, up to the `count`th that is ready.
-/// So every agent is probed by `count` ready ones, also next to others that are cut off.
-pub(super) fn peers<'a>(agents: &[&'a Agent], own: &str, count: usize) -> Vec<&'a Agent> {
-    let position = |node: &str| hash::check(node, PEERS);
-    let others = agents.iter().filter(|agent| agent.node != own && agent.address.is_some());
-    let mut ring: Vec<_> = others.copied().collect();
-    ring.sort_by_cached_key(|agent| {
-        (position(&agent.node).wrapping_sub(position(own)), !agent.is_ready)
-    });
-    // During a rollout with surge, a node has two.
-    ring.dedup_by(|later, first| later.node == first.node);
-    let mut ready = 0;
-    let wanted = ring.into_iter().take(count * MAX_PEERS_FACTOR).take_while(|agent| {
-        let is_wanted = ready < count;
-        ready += usize::from(agent.is_ready);
-        is_wanted
-    });
-    wanted.collect()
-}
-
-/// A peer as an instance, whose `listen.metrics` has this port.
-pub(super) fn peer(agent: &Agent, own: &str, port: u16) -> Option<Discovered> {
-    let draft = Draft {
-        id: "peer".to_owned(),
-        action: Action::Http(HttpGet { path: "/-/healthy".to_owned(), ..HttpGet::default() }),
-        port,
-        timing: Timing { interval: Duration::from_secs(5), ..Timing::default() },
-    };
-    let checks = draft.at(&[Host::Ip(agent.address?)], Destination::Assigned, &Tuning::default());
-    let meta = [(KIND, "Node"), (PEER_NODE, &*agent.node), (SOURCE_NODE, own), (UID, &agent.uid)];
-    let id = format!("{}.peer", agent.node);
-    let registration = check::registration(AGENTS, &id, PEERS, &meta, checks.ok()?)?;
-    Some(Discovered { registration, graces: Vec::new(), revision: agent.is_ready.into() })
+impl Peer {
+    /// Its `listen.metrics` has this port.
+    pub(super) fn instance(&self, own: &str, port: u16) -> Option<Discovered> {
+        let draft = Draft {
+            id: "peer".to_owned(),
+            action: Action::Http(HttpGet { path: "/-/healthy".to_owned(), ..HttpGet::default() }),
+            port,
+            timing: Timing { interval: Duration::from_secs(5), ..Timing::default() },
+        };
+        let checks = draft.at(&[Host::Ip(self.address)], Destination::Assigned, &Tuning::default());
+        let checks = checks.ok()?.into_iter().map(|it| it.0).collect();
+        let meta = [(KIND, "Node"), (PEER_NODE, &*self.node), (SOURCE_NODE, own), (UID, &self.uid)];
+        let id = format!("{}.peer", self.node);
+        let registration = check::registration(AGENTS, &id, PEERS, &meta, checks)?;
+        Some(Discovered { registration, graces: Vec::new(), revision: self.is_ready.into() })
+    }
 }

@@ -34,6 +34,7 @@ const GRACES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(36
 
 closed_set! {
     /// The kinds of objects that are probed.
+    #[derive(serde::Serialize, serde::Deserialize)]
     pub(super) Kind {
         Pod = "Pod",
         Service = "Service",

@@ -2,10 +2,12 @@
 
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
+use serde::{Deserialize, Serialize};
+
 use super::annotations::{Annotations, Family, Tuning};
 use crate::{
     judge::{Thresholds, Verdict},
-    model::{Pace, Schedule, Tripwire},
+    model::{Pace, Schedule, Tripwire, duration::Period},
     monitor::checks::{
         CheckSpec, Definition, Instance, Registration,
         discovered::{REPORTED, SOURCE},
@@ -25,6 +27,25 @@ pub(super) struct Draft {
     pub(super) port: u16,
     pub(super) timing: Timing,
 }
+
+/// A check with all that its object says. A hub hands it to agents of other releases: a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Tuned {
+    id: String,
+    host: String,
+    port: u16,
+    action: Action,
+    interval: Period,
+    timeout: Period,
+    failures: NonZeroU32,
+    successes: NonZeroU32,
+    slo_objective: Option<f64>,
+    #[serde(skip)]
+    may_complete: bool,
+}
+
+/// A check that can be probed, and what it has been made from.
+pub(super) type Prepared = (CheckSpec, Tuned);
 
 /// When a check is probed, and how many results in a row decide.
 #[derive(Debug, Clone, Copy)]
@@ -54,60 +75,71 @@ impl Draft {
         hosts: &[Host],
         destination: Destination,
         tuning: &Tuning,
-    ) -> Result<Vec<CheckSpec>, String> {
+    ) -> Result<Vec<Prepared>, String> {
         let each = hosts.iter().enumerate().map(|(index, host)| {
             let suffix = match (index, host) {
                 (0, _) => "",
                 (_, Host::Ip(IpAddr::V6(_))) => "-ipv6",
                 (_, Host::Ip(IpAddr::V4(_)) | Host::Name(_)) => "-ipv4",
             };
-            let definition = self.define(&format!("{}{suffix}", self.id), destination, tuning)?;
-            let endpoint = Some(Endpoint::new(host.clone(), self.port));
-            Ok(CheckSpec { definition: Arc::new(definition), endpoint, consul_id: None })
+            let tuned = self.tuned(format!("{}{suffix}", self.id), host, tuning);
+            Ok((tuned.prepare(destination)?, tuned))
         });
         each.collect()
     }
 
-    fn define(
-        &self,
-        id: &str,
-        destination: Destination,
-        tuning: &Tuning,
-    ) -> Result<Definition, String> {
-        let mut action = self.action.clone();
+    fn tuned(&self, id: String, host: &Host, tuning: &Tuning) -> Tuned {
+        let (mut action, timing) = (self.action.clone(), self.timing);
         if let Action::Http(request) = &mut action {
             let own = request.expected_status.take();
             request.expected_status = tuning.expected_status.clone().or(own);
             request.body_contains.clone_from(&tuning.body_contains);
         }
-        let timing = self.timing;
-        let failures = tuning.failures.unwrap_or(timing.failures);
-        let successes = tuning.successes.unwrap_or(timing.successes);
+        Tuned {
+            id,
+            host: host.to_string(),
+            port: self.port,
+            action,
+            interval: tuning.interval.unwrap_or(timing.interval).into(),
+            timeout: tuning.timeout.unwrap_or(timing.timeout).into(),
+            failures: tuning.failures.unwrap_or(timing.failures),
+            successes: tuning.successes.unwrap_or(timing.successes),
+            slo_objective: tuning.slo_objective,
+            may_complete: tuning.may_complete,
+        }
+    }
+}
+
+impl Tuned {
+    pub(super) fn prepare(&self, destination: Destination) -> Result<CheckSpec, String> {
         // kubelet keeps its period whatever the results, so that a recovery is seen in time.
         let mut pace = Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() };
-        if tuning.may_complete {
+        if self.may_complete {
             // Its ports close before the API server tells of its end, so haste would be wrong.
             (pace.confirm_probes, pace.tripwire) = (0, Tripwire::Off);
         }
         let schedule = Schedule {
-            interval: tuning.interval.unwrap_or(timing.interval),
-            timeout: tuning.timeout.unwrap_or(timing.timeout),
+            interval: self.interval.get(),
+            timeout: self.timeout.get(),
             jitter: Schedule::DEFAULT_JITTER,
             initial_delay: Duration::ZERO,
             pace,
         };
-        Ok(Definition {
-            id: id.parse().map_err(|error| format!("invalid id: {error}"))?,
+        let definition = Definition {
+            id: self.id.parse().map_err(|error| format!("invalid id: {error}"))?,
             name: None,
             notes: None,
-            probe: Arc::new(action.prepare(destination)?),
+            probe: Arc::new(self.action.prepare(destination)?),
             schedule,
-            thresholds: Thresholds::new(successes, failures, failures)
+            thresholds: Thresholds::new(self.successes, self.failures, self.failures)
                 .map_err(|error| error.to_string())?
-                .with_objective(tuning.slo_objective.is_some()),
+                .with_objective(self.slo_objective.is_some()),
             initial: Verdict::Unknown,
-            slo_objective: tuning.slo_objective.unwrap_or(Definition::DEFAULT_OBJECTIVE),
-        })
+            slo_objective: self.slo_objective.unwrap_or(Definition::DEFAULT_OBJECTIVE),
+        };
+        let host = self.host.parse::<Host>().map_err(|error| error.to_string())?;
+        let endpoint = Some(Endpoint::new(host, self.port));
+        Ok(CheckSpec { definition: Arc::new(definition), endpoint, consul_id: None })
     }
 }
 
@@ -137,8 +169,8 @@ pub(super) fn annotated(
     destination: Destination,
     taken: &[&CheckSpec],
     port_of: impl Fn(&str) -> Option<u16>,
-) -> Vec<CheckSpec> {
-    let mut checks: Vec<CheckSpec> = Vec::new();
+) -> Vec<Prepared> {
+    let mut checks: Vec<Prepared> = Vec::new();
     for defined in std::mem::take(&mut annotations.checks) {
         let port = port_of(&defined.port).ok_or_else(|| format!("no port {:?}", defined.port));
         let made = port.and_then(|port| {
@@ -146,8 +178,8 @@ pub(super) fn annotated(
             let draft = Draft { id, action, port, timing: Timing::default() };
             draft.at(hosts, destination, &annotations.tuning)
         });
-        let is_taken = |new: &CheckSpec| {
-            let mut all = taken.iter().copied().chain(&checks);
+        let is_taken = |(new, _): &Prepared| {
+            let mut all = taken.iter().copied().chain(checks.iter().map(|it| &it.0));
             all.any(|other| other.definition.id == new.definition.id)
         };
         match made {

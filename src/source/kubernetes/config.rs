@@ -76,9 +76,12 @@ pub struct Config {
     /// Whether a hub tells people of kubelet's probes; see [`Config::read_environment`].
     #[serde(skip)]
     pub(crate) has_hub: bool,
-    /// The name of the Lease through which an agent reports to it, if it does.
+    /// The name of the Lease through which an agent reports to it and gets its work, if it does.
     #[serde(skip)]
     pub(crate) report_lease: Option<String>,
+    /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
+    #[serde(skip)]
+    pub(crate) has_host_network: bool,
 }
 
 /// The settings of the [hub](hub.md).
@@ -93,8 +96,8 @@ pub(crate) struct HubConfig {
     pub(crate) grace: Period,
     /// The keys of further taints that announce the removal of a node.
     pub(crate) removal_taints: Vec<String>,
-    /// Has the hub create a Lease for each node, named by this prefix and the node, and read the agents' reports
-    /// there. Default: none.
+    /// Has the hub create a Lease for each node, named by this prefix and the node, through which it gives the agent
+    /// its work and reads its reports. Default: none.
     pub(crate) lease_prefix: Option<String>,
 }
 
@@ -138,23 +141,19 @@ impl Default for Config {
             hub: None,
             has_hub: false,
             report_lease: None,
+            has_host_network: false,
         }
     }
 }
 
 impl Config {
-    /// An agent learns of its hub from `ROLLCALL_HAS_HUB` and `ROLLCALL_REPORT_LEASE`. In the file, they would be
-    /// refused by the agents of an earlier release, which reload it while an upgrade replaces them.
+    /// An agent learns of its hub from its environment. In the file, these keys would be refused by the agents of an
+    /// earlier release, which reload it while an upgrade replaces them.
     pub(crate) fn read_environment(&mut self) {
-        self.has_hub = std::env::var("ROLLCALL_HAS_HUB").is_ok_and(|it| it == "true");
+        let is_true = |name| std::env::var(name).is_ok_and(|it| it == "true");
+        self.has_hub = is_true("ROLLCALL_HAS_HUB");
+        self.has_host_network = is_true("ROLLCALL_HOST_NETWORK");
         self.report_lease = std::env::var("ROLLCALL_REPORT_LEASE").ok().filter(|it| !it.is_empty());
-    }
-
-    /// How many agents probe each Service, Ingress and route. A hub believes no single one.
-    #[cfg(feature = "kubernetes")]
-    pub(super) fn agents_per_object(&self) -> usize {
-        let least = if self.report_lease.is_some() || self.is_hub() { 2 } else { 1 };
-        self.agents_per_target.get().max(least).into()
     }
 
     pub(crate) const fn is_hub(&self) -> bool {

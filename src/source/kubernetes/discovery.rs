@@ -10,22 +10,22 @@ use tokio::{sync::watch, time::sleep};
 
 use super::{
     Config,
-    agents::{self, Agent},
+    assignment::{Assigner, Assignment},
     check,
     config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
     pod::{Pod, Site},
-    targets::{Lists, Targets},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
 use crate::{
     model::clock::{self, Timestamp},
+    monitor::node_report::Coverage,
     runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
     source::{
         Discovered, SourceId,
         feed::{Reading, Source},
-        sharding::Sharding,
+        sharding::Share,
     },
 };
 
@@ -50,11 +50,10 @@ pub(crate) struct Discovery {
     pub(crate) peer_port: Option<u16>,
     pub(crate) metrics: Metrics,
     /// Gets this agent's share of the targets that belong to no node.
-    pub(crate) sharding: watch::Sender<Option<Sharding>>,
+    pub(crate) sharding: watch::Sender<Option<Share>>,
     /// Gets the pods that have the readiness gate, after their instances have been applied.
     pub(crate) gated: watch::Sender<Vec<Gated>>,
-    /// Whether this agent's reports reach a hub.
-    pub(crate) is_heard: watch::Receiver<bool>,
+    pub(crate) coverage: watch::Receiver<Coverage>,
     /// Gets the lists of the sources that are on.
     pub(crate) lists: Vec<(SourceId, watch::Sender<List>)>,
 }
@@ -102,9 +101,8 @@ impl Source for Objects {
 
 struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
-    shared: watch::Receiver<Lists>,
-    agents: watch::Receiver<Cache<Agent>>,
-    is_heard: watch::Receiver<bool>,
+    assignment: watch::Receiver<Option<Assignment>>,
+    coverage: watch::Receiver<Coverage>,
 }
 
 /// What follows from the caches at one moment.
@@ -129,23 +127,22 @@ impl Discovery {
         let (config, client) = (&self.config, &self.client);
         let metrics = &self.metrics;
         let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);
-        let (agents, of_agents) = Watch::new(AGENTS, Agent::of, metrics);
-        let (lists, shared) = watch::channel(Lists::new());
+        let (sender, assignment) = watch::channel(None);
+        let (node, peer_port) = (&self.node, self.peer_port);
+        let assigner = Assigner { config, client, metrics, node, peer_port, assignment: sender };
         let selected = watcher::Config::default().labels(&config.label_selector);
         let on_node = selected.fields(&format!("spec.nodeName={}", self.node));
-        let labelled = watcher::Config::default().labels(&config.agent_selector);
         let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
         // Boxed: each holds whole objects.
         let has_pods = config.sources().contains(&PODS);
         let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
             self.reconcile(
-                Caches { pods, shared, agents, is_heard: self.is_heard.clone() },
+                Caches { pods, assignment, coverage: self.coverage.clone() },
                 complaints
             ),
             OptionFuture::from(pods_run),
-            Box::pin(Targets { config, client, metrics, lists }.run()),
-            Box::pin(of_agents.run(client, Api::default_namespaced, labelled)),
+            assigner.run(),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
         never
@@ -164,53 +161,30 @@ impl Discovery {
             let wait = expires.map(|at| at.since(clock::now()));
             tokio::select! {
                 Ok(()) = caches.pods.changed() => {}
-                Ok(()) = caches.shared.changed() => {}
-                Ok(()) = caches.agents.changed() => {}
-                Ok(()) = caches.is_heard.changed() => {}
+                Ok(()) = caches.assignment.changed() => {}
+                Ok(()) = caches.coverage.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
         }
     }
 
     fn find(&self, caches: &mut Caches) -> Findings {
-        let mut findings = Findings::default();
-        let (agents, has_failed) = {
-            let cache = caches.agents.borrow_and_update();
-            (cache.list(), cache.has_failed)
-        };
         let pods = caches.pods.borrow_and_update().list();
-        let shared = caches.shared.borrow_and_update().clone();
-        let is_heard = *caches.is_heard.borrow_and_update();
-        // Everything depends on the agents, but must not wait for ever if they cannot be listed.
-        if agents.is_none() && !has_failed {
-            return findings;
+        let coverage = *caches.coverage.borrow_and_update();
+        let Some(assignment) = caches.assignment.borrow_and_update().clone() else {
+            return Findings::default();
+        };
+        let Assignment { lists, problems, share, has_host_network } = assignment;
+        let mut findings = Findings { problems, ..Findings::default() };
+        for (source, mut instances) in lists {
+            if coverage == Coverage::All && source != AGENTS {
+                instances = instances.into_iter().map(check::reported).collect();
+            }
+            findings.lists.push((source, (instances, Vec::new())));
         }
-        let known: Vec<&Agent> = agents.iter().flatten().map(Arc::as_ref).collect();
-        set_count(&self.metrics.agents, known.iter().filter(|agent| agent.is_ready).count());
-        if agents.is_some() {
-            let peers = agents::peers(&known, &self.node, self.config.peers.into());
-            let each =
-                peers.iter().filter_map(|peer| agents::peer(peer, &self.node, self.peer_port?));
-            findings.lists.push((AGENTS, (each.collect(), Vec::new())));
-        }
-        let sharding =
-            agents::sharding(&known, &self.node, self.config.agents_per_target.get().into());
-        let of_objects = Sharding { replicas: self.config.agents_per_object(), ..sharding.clone() };
-        for (source, mut objects) in shared {
-            objects.retain(|object| agents::owns(object, &known, &of_objects));
-            // An agent that probes only for the hub's sake would repeat the Events.
-            let flawed = objects.iter().filter(|it| it.problems.is_some());
-            let flawed = flawed.filter(|it| agents::owns(it, &known, &sharding));
-            findings.problems.extend(flawed.filter_map(|it| it.problems.clone()));
-            let instances = objects.iter().filter_map(|object| object.instance.clone());
-            let instances = instances.map(|it| if is_heard { check::reported(it) } else { it });
-            findings.lists.push((SourceId(source), (instances.collect(), Vec::new())));
-        }
-        publish(&self.sharding, Some(sharding));
+        publish(&self.sharding, Some(share));
         if let Some(pods) = pods {
-            let has_host_network =
-                known.iter().any(|it| it.node == self.node && it.has_host_network);
-            let site = Site { node: &self.node, has_host_network, is_heard };
+            let site = Site { node: &self.node, has_host_network, coverage };
             self.find_pods(&pods, site, &mut findings);
         }
         findings

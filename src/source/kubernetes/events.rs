@@ -8,6 +8,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 use prometheus::IntGaugeVec;
+use serde::{Deserialize, Serialize};
 use tokio::{sync::mpsc, time::timeout};
 use tracing::warn;
 
@@ -23,7 +24,7 @@ const MAX_NOTE: usize = 1024;
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The invalid annotations of one object.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Problems {
     kind: Kind,
     object: Box<ObjectReference>,

@@ -1,13 +1,13 @@
 //! The hub: one daemon that judges all workloads and nodes of a cluster by what the API server says of them.
 //!
-//! `summary`, `pods` and `services` keep a little of each object. `inbox` adds what agents have reported through the
-//! `node_leases`, `verdicts` has all that judged, and `instances` registers it.
+//! `summary`, `pods` and `services` keep a little of each object. `planner` divides the agents' work, and `inbox` adds what
+//! they have reported; both go through the `node_leases`. `verdicts` has all that judged, and `instances` registers it.
 //! Every replica does that. The holder of the `lease` also tells people, and keeps what it has told in `state`.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use kube::Client;
-use prometheus::IntCounterVec;
+use prometheus::{IntCounterVec, IntGauge};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -19,6 +19,7 @@ mod instances;
 pub(crate) mod lease;
 pub(crate) mod maintenance;
 mod node_leases;
+mod planner;
 mod pods;
 mod references;
 mod services;
@@ -30,7 +31,14 @@ mod tests;
 mod verdicts;
 mod workloads;
 
-use self::{caches::Caches, inbox::Inbox, lease::Contact, summary::millis_of, verdicts::Setting};
+use self::{
+    caches::Caches,
+    inbox::Inbox,
+    lease::Contact,
+    planner::{Plan, Planner},
+    summary::millis_of,
+    verdicts::{Objects, Setting},
+};
 pub(crate) use self::{instances::Instances, verdicts::Verdicts};
 use super::{Config, HubConfig};
 use crate::{
@@ -41,7 +49,11 @@ use crate::{
         hub::{Reports, Subject},
         node_report::Flaw,
     },
-    runtime::{cpu::Stopwatch, metrics::kubernetes::Kubernetes as Metrics, tasks::blocking},
+    runtime::{
+        cpu::Stopwatch,
+        metrics::{kubernetes::Kubernetes as Metrics, set_count},
+        tasks::blocking,
+    },
 };
 
 /// The time between two verdicts.
@@ -73,11 +85,25 @@ pub(crate) struct Hub {
     pub(crate) listed: watch::Receiver<bool>,
 }
 
-/// The agents' reports, and the counters of those that are ignored.
+/// What a hub has whose agents take work from it and report to it.
 #[derive(Debug)]
-struct Hearing {
-    inbox: Mutex<Inbox>,
+struct Agents {
+    planner: Planner,
+    plan: watch::Sender<Plan>,
+    inbox: Inbox,
+    ready: IntGauge,
     rejected: IntCounterVec,
+}
+
+impl Agents {
+    /// Divides the work, and adds the reports to the objects.
+    fn exchange(&mut self, objects: &mut Objects, setting: Setting) {
+        set_count(&self.ready, objects.agents.iter().filter(|it| it.is_ready).count());
+        self.plan.send_replace(self.planner.plan(objects, setting));
+        for flaw in self.inbox.deliver(objects, setting) {
+            self.rejected.with_label_values(&[flaw.as_str()]).inc();
+        }
+    }
 }
 
 /// Stops time for the verdicts while the caches may be out of date.
@@ -122,23 +148,30 @@ impl Hub {
     }
 
     pub(crate) async fn run(self) -> Infallible {
-        let (caches, watches) = Caches::watch(&self);
-        tokio::join!(self.follow(caches), watches).0
+        let plan = watch::Sender::default();
+        let (caches, watches) = Caches::watch(&self, plan.subscribe());
+        tokio::join!(self.follow(caches, self.agents(plan)), watches).0
     }
 
-    fn hearing(&self) -> Option<Arc<Hearing>> {
+    fn agents(&self, plan: watch::Sender<Plan>) -> Option<Arc<Mutex<Agents>>> {
         self.own.lease_prefix.as_ref()?;
         let rejected = self.metrics.register_rejected_reports();
         for flaw in Flaw::ALL {
             rejected.with_label_values(&[flaw.as_str()]);
         }
-        Some(Arc::new(Hearing { inbox: Mutex::default(), rejected }))
+        let (planner, ready) = (Planner::new(&self.config), self.metrics.register_agents());
+        Some(Arc::new(Mutex::new(Agents {
+            planner,
+            plan,
+            inbox: Inbox::default(),
+            ready,
+            rejected,
+        })))
     }
 
     /// Judges the caches again and again.
-    async fn follow(&self, caches: Caches) -> Infallible {
+    async fn follow(&self, caches: Caches, agents: Option<Arc<Mutex<Agents>>>) -> Infallible {
         let (mut freeze, mut has_judged) = (Freeze::default(), false);
-        let hearing = self.hearing();
         loop {
             let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
             let refusal = refusal.or(contact.refusal.clone());
@@ -148,7 +181,7 @@ impl Hub {
                 freeze.outage_ended.take_if(|_| !has_judged);
                 let frozen = if has_judged { frozen } else { Duration::ZERO };
                 (reports, took) =
-                    self.judge(&caches, hearing.clone(), frozen, freeze.outage_ended).await;
+                    self.judge(&caches, agents.clone(), frozen, freeze.outage_ended).await;
             }
             if let Some(reports) = &reports {
                 self.register(reports, has_judged).await;
@@ -167,7 +200,7 @@ impl Hub {
     async fn judge(
         &self,
         caches: &Caches,
-        hearing: Option<Arc<Hearing>>,
+        agents: Option<Arc<Mutex<Agents>>>,
         frozen: Duration,
         outage_ended: Option<Millis>,
     ) -> (Option<Arc<Reports>>, Duration) {
@@ -176,17 +209,14 @@ impl Hub {
         let setting = Setting {
             grace: millis_of(self.own.grace.get()),
             sees_all: self.config.label_selector.is_empty(),
-            agents_per_target: self.config.agents_per_object(),
             outage_ended,
             now: clock::now().millis(),
         };
         let verdicts = Arc::clone(&self.verdicts);
         blocking(move || {
             let stopwatch = Stopwatch::start();
-            if let Some(Hearing { inbox, rejected }) = hearing.as_deref() {
-                for flaw in inbox.lock().deliver(&mut objects, setting) {
-                    rejected.with_label_values(&[flaw.as_str()]).inc();
-                }
+            if let Some(agents) = agents {
+                agents.lock().exchange(&mut objects, setting);
             }
             let reports = verdicts.lock().as_mut().map(|verdicts| {
                 verdicts.skip(millis_of(frozen));

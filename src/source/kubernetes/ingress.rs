@@ -9,16 +9,13 @@ use kube::ResourceExt as _;
 
 use super::{
     annotations::{Annotations, MAX_CHECKS},
-    check::{Draft, Timing},
+    check::{Draft, Prepared, Timing},
     pattern,
     service::{self, ANY_HOST, Backends},
 };
-use crate::{
-    monitor::checks::CheckSpec,
-    probe::{
-        Host,
-        kubernetes::{Action, Transport},
-    },
+use crate::probe::{
+    Host,
+    kubernetes::{Action, Transport},
 };
 
 /// With either of these, ingress-nginx takes paths of any type for regular expressions.
@@ -32,7 +29,7 @@ pub(super) fn checks(
     ingress: &Ingress,
     annotations: &mut Annotations,
     backends: &mut Backends,
-) -> Vec<CheckSpec> {
+) -> Vec<Prepared> {
     let Some(spec) = &ingress.spec else { return Vec::new() };
     let rules = || spec.rules.iter().flatten();
     let mut draft = |name: Option<&str>| {

@@ -47,6 +47,7 @@ use crate::{
         },
         grace::Grace,
     },
+    monitor::node_report::Coverage,
     probe::{Host, kubernetes::Destination},
     source::Discovered,
 };
@@ -63,8 +64,8 @@ pub(super) struct Pod {
     startup_grace: Duration,
     maintenance_until: Option<String>,
     depends_on: Option<String>,
-    /// The ids of the checks that are kubelet's probes, if a hub tells people of those.
-    left_to_hub: Option<String>,
+    /// The ids of the checks that are kubelet's probes, if it has any.
+    kubelets_probes: Option<String>,
     /// Whether a hub heeds what is reported of it.
     is_of_interest: bool,
     gate: Option<Gated>,
@@ -107,8 +108,7 @@ pub(super) struct Site<'a> {
     pub(super) node: &'a str,
     /// Whether its loopback is the node's.
     pub(super) has_host_network: bool,
-    /// Whether its reports reach a hub.
-    pub(super) is_heard: bool,
+    pub(super) coverage: Coverage,
 }
 
 impl Pod {
@@ -122,11 +122,10 @@ impl Pod {
         let is_watched = config.selects(&namespace) && config.pods != Pods::Off;
         let is_probed = is_watched && config.watches(annotations.probe);
         let checks = if is_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
-        let inherited =
-            checks.iter().flatten().filter(|it| config.has_hub && it.role != Role::Other);
+        let inherited = checks.iter().flatten().filter(|it| it.role != Role::Other);
         let inherited: Vec<_> = inherited.map(|it| it.assigned.definition.id.as_str()).collect();
         Some(Self {
-            left_to_hub: (!inherited.is_empty()).then(|| inherited.join(",")),
+            kubelets_probes: (!inherited.is_empty()).then(|| inherited.join(",")),
             is_of_interest: !is_batch(pod, &annotations),
             depends_on: annotations.depends_on(&namespace),
             namespace,
@@ -169,13 +168,16 @@ impl Pod {
         ];
         meta.extend(self.maintenance_until.as_deref().map(|end| (MAINTENANCE_UNTIL, end)));
         meta.extend(self.depends_on.as_deref().map(|names| (dependencies::KEY, names)));
-        meta.extend(self.left_to_hub.as_deref().map(|ids| (LEFT_TO_HUB, ids)));
+        let left_to_hub =
+            self.kubelets_probes.as_deref().filter(|_| site.coverage != Coverage::None);
+        meta.extend(left_to_hub.map(|ids| (LEFT_TO_HUB, ids)));
+        let is_reported = site.coverage == Coverage::All && self.is_of_interest;
         let id = format!("{}.{}", self.name, self.namespace);
         let service = format!("{}.{}", self.workload.name, self.namespace);
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);
         plan.instance = check::registration(PODS, &id, &service, &meta, running)
             .map(|registration| Discovered { registration, graces, revision })
-            .map(|it| if site.is_heard && self.is_of_interest { check::reported(it) } else { it });
+            .map(|it| if is_reported { check::reported(it) } else { it });
         let checks = match &plan.instance {
             _ if holds_gate => Checks::Pending,
             Some(instance) => Checks::Running(instance.id().clone()),
@@ -309,7 +311,7 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
         let hosts = probe.hosts(&hosts, &addresses, spec.host_network == Some(true));
         // What cannot be sent is left to kubelet, like an `exec` probe.
         let made = probe.draft.at(&hosts, Destination::Assigned, &annotations.tuning);
-        checks.extend(made.into_iter().flatten().map(|assigned| Check {
+        checks.extend(made.into_iter().flatten().map(|(assigned, _)| Check {
             role: probe.role_at(assigned.endpoint.as_ref().map(|at| &at.host), primary),
             assigned,
             initial_delay: probe.initial_delay,
@@ -324,7 +326,7 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
     let annotated = check::annotated(annotations, &hosts, Destination::Assigned, &taken, port_of);
     let lives: Vec<_> = containers.iter().map(|(_, life)| *life).collect();
     let life = Life::of_all(&lives, gate::holds(pod, "ContainersReady"));
-    checks.extend(annotated.into_iter().map(|assigned| Check {
+    checks.extend(annotated.into_iter().map(|(assigned, _)| Check {
         assigned,
         role: Role::Other,
         initial_delay: Duration::ZERO,

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::{
     Config,
     annotations::{Annotations, Kind, MAX_CHECKS},
-    check::{self, Draft, Timing},
+    check::{self, Draft, Prepared, Timing, Tuned},
     config::{GRPC_ROUTES, HTTP_ROUTES},
     gateway::{
         AllowedKind, Backend, GROUP, Gateway, GrpcMethod, HttpMethod, Listener, Match, Parent,
@@ -21,7 +21,6 @@ use super::{
     service::{self, ANY_HOST, Backends, PROBE, Shared},
 };
 use crate::{
-    monitor::checks::CheckSpec,
     probe::{
         Host,
         kubernetes::{Action, HttpGet, Transport},
@@ -134,7 +133,7 @@ where
 /// Keeps probing the routes that have lost their Gateway or their match, as they were probed last: their
 /// clients are without an answer now.
 #[derive(Debug, Default)]
-pub(super) struct Probed(BTreeMap<Option<String>, Discovered>);
+pub(super) struct Probed(BTreeMap<Option<String>, (Discovered, Vec<Tuned>)>);
 
 impl Probed {
     pub(super) fn targets<M: Method>(
@@ -153,9 +152,11 @@ impl Probed {
                 let annotations = Annotations::read(M::NAMING.0, route.annotations());
                 annotations.probe == Some(true) && route.metadata.deletion_timestamp.is_none()
             };
-            shared.instance =
-                shared.instance.or_else(|| before.remove(&uid).filter(|_| is_wanted()));
-            self.0.extend(shared.instance.clone().map(|instance| (uid, instance)));
+            let last = before.remove(&uid).filter(|_| shared.instance.is_none() && is_wanted());
+            if let Some((instance, checks)) = last {
+                (shared.instance, shared.checks) = (Some(instance), checks);
+            }
+            self.0.extend(shared.instance.clone().map(|it| (uid, (it, shared.checks.clone()))));
             Some(Arc::new(shared))
         });
         each.collect()
@@ -167,7 +168,7 @@ fn checks<M: Method>(
     gateways: &Gateways,
     annotations: &mut Annotations,
     backends: &mut Backends,
-) -> Vec<CheckSpec>
+) -> Vec<Prepared>
 where
     RouteSpec<M>: Spec,
 {

@@ -18,7 +18,7 @@ use kube::{Resource, ResourceExt as _};
 use super::{
     Config,
     annotations::{Annotations, Kind, MAX_CHECKS},
-    check::{self, Draft, Timing},
+    check::{self, Draft, Prepared, Timing, Tuned},
     config::{INGRESSES, SERVICES},
     endpoints::{self, Slice},
     events::Problems,
@@ -27,10 +27,7 @@ use super::{
 use crate::{
     judge::incident::{Millis, dependencies},
     model::InstanceId,
-    monitor::checks::{
-        CheckSpec,
-        discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
-    },
+    monitor::checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
     probe::{
         Host,
         kubernetes::{Action, Destination, HttpGet, Transport},
@@ -52,6 +49,8 @@ pub(super) struct Shared {
     /// Decides which agents are responsible for it.
     pub(super) id: InstanceId,
     pub(super) instance: Option<Discovered>,
+    /// Those of the instance, as a hub hands them on.
+    pub(super) checks: Vec<Tuned>,
     pub(super) problems: Option<Problems>,
     /// The only nodes from which it can be reached. Empty if that does not depend on the node.
     pub(super) nodes: BTreeSet<ArcStr>,
@@ -84,7 +83,7 @@ impl Shared {
         object: &K,
         naming: (Kind, SourceId, &str),
         config: &Config,
-        checks_of: impl FnOnce(&K, &mut Annotations, &mut Backends) -> Vec<CheckSpec>,
+        checks_of: impl FnOnce(&K, &mut Annotations, &mut Backends) -> Vec<Prepared>,
     ) -> Option<Self> {
         let (kind, source, suffix) = naming;
         let namespace = object.namespace().filter(|namespace| config.selects(namespace))?;
@@ -105,13 +104,15 @@ impl Shared {
             (WORKLOAD_KIND, kind.as_str()),
         ];
         meta.extend(depends_on.as_deref().map(|names| (dependencies::KEY, names)));
-        let instance = check::registration(source, &id, &id, &meta, checks)
+        let (prepared, checks) = checks.into_iter().unzip();
+        let instance = check::registration(source, &id, &id, &meta, prepared)
             .map(|registration| Discovered { registration, graces: Vec::new(), revision: 0 });
         let problems = Problems::of(object, kind, annotations.problems);
         let id = id.parse().ok()?;
         (instance.is_some() || problems.is_some()).then_some(Self {
             id,
             instance,
+            checks,
             problems,
             nodes: BTreeSet::new(),
             backends,
@@ -154,7 +155,7 @@ fn service_checks(
     service: &Service,
     slices: &[&Slice],
     annotations: &mut Annotations,
-) -> Vec<CheckSpec> {
+) -> Vec<Prepared> {
     let Some(spec) = &service.spec else { return Vec::new() };
     if spec.type_.as_deref() == Some("ExternalName") {
         let problem =
@@ -226,7 +227,7 @@ pub(super) fn defaults(
     drafts: impl IntoIterator<Item = (Draft, Vec<Host>)>,
     if_none: &str,
     annotations: &mut Annotations,
-) -> Vec<CheckSpec> {
+) -> Vec<Prepared> {
     let mut drafts = drafts.into_iter().peekable();
     if drafts.peek().is_none() {
         annotations.complain(PROBE, if_none);

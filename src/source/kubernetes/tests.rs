@@ -8,6 +8,7 @@ use crate::{model::duration::Period, source::Discovered};
 
 mod agents;
 mod api;
+mod assignment;
 mod pods;
 mod routes;
 mod services;

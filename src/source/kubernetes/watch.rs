@@ -72,6 +72,11 @@ impl<T> Default for Cache<T> {
 }
 
 impl<T> Cache<T> {
+    #[cfg(test)]
+    pub(super) fn watched(objects: BTreeMap<String, Arc<T>>) -> Self {
+        Self { objects: Some(objects), is_watched: true, ..Self::default() }
+    }
+
     /// Whether it is up to date, and which permission is missing.
     pub(super) fn state(&self) -> (bool, Option<String>) {
         (self.is_watched && self.objects.is_some(), self.refusal.clone())

@@ -79,3 +79,34 @@ fn a_workload_that_agents_report_waits_for_their_probes_of_its_dependency() {
     assert_eq!(rig.within(20).len(), 1);
     assert_eq!(rig.world.standings["web"].follows.as_deref(), Some("db"));
 }
+
+#[test]
+fn a_hundred_nodes_that_are_noticed_one_by_one_are_one_incident_and_three_messages() {
+    let mut rig = Rig::new(World::default());
+    let mut titles = Vec::new();
+    for number in 0..100 {
+        let node = format!("m{number:02}");
+        for (service, cause) in
+            [(format!("{node}.node"), "silent"), (format!("db{number}"), "lost")]
+        {
+            let service = service.leak();
+            rig.judge(service, Down, 0, cause);
+            rig.world.verdicts.get_mut(&*service).unwrap().evidence.node =
+                Some(node.as_str().into());
+        }
+        titles.extend(rig.within(u32::from(number < 5 || number % 10 == 9)));
+    }
+    titles.extend(rig.within(600));
+    assert_eq!(
+        titles,
+        [
+            "m00.node is down, and with it db0",
+            "Update: 10 nodes are lost, and 10 services are down",
+            "Update: 100 nodes are lost, and 100 services are down",
+        ]
+    );
+    let cause = ["100 nodes are lost: m00.node, m01.node, m02.node and 97 more", "db0: lost"];
+    assert_eq!(rig.last().cause[..2], cause);
+    rig.recover();
+    assert_eq!(rig.within(600).len(), 1);
+}

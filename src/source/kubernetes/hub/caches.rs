@@ -11,13 +11,14 @@ use tokio::sync::watch;
 
 use super::{
     Hub,
-    node_leases::{Creator, LABEL, NodeLease},
+    node_leases::{NodeLease, Writer},
+    planner::Plan,
     pods::Owned,
     services::Service,
     summary::{self, Machine, Owner},
-    targets::Probed,
     verdicts::Objects,
 };
+use crate::monitor::node_report::HUB_LABEL;
 use crate::source::{
     SourceId,
     kubernetes::{
@@ -78,25 +79,33 @@ impl<'a> Watches<'a> {
         reader
     }
 
-    fn add_reports(&mut self, prefix: &'a str, nodes: Reader<Machine>) -> OfReports {
+    fn add_reports(
+        &mut self,
+        prefix: &'a str,
+        nodes: Reader<Machine>,
+        plan: watch::Receiver<Plan>,
+    ) -> OfReports {
         let Hub { config, own, client, metrics, contact, .. } = self.hub;
         let (labels, summarise) =
-            (format!("{LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
+            (format!("{HUB_LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
         let leases = self.add((REPORTS, Api::default_namespaced), &labels, summarise);
         let agents = self.add((AGENTS, Api::default_namespaced), &config.agent_selector, Agent::of);
         let (lists, targets) = watch::channel(Lists::new());
         self.all.push(Targets { config, client, metrics, lists }.run().boxed());
         let (hub, contact) = (own.name.as_str(), contact.clone());
-        let creator =
-            Creator { client, hub, prefix, metrics, contact, nodes, leases: leases.clone() };
-        self.all.push(creator.run().boxed());
+        let writer =
+            Writer { client, hub, prefix, metrics, contact, nodes, leases: leases.clone(), plan };
+        self.all.push(writer.run().boxed());
         OfReports { leases, agents, targets: (targets, config.shared_sources().count()) }
     }
 }
 
 impl Caches {
     /// Also returns what keeps them up to date.
-    pub(super) fn watch(hub: &Hub) -> (Self, impl Future<Output = Vec<()>>) {
+    pub(super) fn watch(
+        hub: &Hub,
+        plan: watch::Receiver<Plan>,
+    ) -> (Self, impl Future<Output = Vec<()>>) {
         let (Hub { config, own, .. }, mut watches) = (hub, Watches { hub, all: Vec::new() });
         let of_pod = |it: &core::Pod| Owned::of(it, config);
         let pods = watches.add((PODS, Api::all), &config.label_selector, of_pod);
@@ -109,7 +118,8 @@ impl Caches {
         ];
         let of_service = |it: &core::Service| Service::of(it, config);
         let services = config.services.then(|| watches.add((SELECTORS, Api::all), "", of_service));
-        let reports = own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone()));
+        let reports =
+            own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone(), plan));
         (Self { pods, nodes, owners, services, reports }, join_all(watches.all))
     }
 
@@ -142,7 +152,8 @@ impl Caches {
             owners: self.owners.iter().flat_map(list).collect(),
             nodes: list(&self.nodes),
             services: self.services.as_ref().map(list).unwrap_or_default(),
-            targets: targets.into_values().flatten().filter_map(Probed::of).collect(),
+            shared: targets.into_values().flatten().collect(),
+            targets: Vec::new(),
             agents: reports.map(|it| list(&it.agents)).unwrap_or_default(),
         }
     }

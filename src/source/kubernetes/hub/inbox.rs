@@ -26,7 +26,7 @@ use crate::{
     },
     model::Reason,
     monitor::node_report::{Entry, Flaw},
-    source::kubernetes::{agents, pod::Expected},
+    source::kubernetes::pod::Expected,
 };
 
 /// The entries about one object, each with the node that has written it.
@@ -44,7 +44,7 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
     pub(super) fn deliver(&mut self, objects: &mut Objects, setting: Setting) -> Vec<Flaw> {
-        let Objects { pods, targets, leases, agents, .. } = objects;
+        let Objects { pods, targets, leases, .. } = objects;
         let (now, mut before) = (setting.now, std::mem::take(&mut self.seen));
         let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
         for lease in leases.iter() {
@@ -73,12 +73,9 @@ impl Inbox {
             let claims = claims.remove(&owned.uid).unwrap_or_default();
             self.add_to_pod(owned, claims, now, &mut flaws);
         }
-        let agents: Vec<_> = agents.iter().map(Arc::as_ref).collect();
         for target in targets {
             let Some(claims) = claims.remove(&target.uid) else { continue };
-            let probers = agents::probers(&target.shared, &agents, setting.agents_per_target);
-            let nodes: Vec<_> = probers.iter().map(|it| &it.node).collect();
-            add_to_target(target, claims, &nodes, now, &mut flaws);
+            add_to_target(target, claims, now, &mut flaws);
         }
         flaws.extend(claims.into_values().flatten().map(|(node, _)| (node, Flaw::Unknown)));
         flaws.retain(|(node, flaw)| self.seen.get_mut(*node).is_some_and(|it| it.1.insert(*flaw)));
@@ -111,14 +108,14 @@ impl Inbox {
     }
 }
 
-/// A check fails only if it does for all these nodes, so that one which is cut off pages no team.
+/// A check fails only if it does for all its agents, so that one which is cut off pages no team.
 fn add_to_target<'a>(
     target: &mut Probed,
     claims: Claims<'a>,
-    nodes: &[&ArcStr],
     now: Millis,
     flaws: &mut Vec<(&'a ArcStr, Flaw)>,
 ) {
+    let nodes: Vec<_> = target.probers.iter().map(|it| &it.0).collect();
     let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(&it.0));
     flaws.extend(foreign.into_iter().map(|(node, _)| (node, Flaw::Foreign)));
     let unknown = own.iter().filter(|(_, entry)| target.checks().all(|it| it.0 != entry.check));

@@ -23,7 +23,7 @@ use crate::{
         checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
         hub::{Report, Subject},
     },
-    source::kubernetes::{agents, annotations::Kind, service::Shared},
+    source::kubernetes::{annotations::Kind, service::Shared},
 };
 
 /// A target that agents probe.
@@ -32,6 +32,10 @@ pub(super) struct Probed {
     pub(super) shared: Arc<Shared>,
     pub(super) uid: ArcStr,
     subject: Subject,
+    /// The nodes that have it in their work, each with the UID of its agent.
+    pub(super) probers: Vec<(ArcStr, ArcStr)>,
+    /// Whether it has none only because their Leases are full.
+    pub(super) is_left_out: bool,
     /// Those on which its agents agree.
     pub(super) failures: Vec<Failure>,
 }
@@ -52,7 +56,8 @@ impl Probed {
             is_target: true,
             depends_on: meta(dependencies::KEY).map(|it| it.to_string()),
         };
-        Some(Self { uid: meta(UID)?, subject, shared, failures: Vec::new() })
+        let (uid, probers, failures) = (meta(UID)?, Vec::new(), Vec::new());
+        Some(Self { shared, uid, subject, probers, is_left_out: false, failures })
     }
 
     /// Their ids and intervals.
@@ -78,13 +83,12 @@ pub(super) fn judge(
     setting: Setting,
 ) -> Vec<Report> {
     let (mut last, mut reports) = (std::mem::take(memories), Vec::new());
-    let agents: Vec<_> = objects.agents.iter().map(Arc::as_ref).collect();
     let (services, others): (Vec<_>, Vec<_>) =
         objects.targets.iter().partition(|it| it.is_service());
     // What each probed Service is to an Ingress or a route that leads to it.
     let mut fronts = BTreeMap::<(&str, &str), Backend>::new();
     for probed in services.into_iter().chain(others) {
-        let Probed { shared, subject, failures, .. } = probed;
+        let Probed { shared, subject, probers, failures, .. } = probed;
         let memory = last.remove(subject.id.as_str()).unwrap_or_default();
         let behind = |namespace: &str, name: &str| {
             let own = workloads.backend(namespace, name, verdicts);
@@ -104,15 +108,15 @@ pub(super) fn judge(
             let all = shared.backends.get(failure.check.as_str()).into_iter().flatten();
             all.map(|(namespace, name)| behind(namespace, name)).max().unwrap_or_default()
         };
-        let mut target = Target::default();
+        let mut target = Target { is_left_out: probed.is_left_out, ..Target::default() };
         if memory.is_open() || !failures.is_empty() {
-            let probers = agents::probers(shared, &agents, setting.agents_per_target);
             target = Target {
                 failing: failures.iter().map(|it| (it.clone(), backend(it))).collect(),
-                agents: probers.iter().map(|it| hash::check(&it.uid, "")).reduce(|a, b| a ^ b),
+                agents: probers.iter().map(|it| hash::check(&it.1, "")).reduce(|a, b| a ^ b),
                 interval: probed.interval(),
                 starts_until: shared.created + setting.grace,
                 outage_ended: setting.outage_ended,
+                ..target
             };
         }
         let memory = memory.judge(&target, setting.now);

@@ -3,6 +3,8 @@
 mod causes;
 mod cluster;
 mod election;
+mod node_leases;
+mod planner;
 mod reports;
 mod targets;
 
@@ -35,7 +37,7 @@ fn ago(seconds: i64) -> String {
 }
 
 const fn setting(now: Millis) -> Setting {
-    Setting { grace: 300_000, sees_all: true, agents_per_target: 2, outage_ended: None, now }
+    Setting { grace: 300_000, sees_all: true, outage_ended: None, now }
 }
 
 fn owned_by(kind: &str, name: &str) -> Value {

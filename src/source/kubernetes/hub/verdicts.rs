@@ -27,7 +27,7 @@ use crate::{
         },
     },
     monitor::hub::{Report, Reports, Subject},
-    source::kubernetes::agents::Agent,
+    source::kubernetes::{agents::Agent, service::Shared},
 };
 
 /// How long kubelets and agents get to reach an API server that has come back.
@@ -40,6 +40,8 @@ pub(super) struct Objects {
     pub(super) owners: Vec<Arc<Owner>>,
     pub(super) nodes: Vec<Arc<Machine>>,
     pub(super) services: Vec<Arc<Service>>,
+    pub(super) shared: Vec<Arc<Shared>>,
+    /// Those of them that are probed, once the work has been divided.
     pub(super) targets: Vec<Probed>,
     pub(super) agents: Vec<Arc<Agent>>,
     pub(super) leases: Vec<Arc<NodeLease>>,
@@ -51,7 +53,6 @@ pub(super) struct Setting {
     pub(super) grace: Millis,
     /// Whether the pods are all there are, so that a controller without any is short of them.
     pub(super) sees_all: bool,
-    pub(super) agents_per_target: usize,
     /// When the API server last came back.
     pub(super) outage_ended: Option<Millis>,
     pub(super) now: Millis,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::source::kubernetes::{
-    agents::{self, Agent, owns, peers, sharding},
+    agents::{Agent, Peer, Ring, owns, sharding},
     service::Shared,
 };
 
@@ -36,10 +36,12 @@ fn every_agent_has_as_many_ready_observers_also_when_a_third_is_cut_off() {
             (0..size).map(|node| agent(node, all_are_ready || node % 3 != 0)).collect();
         let all: Vec<_> = all.iter().collect();
         let ready = all.iter().filter(|agent| agent.is_ready);
-        let probed: Vec<_> = ready.map(|observer| peers(&all, &observer.node, 3)).collect();
+        let ring = Ring::new(all.iter().copied());
+        let probed: Vec<_> = ready.map(|observer| ring.peers(&observer.node, 3)).collect();
         assert!(probed.iter().all(|peers| peers.len() <= if all_are_ready { 3 } else { 12 }));
         for agent in &all {
-            let observers = probed.iter().filter(|peers| peers.contains(agent)).count();
+            let is_it = |peer: &&Peer| peer.node == agent.node;
+            let observers = probed.iter().flatten().filter(is_it).count();
             assert_eq!(observers, 3.min(size - 1), "{} of {size}", agent.node);
         }
     }
@@ -56,15 +58,12 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
             let target = Shared {
                 id,
                 instance: None,
+                checks: Vec::new(),
                 problems: None,
                 nodes,
                 backends: [].into(),
                 created: 0,
             };
-            let two = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 2)));
-            let mut of_hub = agents::probers(&target, &all, 2);
-            of_hub.sort_by_key(|it| &it.node);
-            assert_eq!(two.copied().collect::<Vec<_>>(), of_hub);
             let own = all.iter().filter(|it| owns(&target, &all, &sharding(&all, &it.node, 1)));
             own.map(|agent| agent.node.as_str()).collect::<Vec<_>>()
         };

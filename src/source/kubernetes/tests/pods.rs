@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1 as core;
 
 use super::*;
+use crate::monitor::{checks::discovered, node_report::Coverage};
 use crate::{
     model::{Tripwire, clock::Timestamp},
     monitor::checks::grace::Grace,
@@ -19,7 +20,8 @@ use crate::{
 const START: i64 = 1_800_000_000;
 const STARTED_AT: &str = "2027-01-15T08:00:00Z";
 
-const SITE: Site<'static> = Site { node: "node1", has_host_network: false, is_heard: false };
+const SITE: Site<'static> =
+    Site { node: "node1", has_host_network: false, coverage: Coverage::None };
 const APP: &str = "app http 10.244.1.5:8080 10s/1s 3/1";
 
 fn whole(patch: &Value) -> core::Pod {
@@ -426,11 +428,14 @@ fn kubelet_vouches_only_for_the_address_that_it_probes() {
 
 #[test]
 fn a_pod_that_is_meant_to_serve_is_left_to_the_hub_while_reports_reach_that() {
-    let is_reported = |is_heard, patch: Value| {
+    let left = |coverage, patch: Value| {
         let pod = Pod::of(&whole(&patch), &config()).unwrap();
-        let instance = pod.plan(Site { is_heard, ..SITE }, Timestamp::default()).instance.unwrap();
-        crate::monitor::checks::discovered::is_reported(&instance.registration.instance.meta)
+        let instance = pod.plan(Site { coverage, ..SITE }, Timestamp::default()).instance.unwrap();
+        let meta = &instance.registration.instance.meta;
+        (discovered::is_reported(meta), discovered::is_left_to_hub(meta, "web"))
     };
-    assert!(is_reported(true, json!({})) && !is_reported(false, json!({})));
-    assert!(!is_reported(true, json!({ "spec": { "restartPolicy": "Never" } })));
+    assert_eq!(left(Coverage::All, json!({})), (true, true));
+    assert_eq!(left(Coverage::KubeletsProbes, json!({})), (false, true));
+    assert_eq!(left(Coverage::None, json!({})), (false, false));
+    assert!(!left(Coverage::All, json!({ "spec": { "restartPolicy": "Never" } })).0);
 }

@@ -6,8 +6,8 @@ use super::*;
 use crate::{
     monitor::{hub::Report, node_report::ANNOTATION},
     source::kubernetes::{
-        agents::{self, Agent},
-        hub::{node_leases::NodeLease, services::Service, targets::Probed},
+        agents::Agent,
+        hub::{node_leases::NodeLease, services::Service},
         service::Shared,
     },
 };
@@ -30,6 +30,9 @@ pub(super) struct Cluster {
     pub(super) flaws: Vec<Flaw>,
     pub(super) verdicts: Verdicts,
     inbox: Inbox,
+    planner: Planner,
+    /// The nodes of each target, by its UID.
+    probers: BTreeMap<String, Vec<String>>,
     reports: Reports,
 }
 
@@ -57,6 +60,8 @@ impl Cluster {
             flaws: Vec::new(),
             verdicts: Verdicts::default(),
             inbox: Inbox::default(),
+            planner: Planner::new(&Config::default()),
+            probers: BTreeMap::new(),
             reports: Reports::new(),
         };
         cluster.deploy("web", replicas).wait(1);
@@ -148,10 +153,7 @@ impl Cluster {
     }
 
     pub(super) fn probers(&self, uid: &str) -> Vec<String> {
-        let Objects { targets, agents, .. } = self.objects();
-        let target = targets.iter().find(|it| it.uid == uid).unwrap();
-        let agents: Vec<_> = agents.iter().map(Arc::as_ref).collect();
-        agents::probers(&target.shared, &agents, 2).iter().map(|it| it.node.to_string()).collect()
+        self.probers[uid].clone()
     }
 
     fn objects(&self) -> Objects {
@@ -184,7 +186,8 @@ impl Cluster {
             owners: each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config)),
             nodes: each(nodes, |it| summary::node(it, &[])),
             services: each(services(), |it| Service::of(it, config)),
-            targets: targets.filter_map(Probed::of).collect(),
+            shared: targets.collect(),
+            targets: Vec::new(),
             agents: each(agents, Agent::of),
             leases: each(leases, |it| NodeLease::of(it, "node-")),
         }
@@ -195,6 +198,11 @@ impl Cluster {
             self.now += 1000;
             let setting = Setting { outage_ended: self.outage_ended, ..setting(self.now) };
             let mut objects = self.objects();
+            self.planner.plan(&mut objects, setting);
+            for target in &objects.targets {
+                let nodes = target.probers.iter().map(|it| it.0.to_string());
+                self.probers.insert(target.uid.to_string(), nodes.collect());
+            }
             self.flaws.extend(self.inbox.deliver(&mut objects, setting));
             self.reports = self.verdicts.judge(&objects, setting);
         }
@@ -205,6 +213,7 @@ impl Cluster {
     pub(super) fn fail_over(&mut self) -> &mut Self {
         let state = State::new(self.verdicts.open(), Arc::default(), [].into());
         (self.verdicts, self.inbox) = Default::default();
+        self.planner = Planner::new(&Config::default());
         self.verdicts.adopt(State::unpack(&state.pack(1 << 20)).unwrap().verdicts);
         self
     }

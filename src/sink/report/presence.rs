@@ -1,0 +1,58 @@
+//! Whether a hub runs, by the Lease that its leader renews. Only an agent with failures asks.
+
+use std::time::Duration;
+
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{Api, Client};
+use tokio::time::{Instant, timeout};
+
+use super::TIMEOUT;
+use crate::{
+    judge::incident::Millis,
+    model::clock,
+    monitor::node_report::{MAX_AGE, RENEW_EVERY},
+};
+
+/// How long a hub has to renew a Lease that is old. It may only have lacked the API server.
+const CONFIRMATION: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Default)]
+pub(super) struct Presence {
+    /// That of the Lease, once it is known.
+    pub(super) name: Option<String>,
+    next_look: Option<Instant>,
+    /// When it was last renewed, if that was long ago at the last look.
+    old: Option<Millis>,
+    is_away: bool,
+}
+
+impl Presence {
+    pub(super) const fn is_away(&self) -> bool {
+        self.is_away
+    }
+
+    /// Is for a time without failures, in which a hub may return unseen.
+    pub(super) const fn forget(&mut self) {
+        (self.old, self.is_away) = (None, false);
+    }
+
+    /// Reads the Lease, if that is due.
+    pub(super) async fn look(&mut self, client: &Client) {
+        let is_due = self.next_look.is_none_or(|at| at <= Instant::now());
+        let Some(name) = self.name.as_ref().filter(|_| is_due) else { return };
+        let api = Api::<Lease>::default_namespaced(client.clone());
+        let before = self.old.take();
+        if let Ok(Ok(lease)) = timeout(TIMEOUT, Box::pin(api.get(name))).await {
+            self.old = renewed(&lease).filter(|at| clock::now().millis() - at > MAX_AGE);
+            self.is_away = self.old.is_some() && (self.is_away || self.old == before);
+        }
+        let pause = if self.old.is_some() { CONFIRMATION } else { RENEW_EVERY };
+        self.next_look = Some(Instant::now() + pause);
+    }
+}
+
+fn renewed(lease: &Lease) -> Option<Millis> {
+    let renewed = lease.spec.as_ref().and_then(|it| it.renew_time.as_ref()).map(|it| it.0);
+    let created = lease.metadata.creation_timestamp.as_ref().map(|it| it.0);
+    renewed.or(created).map(jiff::Timestamp::as_millisecond)
+}
