@@ -108,7 +108,7 @@ class Node:
                     "uid": targets[it]["meta"]["uid"],
                     "check": check["id"],
                     "since": int(1000 * fails_at[it]),
-                    "reason": "timeout",
+                    "reason": "timeout_connect",
                     "has_passed": True,
                 }
                 for it in wanted
