@@ -63,6 +63,8 @@ spec:
               value: "true"
             - name: ROLLCALL_REPORT_LEASE
               value: node-$(NODE_NAME)
+            - name: ROLLCALL_HUB_LEASE
+              value: rollcall-hub
           ports:
             - name: metrics
               containerPort: 9850

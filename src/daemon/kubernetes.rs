@@ -61,6 +61,7 @@ pub(super) async fn start(
         let reporter = Reporter {
             client: client.clone(),
             lease,
+            hub_lease: config.kubernetes.hub_lease.clone(),
             check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
             coverage: coverage.clone(),

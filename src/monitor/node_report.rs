@@ -12,9 +12,6 @@ use crate::{judge::incident::Millis, model::closed_set};
 
 pub(crate) const ANNOTATION: &str = "rollcall.dev/report";
 
-/// The label of these Leases, whose value is the name of the hub and of its own Lease.
-pub(crate) const HUB_LABEL: &str = "rollcall.dev/hub";
-
 /// Most bytes of one. All annotations of an object together may have twice as many.
 pub(crate) const MAX_SIZE: usize = 128 << 10;
 

@@ -25,7 +25,7 @@ use crate::{
     model::{Answer, Outcome, Reason, Status, clock},
     monitor::{
         checks::{Check, CheckTable, discovered},
-        node_report::{ANNOTATION, Coverage, Entry, HUB_LABEL, NodeReport, RENEW_EVERY},
+        node_report::{ANNOTATION, Coverage, Entry, NodeReport, RENEW_EVERY},
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
 };
@@ -50,6 +50,8 @@ pub(crate) struct Reporter {
     pub(crate) client: Client,
     /// The name of the Lease, in the agent's namespace.
     pub(crate) lease: String,
+    /// That of the one which the hub renews.
+    pub(crate) hub_lease: Option<String>,
     pub(crate) check_table: Arc<CheckTable>,
     pub(crate) metrics: Metrics,
     /// Is less than all while failures do not reach the Lease, or no hub reads it.
@@ -119,8 +121,10 @@ impl Reporter {
             progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
             if wanted.is_empty() {
                 progress.hub.forget();
-            } else if !is_behind {
-                progress.hub.look(&self.client).await;
+            } else if let Some(name) =
+                self.hub_lease.as_ref().filter(|_| !is_behind || progress.has_failed)
+            {
+                progress.hub.look(&self.client, name).await;
             }
             self.set_coverage(match progress.behind {
                 _ if progress.hub.is_away() => Coverage::None,
@@ -190,10 +194,7 @@ impl Reporter {
             let label = if result.is_ok() { "success" } else { "failure" };
             self.metrics.report_writes.with_label_values(&[label]).inc();
             progress.rested = progress.rested.max(began) + SPACING;
-            result.map(|lease| {
-                progress.hub.name = lease.labels().get(HUB_LABEL).cloned();
-                (wanted.clone(), false)
-            })
+            result.map(|()| (wanted.clone(), false))
         } else {
             self.read(&api).await.inspect(|(found, _)| wanted.extend(found.clone()))
         };
@@ -227,12 +228,13 @@ impl Reporter {
         Ok((entries.map(|it| ((it.uid.clone(), it.check.clone()), it)).collect(), true))
     }
 
-    async fn write(&self, api: &Api<Lease>, entries: &Entries) -> Result<Lease, Error> {
+    async fn write(&self, api: &Api<Lease>, entries: &Entries) -> Result<(), Error> {
         let (at, critical) = (clock::now().millis(), entries.values().cloned().collect());
         let text = (!entries.is_empty()).then(|| NodeReport { at, critical }.into_text());
         let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION: text } } }));
         let params = PatchParams::default();
-        Ok(timeout(TIMEOUT, Box::pin(api.patch(&self.lease, &params, &patch))).await??)
+        timeout(TIMEOUT, Box::pin(api.patch(&self.lease, &params, &patch))).await??;
+        Ok(())
     }
 }
 

@@ -300,13 +300,14 @@ def leases_of_nodes():
 
 
 def agents_with_reports():
-    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add a variable, a Role and a policy"""
+    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add two variables, a Role and a policy"""
     reporting = of_agents(**AGENTS, hub={"reports": True})
     for kind, name in ("Role", "rollcall"), (ADMISSION, "rollcall-reports.rollcall"):
         reporting.remove(named(kind, name, reporting))
         reporting.remove(named(f"{kind}Binding", name, reporting))
     env = workload(reporting)["template"]["spec"]["containers"][0]["env"]
     env.remove({"name": "ROLLCALL_REPORT_LEASE", "value": "node-$(NODE_NAME)"})
+    env.remove({"name": "ROLLCALL_HUB_LEASE", "value": "rollcall-hub"})
     silent = of_agents(**AGENTS, **NO_REPORTS)
     # chart.least_permissions compares these.
     for objects in reporting, silent:

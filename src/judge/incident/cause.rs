@@ -231,7 +231,7 @@ impl Incident {
     pub(crate) fn cause(&self) -> Vec<Fact> {
         let (independent, dependent): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|(_, member)| member.dependency.is_none());
-        let has_nodes = self.nodes().nth(1).is_some();
+        let has_nodes = self.lost_nodes().len() > 1;
         let is_wide = has_nodes || (self.is_widespread && independent.len() > 1);
         let overall = self.place().or_else(|| is_wide.then(|| self.extent()));
         // While it goes on, a service that has recovered explains only those that follow it.
@@ -252,14 +252,17 @@ impl Incident {
         all.take(MAX_EVIDENCE).collect()
     }
 
-    fn nodes(&self) -> impl Iterator<Item = &ArcStr> {
-        self.services.iter().filter(|(_, it)| it.description.is_node).map(|(name, _)| name)
+    /// Those that still are, or all once it is over.
+    pub(super) fn lost_nodes(&self) -> Vec<ArcStr> {
+        let (all, is_over) = (self.services.iter(), self.last_end().is_some());
+        let lost = all.filter(|(_, it)| it.description.is_node && (is_over || it.ended.is_none()));
+        lost.map(|(name, _)| name.clone()).collect()
     }
 
     /// What is known of a burst, or of several lost nodes, as a whole.
     fn extent(&self) -> Fact {
         let count = self.services.len() + self.omitted;
-        let nodes: Vec<_> = self.nodes().cloned().collect();
+        let nodes = self.lost_nodes();
         let text = match nodes.len() {
             ..2 => format!("{count} services fail; no common cause is known"),
             lost => format!("{lost} nodes are lost: {}", list(&nodes, MAX_NAMED)),

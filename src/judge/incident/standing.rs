@@ -72,7 +72,8 @@ pub(super) fn all(
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
         let independent = incident.services.values().filter(|it| it.dependency.is_none()).count();
-        let awaits_place = independent > 1 && place.is_none() && !incident.is_widespread;
+        let is_explained = place.is_some() || incident.lost_nodes().len() > 1;
+        let awaits_place = independent > 1 && !is_explained && !incident.is_widespread;
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
             let facts = place.clone().into_iter().chain(dependents.remove(name));

@@ -13,17 +13,18 @@ use crate::{
     monitor::node_report::{MAX_AGE, RENEW_EVERY},
 };
 
-/// How long a hub has to renew a Lease that is old. It may only have lacked the API server.
+/// How long a hub has to renew a Lease that is old, and how long after an outage of the API server.
 const CONFIRMATION: Duration = Duration::from_secs(20);
+const RECOVERY: Duration = Duration::from_secs(240);
 
 #[derive(Debug, Default)]
 pub(super) struct Presence {
-    /// That of the Lease, once it is known.
-    pub(super) name: Option<String>,
     next_look: Option<Instant>,
     /// When it was last renewed, if that was long ago at the last look.
     old: Option<Millis>,
     is_away: bool,
+    /// When the API server last failed to answer.
+    missed: Option<Instant>,
 }
 
 impl Presence {
@@ -37,14 +38,18 @@ impl Presence {
     }
 
     /// Reads the Lease, if that is due.
-    pub(super) async fn look(&mut self, client: &Client) {
-        let is_due = self.next_look.is_none_or(|at| at <= Instant::now());
-        let Some(name) = self.name.as_ref().filter(|_| is_due) else { return };
-        let api = Api::<Lease>::default_namespaced(client.clone());
-        let before = self.old.take();
+    pub(super) async fn look(&mut self, client: &Client, name: &str) {
+        if self.next_look.is_some_and(|at| Instant::now() < at) {
+            return;
+        }
+        let (api, before) = (Api::<Lease>::default_namespaced(client.clone()), self.old.take());
         if let Ok(Ok(lease)) = timeout(TIMEOUT, Box::pin(api.get(name))).await {
             self.old = renewed(&lease).filter(|at| clock::now().millis() - at > MAX_AGE);
-            self.is_away = self.old.is_some() && (self.is_away || self.old == before);
+            let has_had_time = self.missed.is_none_or(|at| at.elapsed() > RECOVERY);
+            let is_confirmed = self.is_away || (self.old == before && has_had_time);
+            self.is_away = self.old.is_some() && is_confirmed;
+        } else {
+            self.missed = Some(Instant::now());
         }
         let pause = if self.old.is_some() { CONFIRMATION } else { RENEW_EVERY };
         self.next_look = Some(Instant::now() + pause);

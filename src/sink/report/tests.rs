@@ -43,6 +43,9 @@ impl Server {
     async fn answer(&self, request: Request<Body>, began: Instant) -> Response<Body> {
         if request.uri().path().ends_with("/namespaces/rollcall/leases/hub") {
             self.looks.fetch_add(1, Relaxed);
+            if self.refusal.load(Relaxed) == 503 {
+                return Response::builder().status(503).body(Body::empty()).unwrap();
+            }
             let renewed = self.hub_stopped.lock().unwrap_or_else(clock::now).to_string();
             let lease = json!({ "spec": { "renewTime": renewed } });
             return Response::new(lease.to_string().into_bytes().into());
@@ -62,8 +65,7 @@ impl Server {
             *self.text.lock() = text.map(str::to_owned);
         }
         let annotations = self.text.lock().as_ref().map(|it| json!({ ANNOTATION: it }));
-        let lease =
-            json!({ "metadata": { "annotations": annotations, "labels": { HUB_LABEL: "hub" } } });
+        let lease = json!({ "metadata": { "annotations": annotations } });
         Response::new(lease.to_string().into_bytes().into())
     }
 }
@@ -91,6 +93,7 @@ impl Rig {
         let reporter = Reporter {
             client: Client::new(service, "rollcall"),
             lease: "node-a".to_owned(),
+            hub_lease: Some("hub".to_owned()),
             check_table: Arc::clone(&self.world.observed.check_table),
             metrics: self.metrics.clone(),
             coverage: self.coverage.clone(),
@@ -214,6 +217,15 @@ async fn while_no_hub_runs_it_tells_of_all_its_failures() {
         // One that is being replaced.
         stop(0);
         assert_eq!(after(170).await, Coverage::All);
+        // One that has lacked the API server too.
+        rig.server.refusal.store(503, Relaxed);
+        stop(600_000);
+        after(300).await;
+        rig.server.refusal.store(0, Relaxed);
+        assert_eq!(after(170).await, Coverage::All);
+        // One that has never created this node's Lease.
+        rig.server.refusal.store(404, Relaxed);
+        assert_eq!(after(120).await, Coverage::None);
     };
     rig.run(script).await;
 }

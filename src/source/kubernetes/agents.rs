@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     annotations::Tuning,
     check::{self, Draft, Timing},
-    config::{AGENTS, PEERS},
+    config::{AGENTS, PEERS, REPORT_LEASE},
     gate,
     service::Shared,
 };
@@ -37,6 +37,8 @@ pub(super) struct Agent {
     pub(super) address: Option<IpAddr>,
     pub(super) is_ready: bool,
     pub(super) has_host_network: bool,
+    /// Whether it takes work from a hub, which one of an earlier release does not.
+    pub(super) takes_work: bool,
 }
 
 /// An agent as those know it that probe it.
@@ -60,7 +62,9 @@ impl Agent {
         let mut containers = status.container_statuses.iter().flatten();
         let is_running = status.phase.as_deref() == Some("Running")
             && containers.all(|of| of.state.as_ref().is_some_and(|state| state.running.is_some()));
+        let mut env = spec.containers.iter().flat_map(|it| it.env.iter().flatten());
         Some(Self {
+            takes_work: env.any(|it| it.name == REPORT_LEASE),
             node: spec.node_name.as_deref()?.into(),
             uid: pod.uid()?.into(),
             address: status.pod_ip.as_ref().filter(|_| is_running).and_then(|ip| ip.parse().ok()),

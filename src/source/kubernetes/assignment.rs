@@ -27,7 +27,7 @@ use crate::{
 const WORK: SourceId = SourceId("kubernetes-work");
 
 /// How long a new agent waits for its first work, before it takes all configured instances.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(180);
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Assignment {

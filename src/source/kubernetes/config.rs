@@ -27,6 +27,9 @@ pub(super) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
 #[cfg(feature = "kubernetes")]
 pub(super) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
 
+/// The variable that names an agent's Lease. By it, the hub knows the agents that read their work.
+pub(super) const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
+
 /// The service of the other agents. The shipped rules know it by this name.
 pub(crate) const PEERS: &str = "rollcall-peers";
 
@@ -79,6 +82,9 @@ pub struct Config {
     /// The name of the Lease through which an agent reports to it and gets its work, if it does.
     #[serde(skip)]
     pub(crate) report_lease: Option<String>,
+    /// The name of the Lease that its hub renews.
+    #[serde(skip)]
+    pub(crate) hub_lease: Option<String>,
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
     #[serde(skip)]
     pub(crate) has_host_network: bool,
@@ -141,6 +147,7 @@ impl Default for Config {
             hub: None,
             has_hub: false,
             report_lease: None,
+            hub_lease: None,
             has_host_network: false,
         }
     }
@@ -153,7 +160,8 @@ impl Config {
         let is_true = |name| std::env::var(name).is_ok_and(|it| it == "true");
         self.has_hub = is_true("ROLLCALL_HAS_HUB");
         self.has_host_network = is_true("ROLLCALL_HOST_NETWORK");
-        self.report_lease = std::env::var("ROLLCALL_REPORT_LEASE").ok().filter(|it| !it.is_empty());
+        let text = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
+        (self.report_lease, self.hub_lease) = (text(REPORT_LEASE), text("ROLLCALL_HUB_LEASE"));
     }
 
     pub(crate) const fn is_hub(&self) -> bool {

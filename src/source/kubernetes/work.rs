@@ -21,6 +21,7 @@ use super::{
     service::Shared,
 };
 use crate::{
+    model::hash,
     monitor::checks::discovered::SOURCE,
     probe::kubernetes::Destination,
     source::{Discovered, SourceId, sharding::Slot},
@@ -55,6 +56,14 @@ pub(super) struct Target {
 }
 
 impl Work {
+    /// A hash of which instances it has, besides the peers; 0 for none.
+    pub(super) fn share(&self) -> u64 {
+        let slots = self.slots.iter().map(|it| hash::mix((*it).into()));
+        slots
+            .chain(self.targets.iter().map(|it| hash::check(&it.id, "")))
+            .fold(0, u64::wrapping_add)
+    }
+
     pub(super) fn pack(&self) -> String {
         let json = serde_json::to_vec(self).expect("it is JSON");
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());

@@ -101,6 +101,8 @@ spec:
         {{- if include "rollcall.hub.reports" . }}
         - name: ROLLCALL_REPORT_LEASE
           value: {{ include "rollcall.hub.leasePrefix" . }}$(NODE_NAME)
+        - name: ROLLCALL_HUB_LEASE
+          value: {{ include "rollcall.hub.fullname" . }}
         {{- if .Values.hostNetwork }}
         - name: ROLLCALL_HOST_NETWORK
           value: "true"

@@ -110,3 +110,17 @@ fn a_hundred_nodes_that_are_noticed_one_by_one_are_one_incident_and_three_messag
     rig.recover();
     assert_eq!(rig.within(600).len(), 1);
 }
+
+#[test]
+fn two_nodes_that_are_lost_together_are_one_message_at_once() {
+    let mut rig = Rig::new(World::default());
+    for node in ["a.node", "b.node"] {
+        rig.judge(node, Down, 0, "silent");
+        rig.world.verdicts.get_mut(node).unwrap().evidence.node = Some(node.into());
+    }
+    assert_eq!(rig.within(1), ["2 nodes are lost"]);
+    assert_eq!(rig.last().cause[0], "2 nodes are lost: a.node and b.node");
+    rig.world.verdicts.insert("a.node", Verdict::default());
+    rig.is_silent_for(5);
+    assert_eq!(rig.world.history.incidents().next().unwrap().brief(), "silent");
+}

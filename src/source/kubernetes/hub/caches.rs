@@ -11,14 +11,13 @@ use tokio::sync::watch;
 
 use super::{
     Hub,
-    node_leases::{NodeLease, Writer},
+    node_leases::{LABEL, NodeLease, Writer},
     planner::Plan,
     pods::Owned,
     services::Service,
     summary::{self, Machine, Owner},
     verdicts::Objects,
 };
-use crate::monitor::node_report::HUB_LABEL;
 use crate::source::{
     SourceId,
     kubernetes::{
@@ -87,7 +86,7 @@ impl<'a> Watches<'a> {
     ) -> OfReports {
         let Hub { config, own, client, metrics, contact, .. } = self.hub;
         let (labels, summarise) =
-            (format!("{HUB_LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
+            (format!("{LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
         let leases = self.add((REPORTS, Api::default_namespaced), &labels, summarise);
         let agents = self.add((AGENTS, Api::default_namespaced), &config.agent_selector, Agent::of);
         let (lists, targets) = watch::channel(Lists::new());

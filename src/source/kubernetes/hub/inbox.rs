@@ -49,7 +49,7 @@ impl Inbox {
         let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
         for lease in leases.iter() {
             let Some(report) = &lease.report else { continue };
-            let known = before.remove(&lease.node).filter(|it| it.0 == *lease);
+            let known = before.remove(&lease.node).filter(|it| it.0.report == lease.report);
             // Its agent has had no chance to renew it.
             let is_spared = setting.is_after_outage()
                 && known.as_ref().is_some_and(|it| !it.1.contains(&Flaw::Old));
@@ -115,7 +115,7 @@ fn add_to_target<'a>(
     now: Millis,
     flaws: &mut Vec<(&'a ArcStr, Flaw)>,
 ) {
-    let nodes: Vec<_> = target.probers.iter().map(|it| &it.0).collect();
+    let nodes: Vec<_> = target.probers.iter().collect();
     let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(&it.0));
     flaws.extend(foreign.into_iter().map(|(node, _)| (node, Flaw::Foreign)));
     let unknown = own.iter().filter(|(_, entry)| target.checks().all(|it| it.0 != entry.check));

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
+use futures_util::{StreamExt as _, stream};
 use k8s_openapi::{
     api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
@@ -13,13 +14,13 @@ use kube::{
 use serde_json::json;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 use tracing::warn;
 
 use super::{
     lease::{Contact, TIMEOUT},
-    planner::Plan,
+    planner::{Plan, Planned},
     summary::Machine,
 };
 use crate::{
@@ -27,7 +28,7 @@ use crate::{
     model::hash,
     monitor::{
         hub::Role,
-        node_report::{self, Flaw, HUB_LABEL, NodeReport},
+        node_report::{self, Flaw, NodeReport},
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
     source::kubernetes::{
@@ -36,22 +37,28 @@ use crate::{
     },
 };
 
+/// The label of these Leases, whose value is the name of the hub.
+pub(super) const LABEL: &str = "rollcall.dev/hub";
+
 /// The pause between two rounds, and after one with a failure.
 const EVERY: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(10);
 
-/// A write for each node takes this long, in which its kubelet writes twice. Small clusters go faster.
+/// A write for each node takes this long, in which its kubelet writes twice. The smallest clusters go faster.
 const ALL_WRITES: Duration = Duration::from_secs(20);
-const MAX_SPACING: Duration = Duration::from_millis(200);
+const MAX_SPACING: Duration = Duration::from_secs(1);
+
+/// Most writes that wait for their answer.
+const AT_ONCE: usize = 8;
 
 /// What is kept of such a Lease.
 #[derive(Debug, PartialEq)]
 pub(super) struct NodeLease {
     pub(super) node: ArcStr,
     pub(super) report: Option<Result<NodeReport, Flaw>>,
-    /// A hash of its work, and whether that has more than peers.
+    /// A hash of its work, and the [`Work::share`] of that.
     work: Option<u64>,
-    pub(super) has_share: bool,
+    pub(super) share: u64,
 }
 
 /// Makes the Leases agree with the plan, while this replica leads.
@@ -70,6 +77,8 @@ pub(super) struct Writer<'a> {
 struct Change {
     work: ArcStr,
     has_lease: bool,
+    /// Whether it differs in more than the peers.
+    has_other_share: bool,
 }
 
 impl NodeLease {
@@ -83,7 +92,7 @@ impl NodeLease {
                 .get(node_report::ANNOTATION)
                 .map(|it| NodeReport::parse(it)),
             work: text.map(|it| hash::check(it, "")),
-            has_share: !(work.slots.is_empty() && work.targets.is_empty()),
+            share: work.share(),
         })
     }
 }
@@ -92,42 +101,58 @@ impl Writer<'_> {
     /// Never returns.
     pub(super) async fn run(self) {
         loop {
-            let (mut problem, mut is_refused) = (None, false);
-            let mut nodes = self.nodes.borrow().list().unwrap_or_default();
-            // Those that can read their Lease go first.
-            nodes.sort_by_key(|it| it.node.status == Status::Silent);
-            let spacing = spacing(&nodes);
-            for node in &nodes {
-                let Some(change) = self.change(&node.name) else { continue };
-                let began = Instant::now();
-                if let Err(error) = self.write(node, change).await {
-                    is_refused = matches!(&error, Some(kube::Error::Api(it)) if it.code == 403);
-                    let goes_on = !is_refused && matches!(error, Some(kube::Error::Api(_)));
-                    problem = Some((&node.name, error.map(|it| it.to_string())));
-                    if !goes_on {
-                        break;
-                    }
-                }
-                sleep_until(began + spacing).await;
-            }
+            let failure = self.round().await;
             if self.leases.borrow().state().0 {
+                let is_refused =
+                    matches!(&failure, Some(Some(kube::Error::Api(it))) if it.code == 403);
                 self.metrics.set_forbidden(LEASES, is_refused);
             }
-            if let Some((node, error)) = &problem {
-                warn!(%node, error, "Cannot write the Lease of a node; will retry");
+            if let Some(error) = &failure {
+                let error = error.as_ref().map(ToString::to_string);
+                warn!(error, "Cannot write the Lease of a node; will retry");
             }
-            sleep(if problem.is_some() { RETRY } else { EVERY }).await;
+            sleep(if failure.is_some() { RETRY } else { EVERY }).await;
         }
+    }
+
+    /// Returns the failure that has ended it early, or else the last one.
+    async fn round(&self) -> Option<Option<kube::Error>> {
+        let mut nodes = self.nodes.borrow().list().unwrap_or_default();
+        // Their agents could not read it.
+        nodes.retain(|it| it.node.status != Status::Silent);
+        let mut pace = interval(spacing(nodes.len()));
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let due = |node: Arc<Machine>| Some((self.change(&node.name)?.has_other_share, node));
+        let mut due: Vec<_> = nodes.into_iter().filter_map(due).collect();
+        due.sort_by_key(|(has_other_share, _)| !has_other_share);
+        let ticks = stream::poll_fn(move |context| pace.poll_tick(context).map(Some));
+        let write = |((_, node), _): ((bool, Arc<Machine>), _)| async move {
+            // The plan may have changed again meanwhile.
+            self.write(&node, self.change(&node.name)?).await.err()
+        };
+        let mut writes = stream::iter(due).zip(ticks).map(write).buffer_unordered(AT_ONCE).boxed();
+        let mut last = None;
+        while let Some(failure) = writes.next().await {
+            match &failure {
+                None => {}
+                // The watch of the Leases is behind.
+                Some(Some(kube::Error::Api(it))) if matches!(it.code, 404 | 409) => {}
+                Some(Some(kube::Error::Api(it))) if it.code != 403 => last = failure,
+                Some(_) => return failure,
+            }
+        }
+        last
     }
 
     fn change(&self, node: &str) -> Option<Change> {
         let leads = self.contact.borrow().role == Role::Leader;
-        let work = self.plan.borrow().get(node).filter(|_| leads)?.clone();
+        let Planned { text: work, share } = self.plan.borrow().get(node).filter(|_| leads)?.clone();
         let (leases, namespace) = (self.leases.borrow(), self.client.default_namespace());
         let all = leases.objects.as_ref().filter(|_| leases.state().0)?;
         let lease = all.get(&format!("{namespace}/{}{node}", self.prefix));
         let differs = lease.and_then(|it| it.work) != Some(hash::check(&work, ""));
-        differs.then_some(Change { work, has_lease: lease.is_some() })
+        let has_other_share = lease.is_none_or(|it| it.share != share);
+        differs.then_some(Change { work, has_lease: lease.is_some(), has_other_share })
     }
 
     /// The error is `None` if the API server does not answer.
@@ -143,7 +168,7 @@ impl Writer<'_> {
             }
             let metadata = ObjectMeta {
                 name: Some(name.clone()),
-                labels: Some([(HUB_LABEL.to_owned(), self.hub.to_owned())].into()),
+                labels: Some([(LABEL.to_owned(), self.hub.to_owned())].into()),
                 owner_references: Some(vec![owner(node)]),
                 ..metadata
             };
@@ -153,10 +178,9 @@ impl Writer<'_> {
     }
 }
 
-/// The time between two writes.
-fn spacing(nodes: &[Arc<Machine>]) -> Duration {
-    let beating = nodes.iter().filter(|it| it.node.status != Status::Silent).count();
-    (ALL_WRITES / u32::try_from(beating).unwrap_or(u32::MAX).max(1)).min(MAX_SPACING)
+/// The time between two writes, with so many nodes.
+fn spacing(nodes: usize) -> Duration {
+    (ALL_WRITES / u32::try_from(nodes).unwrap_or(u32::MAX).max(1)).min(MAX_SPACING)
 }
 
 fn owner(node: &Machine) -> OwnerReference {

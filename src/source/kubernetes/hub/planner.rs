@@ -4,13 +4,16 @@
 //! its own share, and both replicas of the hub come to the same result. Shares follow nodes and not agents, so that
 //! a rollout moves none.
 
-use std::{collections::BTreeMap, mem, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    mem,
+    sync::Arc,
+};
 
 use arcstr::ArcStr;
 use tracing::warn;
 
 use super::{
-    summary::Machine,
     targets::Probed,
     verdicts::{Objects, Setting},
 };
@@ -34,8 +37,22 @@ use crate::{
 /// How long a node keeps its share without a ready agent.
 const ABSENCE: Millis = 60_000;
 
-/// The packed work by node.
-pub(super) type Plan = BTreeMap<ArcStr, ArcStr>;
+/// By node.
+pub(super) type Plan = BTreeMap<ArcStr, Planned>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Planned {
+    /// The packed work, and its [`Work::share`].
+    pub(super) text: ArcStr,
+    pub(super) share: u64,
+}
+
+/// A node that has an agent, or has just had one.
+struct Seat {
+    agent: Agent,
+    is_silent: bool,
+    is_leaving: bool,
+}
 
 #[derive(Debug)]
 pub(super) struct Planner {
@@ -50,12 +67,14 @@ pub(super) struct Planner {
     slots: Vec<Vec<ArcStr>>,
     /// `None` before the first plan.
     packed: Option<BTreeMap<ArcStr, Packed>>,
+    /// Since when a Lease has been too small. For a while, that may be because few agents have been upgraded.
+    overflow: Option<Millis>,
 }
 
 #[derive(Debug)]
 struct Packed {
     work: Work,
-    text: ArcStr,
+    planned: Planned,
     /// How many of its targets the text has.
     targets: usize,
 }
@@ -72,18 +91,18 @@ impl Planner {
             members: Vec::new(),
             slots: vec![Vec::new(); SLOTS.into()],
             packed: None,
+            overflow: None,
         }
     }
 
     /// Also gives the `targets` of the objects those who probe them.
     pub(super) fn plan(&mut self, objects: &mut Objects, setting: Setting) -> Plan {
-        let agents = self.agents(objects, setting);
-        let stays = |it: &&(&Machine, Agent)| it.0.node.mark == Mark::None;
-        self.divide(members(&agents));
-        let ring = Ring::new(agents.values().filter(stays).map(|it| &it.1));
+        let seats = self.seats(objects, setting);
+        self.divide(self.members(&seats));
+        let ring = Ring::new(seats.values().filter(|it| !it.is_leaving).map(|it| &it.agent));
         let mut works: BTreeMap<_, _> =
             objects.nodes.iter().map(|it| (it.name.clone(), Work::default())).collect();
-        for (node, work) in works.iter_mut().filter(|it| agents.contains_key(&**it.0)) {
+        for (node, work) in works.iter_mut().filter(|it| seats.contains_key(it.0)) {
             work.peers = ring.peers(node, self.peers);
         }
         for (slot, nodes) in (0..).zip(&self.slots) {
@@ -91,7 +110,7 @@ impl Planner {
                 works.entry(node.clone()).or_default().slots.push(slot);
             }
         }
-        let is_ready = |node: &str| agents.get(node).is_some_and(|it| it.1.is_ready);
+        let is_ready = |node: &str| seats.get(node).is_some_and(Seat::can_work);
         let mut targets = Vec::new();
         for shared in &objects.shared {
             let (nodes, target) =
@@ -107,27 +126,31 @@ impl Planner {
             targets.extend(Probed::of(Arc::clone(shared)).map(|it| (it, places)));
         }
         let packed = pack(works, self.packed.take().unwrap_or_default());
+        let is_full = packed.values().any(|it| it.targets < it.work.targets.len());
+        self.overflow = is_full.then(|| self.overflow.unwrap_or(setting.now));
+        let has_lasted = self.overflow.is_some_and(|it| (setting.now - it).abs() >= setting.grace);
+        let written: HashMap<_, _> = objects.leases.iter().map(|it| (&it.node, it.share)).collect();
         let targets = targets.into_iter().map(|(mut probed, places)| {
             let given = places.iter().filter(|(node, nth)| *nth < packed[node].targets);
-            let probers = given.map(|(node, _)| (node.clone(), agents[&**node].1.uid.clone()));
-            probed.probers = probers.collect();
-            probed.is_left_out = probed.probers.is_empty() && !places.is_empty();
+            probed.probers = given.map(|it| it.0.clone()).collect();
+            let agent = |node: &ArcStr| {
+                let has_work = written.get(node) == Some(&packed[node].planned.share);
+                has_work.then(|| hash::check(&seats[node].agent.uid, ""))
+            };
+            probed.agents = probed.probers.iter().map(agent).reduce(|a, b| Some(a? ^ b?)).flatten();
+            probed.is_left_out = has_lasted && probed.probers.is_empty() && !places.is_empty();
             probed
         });
         objects.targets = targets.collect();
         let packed = self.packed.insert(packed).iter();
-        packed.map(|(node, it)| (node.clone(), it.text.clone())).collect()
+        packed.map(|(node, it)| (node.clone(), it.planned.clone())).collect()
     }
 
-    /// The agent of each node. For a while, one that is away or starting counts as ready.
-    fn agents<'a>(
-        &mut self,
-        objects: &'a Objects,
-        setting: Setting,
-    ) -> BTreeMap<&'a str, (&'a Machine, Agent)> {
+    /// By node. For a while, an agent that is away or starting counts as ready.
+    fn seats(&mut self, objects: &Objects, setting: Setting) -> BTreeMap<ArcStr, Seat> {
         let until = setting.now + ABSENCE;
         if self.packed.is_none() {
-            let sharing = objects.leases.iter().filter(|it| it.has_share);
+            let sharing = objects.leases.iter().filter(|it| it.share != 0);
             self.present.extend(sharing.map(|it| (it.node.clone(), (until, ArcStr::new()))));
         }
         let mut pods = BTreeMap::<&str, &Agent>::new();
@@ -143,16 +166,34 @@ impl Planner {
         let each = objects.nodes.iter().filter_map(|machine| {
             let (pod, present) = (pods.get(&*machine.name), self.present.get(&machine.name));
             let uid = pod.map(|it| &it.uid).or(present.map(|it| &it.1))?;
+            let is_silent = machine.node.status == Status::Silent && !setting.is_after_outage();
             let agent = Agent {
                 node: machine.name.clone(),
                 uid: uid.clone(),
                 address: pod.and_then(|it| it.address),
-                is_ready: present.is_some() && machine.node.status != Status::Silent,
+                is_ready: present.is_some() && !is_silent,
                 has_host_network: false,
+                takes_work: pod.is_none_or(|it| it.takes_work),
             };
-            Some((&*machine.name, (&**machine, agent)))
+            let is_leaving = machine.node.mark != Mark::None;
+            Some((machine.name.clone(), Seat { agent, is_silent, is_leaving }))
         });
         each.collect()
+    }
+
+    /// The nodes that take shares. Those that are leaving do so only if too few others would have to take all.
+    fn members(&self, seats: &BTreeMap<ArcStr, Seat>) -> Vec<ArcStr> {
+        let those = |is_so: fn(&Seat) -> bool| -> Vec<_> {
+            seats.iter().filter(|it| is_so(it.1)).map(|it| it.0.clone()).collect()
+        };
+        let (able, staying) = (those(Seat::can_work), those(|it| it.can_work() && !it.is_leaving));
+        if able.is_empty() {
+            those(|it| it.agent.takes_work && !it.is_silent)
+        } else if staying.len() >= self.agents_per_object.max(able.len() / 2) {
+            staying
+        } else {
+            able
+        }
     }
 
     fn divide(&mut self, members: Vec<ArcStr>) {
@@ -175,13 +216,10 @@ impl Planner {
     }
 }
 
-/// The nodes that take shares: those with a ready agent that are not meant to go, or else the next best.
-fn members(agents: &BTreeMap<&str, (&Machine, Agent)>) -> Vec<ArcStr> {
-    let merit = |(machine, agent): &(&Machine, Agent)| {
-        (agent.is_ready, machine.node.status != Status::Silent, machine.node.mark == Mark::None)
-    };
-    let best = agents.values().map(merit).max();
-    agents.values().filter(|it| Some(merit(it)) == best).map(|it| it.1.node.clone()).collect()
+impl Seat {
+    const fn can_work(&self) -> bool {
+        self.agent.is_ready && self.agent.takes_work
+    }
 }
 
 /// Those of these nodes, which come with their hashes, that rank highest for a slot.
@@ -229,6 +267,6 @@ impl Packed {
         if omitted > 0 {
             warn!(node, omitted, "The Lease of a node has no room for all its targets");
         }
-        Self { work, text: text.into(), targets }
+        Self { work, planned: Planned { text: text.into(), share: kept.share() }, targets }
     }
 }

@@ -18,7 +18,6 @@ use crate::{
             target::{Backend, Memory, Target},
         },
     },
-    model::hash,
     monitor::{
         checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
         hub::{Report, Subject},
@@ -32,8 +31,9 @@ pub(super) struct Probed {
     pub(super) shared: Arc<Shared>,
     pub(super) uid: ArcStr,
     subject: Subject,
-    /// The nodes that have it in their work, each with the UID of its agent.
-    pub(super) probers: Vec<(ArcStr, ArcStr)>,
+    /// The nodes that are to probe it, and a hash of their agents once their Leases say so.
+    pub(super) probers: Vec<ArcStr>,
+    pub(super) agents: Option<u64>,
     /// Whether it has none only because their Leases are full.
     pub(super) is_left_out: bool,
     /// Those on which its agents agree.
@@ -57,7 +57,7 @@ impl Probed {
             depends_on: meta(dependencies::KEY).map(|it| it.to_string()),
         };
         let (uid, probers, failures) = (meta(UID)?, Vec::new(), Vec::new());
-        Some(Self { shared, uid, subject, probers, is_left_out: false, failures })
+        Some(Self { shared, uid, subject, probers, agents: None, is_left_out: false, failures })
     }
 
     /// Their ids and intervals.
@@ -88,7 +88,7 @@ pub(super) fn judge(
     // What each probed Service is to an Ingress or a route that leads to it.
     let mut fronts = BTreeMap::<(&str, &str), Backend>::new();
     for probed in services.into_iter().chain(others) {
-        let Probed { shared, subject, probers, failures, .. } = probed;
+        let Probed { shared, subject, failures, .. } = probed;
         let memory = last.remove(subject.id.as_str()).unwrap_or_default();
         let behind = |namespace: &str, name: &str| {
             let own = workloads.backend(namespace, name, verdicts);
@@ -112,7 +112,7 @@ pub(super) fn judge(
         if memory.is_open() || !failures.is_empty() {
             target = Target {
                 failing: failures.iter().map(|it| (it.clone(), backend(it))).collect(),
-                agents: probers.iter().map(|it| hash::check(&it.1, "")).reduce(|a, b| a ^ b),
+                agents: probed.agents,
                 interval: probed.interval(),
                 starts_until: shared.created + setting.grace,
                 outage_ended: setting.outage_ended,

@@ -116,10 +116,10 @@ async fn it_keeps_its_work_until_it_gets_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_any_work_it_is_ready_and_takes_all_configured_instances_after_a_minute() {
-    let waiting = after(59, Answer::Page(Vec::new(), ""), &[]).await;
+async fn without_any_work_it_is_ready_and_takes_all_configured_instances_after_three_minutes() {
+    let waiting = after(179, Answer::Page(Vec::new(), ""), &[]).await;
     assert_eq!((waiting.lists.len(), waiting.share), (5, Share::Slots(Vec::new())));
-    assert_eq!(after(61, Answer::Page(Vec::new(), ""), &[]).await.share, Share::All);
+    assert_eq!(after(181, Answer::Page(Vec::new(), ""), &[]).await.share, Share::All);
     let cut_off = after(1, Answer::Error(std::io::ErrorKind::ConnectionRefused), &[]).await;
     assert_eq!((cut_off.lists.len(), cut_off.share), (0, Share::All));
 }

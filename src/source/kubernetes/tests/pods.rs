@@ -432,7 +432,7 @@ fn a_pod_that_is_meant_to_serve_is_left_to_the_hub_while_reports_reach_that() {
         let pod = Pod::of(&whole(&patch), &config()).unwrap();
         let instance = pod.plan(Site { coverage, ..SITE }, Timestamp::default()).instance.unwrap();
         let meta = &instance.registration.instance.meta;
-        (discovered::is_reported(meta), discovered::is_left_to_hub(meta, "web"))
+        (discovered::is_reported(meta), discovered::is_left_to_hub(meta, "app"))
     };
     assert_eq!(left(Coverage::All, json!({})), (true, true));
     assert_eq!(left(Coverage::KubeletsProbes, json!({})), (false, true));

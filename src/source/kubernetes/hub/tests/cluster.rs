@@ -7,8 +7,10 @@ use crate::{
     monitor::{hub::Report, node_report::ANNOTATION},
     source::kubernetes::{
         agents::Agent,
+        config::REPORT_LEASE,
         hub::{node_leases::NodeLease, services::Service},
         service::Shared,
+        work,
     },
 };
 
@@ -31,6 +33,8 @@ pub(super) struct Cluster {
     pub(super) verdicts: Verdicts,
     inbox: Inbox,
     planner: Planner,
+    written: Plan,
+    pub(super) is_writer_stuck: bool,
     /// The nodes of each target, by its UID.
     probers: BTreeMap<String, Vec<String>>,
     reports: Reports,
@@ -61,6 +65,8 @@ impl Cluster {
             verdicts: Verdicts::default(),
             inbox: Inbox::default(),
             planner: Planner::new(&Config::default()),
+            written: Plan::new(),
+            is_writer_stuck: false,
             probers: BTreeMap::new(),
             reports: Reports::new(),
         };
@@ -167,14 +173,17 @@ impl Cluster {
         let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
         let nodes = NODES.map(|it| json!({ "metadata": metadata(it, it), "status": ready }));
         let agents = self.agents.iter().map(|(node, uid)| {
-            let spec = json!({ "nodeName": node, "containers": [] });
+            let container = json!({ "name": "agent", "env": [{ "name": REPORT_LEASE }] });
+            let spec = json!({ "nodeName": node, "containers": [container] });
             json!({ "metadata": metadata(node, uid), "spec": spec, "status": ready })
         });
         let leases = NODES.map(|node| {
             let renewed =
                 self.entries.get(node).map(|it| json!({ "at": self.now, "critical": it }));
             let text = self.texts.get(node).cloned().or(renewed.map(|it| it.to_string()));
-            let annotations = text.map(|it| json!({ ANNOTATION: it }));
+            let work = self.written.get(node).map(|it| (work::ANNOTATION, it.text.to_string()));
+            let both = text.map(|it| (ANNOTATION, it)).into_iter().chain(work);
+            let annotations: BTreeMap<_, _> = both.collect();
             json!({ "metadata": { "name": format!("node-{node}"), "annotations": annotations } })
         });
         let services = || self.services.values().cloned();
@@ -198,9 +207,12 @@ impl Cluster {
             self.now += 1000;
             let setting = Setting { outage_ended: self.outage_ended, ..setting(self.now) };
             let mut objects = self.objects();
-            self.planner.plan(&mut objects, setting);
+            let plan = self.planner.plan(&mut objects, setting);
+            if !self.is_writer_stuck {
+                self.written = plan;
+            }
             for target in &objects.targets {
-                let nodes = target.probers.iter().map(|it| it.0.to_string());
+                let nodes = target.probers.iter().map(ToString::to_string);
                 self.probers.insert(target.uid.to_string(), nodes.collect());
             }
             self.flaws.extend(self.inbox.deliver(&mut objects, setting));

@@ -12,7 +12,10 @@ use crate::{
     monitor::hub::Role,
     runtime::metrics::Daemon,
     source::kubernetes::{
-        hub::node_leases::{NodeLease, Writer},
+        hub::{
+            node_leases::{NodeLease, Writer},
+            planner::Planned,
+        },
         watch::Cache,
     },
 };
@@ -43,7 +46,13 @@ async fn writes(nodes: usize, role: Role, seconds: u64) -> Vec<String> {
             Ok::<_, std::io::Error>(Response::new(Body::from(b"{}".to_vec())))
         }
     });
-    let with = |work: &str| names().map(|it| (it, work.into())).collect::<Plan>();
+    // Only the last gets another share.
+    let with = |work: &str| {
+        let share = |node: &str| u64::from(work == "second" && node == (nodes - 1).to_string());
+        names()
+            .map(|it| (it.clone(), Planned { text: work.into(), share: share(&it) }))
+            .collect::<Plan>()
+    };
     let (plan, contact) = (watch::Sender::new(with("first")), watch::Sender::<Contact>::default());
     contact.send_modify(|it| it.role = role);
     let writer = Writer {
@@ -57,7 +66,7 @@ async fn writes(nodes: usize, role: Role, seconds: u64) -> Vec<String> {
         plan: plan.subscribe(),
     };
     let script = async {
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_millis(60_500)).await;
         plan.send_replace(with("second"));
     };
     let both = async { tokio::join!(Box::pin(writer.run()), script) };
@@ -66,11 +75,11 @@ async fn writes(nodes: usize, role: Role, seconds: u64) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_writes_and_only_what_differs() {
+async fn only_the_leader_writes_and_only_what_differs_and_shares_first() {
     assert_eq!(writes(2, Role::Standby, 600).await, [""; 0]);
     assert_eq!(
         writes(2, Role::Leader, 600).await,
-        ["0 POST node-0", "200 POST node-1", "60400 PATCH node-0", "60600 PATCH node-1"]
+        ["0 POST node-0", "1000 POST node-1", "61000 PATCH node-1", "62000 PATCH node-0"]
     );
 }
 

@@ -41,6 +41,7 @@ fn agent(node: usize, generation: u32, is_ready: bool) -> Arc<Agent> {
         address: Some(address.into()),
         is_ready,
         has_host_network: false,
+        takes_work: true,
     })
 }
 
@@ -73,7 +74,7 @@ impl Fleet {
 
     fn works(&mut self, seconds_later: i64) -> BTreeMap<ArcStr, Work> {
         let plan = self.plan(seconds_later).into_iter();
-        plan.map(|(node, text)| (node, Work::unpack(&text).unwrap())).collect()
+        plan.map(|(node, it)| (node, Work::unpack(&it.text).unwrap())).collect()
     }
 
     /// All works without their peers.
@@ -94,7 +95,7 @@ fn every_target_has_two_agents_every_slot_one_and_every_agent_three_observers() 
     for target in &fleet.objects.targets {
         let has = |work: &Work| work.targets.iter().any(|it| it.id == target.shared.id.as_str());
         let given: BTreeSet<_> = works.iter().filter(|it| has(it.1)).map(|it| it.0).collect();
-        assert_eq!((given.len(), given), (2, target.probers.iter().map(|it| &it.0).collect()));
+        assert_eq!((given.len(), given), (2, target.probers.iter().collect()));
     }
     let mut slots: Vec<_> = works.values().flat_map(|it| it.slots.clone()).collect();
     slots.sort_unstable();
@@ -131,7 +132,7 @@ fn a_share_outlasts_its_agent_for_a_minute_also_at_a_new_hub() {
         assert!(work.targets.iter().all(|it| after[node].targets.contains(it)));
     }
 
-    let annotations = json!({ work::ANNOTATION: plan["0"] });
+    let annotations = json!({ work::ANNOTATION: plan["0"].text });
     let lease =
         object(json!({ "metadata": { "name": "0", "annotations": annotations } }), &json!({}));
     fleet.objects.leases = vec![NodeLease::of(&lease, "").unwrap().into()];
@@ -163,6 +164,40 @@ fn without_a_better_one_a_node_that_is_cordoned_or_not_ready_takes_the_work() {
 }
 
 #[test]
+fn cordoned_nodes_keep_their_shares_while_too_few_others_would_get_them() {
+    for (nodes, cordoned, working) in [(2, 1, 2), (3, 1, 2), (20, 18, 20), (20, 10, 10)] {
+        let mut fleet = Fleet::new(nodes, 0);
+        for node in 0..cordoned {
+            fleet.objects.nodes[node] = machine(node, Status::Ready, Mark::Cordon);
+        }
+        assert_eq!(fleet.plan(0).values().filter(|it| it.share != 0).count(), working);
+    }
+}
+
+#[test]
+fn an_agent_of_an_earlier_release_is_a_peer_but_gets_no_share() {
+    let mut fleet = Fleet::new(6, 20);
+    Arc::get_mut(&mut fleet.objects.agents[0]).unwrap().takes_work = false;
+    assert_eq!((fleet.plan(0)["0"].share, fleet.observers("0")), (0, 3));
+}
+
+#[test]
+fn the_silence_of_an_agent_that_has_not_got_a_target_yet_is_no_recovery() {
+    let mut cluster = Cluster::of(1);
+    cluster
+        .expose("web", "web")
+        .wait(2)
+        .fail_target("web.svc")
+        .until(&["web.shop.svc"], 99)
+        .unwrap();
+    let gone = cluster.probers("web.svc").remove(0);
+    cluster.agents.remove(&*gone);
+    cluster.is_writer_stuck = true;
+    cluster.stays(&["web.shop.svc"], 600).is_writer_stuck = false;
+    assert_eq!(cluster.mend("web.svc").until(&[], 99), Some(71));
+}
+
+#[test]
 fn a_target_that_only_some_nodes_reach_goes_to_their_ready_agents() {
     let mut fleet = Fleet::new(6, 0);
     fleet.objects.agents[4] = agent(4, 1, false);
@@ -190,7 +225,9 @@ fn a_target_for_which_no_lease_has_room_is_degraded() {
             json!({ "rollcall.dev/probe.http": format!(":80/{}", noise.collect::<String>()) });
         fleet.objects.shared.push(service(number.try_into().unwrap(), &annotations).into());
     }
-    let text = fleet.plan(0).remove("0").unwrap();
+    fleet.plan(0);
+    assert!(fleet.objects.targets.iter().all(|it| !it.is_left_out));
+    let text = fleet.plan(300).remove("0").unwrap().text;
     assert!((MAX_SIZE * 8 / 10..=MAX_SIZE).contains(&text.len()));
     let reports = Verdicts::default().judge(&fleet.objects, setting(NOW));
     let verdicts = reports.values().flatten().map(|it| &it.verdict);
