@@ -76,13 +76,17 @@ class Benchmark:
             "workloads": len(self.workloads),
         }
 
-    def restart_hub(self) -> float:
-        """Returns the memory of the new one."""
-        self.hub.close()
+    def start_hub(self, **env: str) -> None:
         request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
-        self.hub.start("hub", api("POST", request, {"spec": {}})["status"]["token"])
+        token = api("POST", request, {"spec": {}})["status"]["token"]
+        self.hub.start("hub", token, lab.API, **env)
         time.sleep(SETTLING)
-        return self.hub.memory()
+
+    def weigh_hub(self) -> float:
+        """The memory of a new hub whose allocator keeps nothing for later, which would drown the differences."""
+        with self.hub:
+            self.start_hub(MIMALLOC_PURGE_DELAY="0")
+            return self.hub.memory()
 
     def start_agent(self) -> None:
         self.agent.start(self.real.name, self.real.token, self.meter.url)
@@ -115,23 +119,22 @@ class Benchmark:
         progress(f"creating {len(self.nodes)} nodes")
         answer_everywhere()
         for_each(Node.join, self.nodes)
-        with_nodes = self.restart_hub()
-        self.hub.close()
+        with_nodes = self.weigh_hub()
 
         progress(f"creating {len(self.workloads)} workloads")
         for_each(lab.create_namespace, {it.namespace for it in self.workloads})
         for_each(objects.create_workload, self.workloads)
-        with_workloads = self.restart_hub()
-        self.hub.close()
+        with_workloads = self.weigh_hub()
 
         progress(f"creating {self.figures['pods']} pods")
         for_each(objects.create_pods, self.workloads)
-        with_pods = self.restart_hub()
+        with_pods = self.weigh_hub()
         self.figures |= {
             "workloads_memory": with_workloads - with_nodes,
             "pods_memory": with_pods - with_workloads,
         }
 
+        self.start_hub()
         until("Services that lack their two agents", self.misplaced, 0)
         self.start_agent()
         probed = partial(self.agent.total, "rollcall_kubernetes_pods", 'state="probed"')

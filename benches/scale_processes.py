@@ -70,7 +70,9 @@ class Daemon(ExitStack):
         self.config = lab.write_yaml(f"{name}.yml", config)
         self.url = f"http://127.0.0.1:{config['listen']['metrics'].rsplit(':')[-1]}"
 
-    def start(self, node_name: str, token: str, server: str = lab.API) -> None:
+    def start(
+        self, node_name: str, token: str, server: str = lab.API, **env: str
+    ) -> None:
         kubeconfig = yaml.safe_load((RUN / "pki/admin.conf").read_text())
         kubeconfig["clusters"][0]["cluster"]["server"] = server
         kubeconfig["users"][0]["user"] = {"token": token}
@@ -81,7 +83,7 @@ class Daemon(ExitStack):
             text = text.replace("=/etc/rollcall/rollcall.yml", f"={self.config}")
             return text.replace("=/data", f"={data}").replace("$(NODE_NAME)", node_name)
 
-        env = {
+        env |= {
             it["name"]: expand(it.get("value", "$(NODE_NAME)"))
             for it in self.container["env"]
         }

@@ -3,18 +3,24 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Agent, rows};
 use crate::{
     judge::workload::Condition,
     model::{CheckKey, Status},
-    monitor::hub::{CHECK, Report},
+    monitor::{
+        checks::Check,
+        hub::{CHECK, Report},
+    },
     store::row::Health,
 };
 
 /// The pause between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
+
+/// The same while no verdict changes.
+const AT_REST: Duration = Duration::from_secs(5);
 
 /// Results that are recorded at the same time, so that they share a write to the disk.
 const AT_ONCE: usize = 256;
@@ -23,20 +29,34 @@ const AT_ONCE: usize = 256;
 pub(crate) async fn follow(agent: Arc<Agent>) {
     loop {
         let hub = agent.local.check_table.hub().unwrap_or_default();
-        let due: Vec<_> = hub.all().filter_map(|report| change(&agent, report)).collect();
+        let (mut due, mut is_settled) = (Vec::new(), true);
+        for report in hub.all() {
+            let check = check_of(&agent, report);
+            is_settled &= check.is_some();
+            due.extend(check.and_then(|it| change(&it, report)));
+        }
+        let end =
+            Instant::now() + if is_settled && due.is_empty() { AT_REST } else { Duration::ZERO };
         let record = |(id, health, output): (String, Health, String)| {
             let agent = Arc::clone(&agent);
             async move { drop(agent.heartbeats.record(&id, health, &output).await) }
         };
         stream::iter(due).for_each_concurrent(AT_ONCE, record).await;
         sleep(EVERY).await;
+        let is_same = || agent.local.check_table.hub().is_some_and(|it| Arc::ptr_eq(&it, &hub));
+        while Instant::now() < end && is_same() {
+            sleep(EVERY).await;
+        }
     }
 }
 
-/// The id of a report's check with its result, unless it has that already.
-fn change(agent: &Agent, report: &Report) -> Option<(String, Health, String)> {
+fn check_of(agent: &Agent, report: &Report) -> Option<Arc<Check>> {
     let key = CheckKey { instance: report.subject.id.clone(), check: CHECK.parse().ok()? };
-    let check = agent.local.check_table.check(&key)?;
+    agent.local.check_table.check(&key)
+}
+
+/// The id of a report's check with its result, unless it has that already.
+fn change(check: &Check, report: &Report) -> Option<(String, Health, String)> {
     let health = match report.verdict.condition {
         Condition::Fine => Health::Passing,
         Condition::Degraded => Health::Warning,

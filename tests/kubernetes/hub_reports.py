@@ -431,9 +431,10 @@ def no_hub():
         await_probes((f"{name}.shop", 1), (f"{other}.shop.svc", 2))
         fail(pod)
         told.message(name, f"{name}.shop", "status")
-        told.alert("RollcallTargetDown", f"{name}.shop", only=DIRECT)
         alert = told.alert(PAGE, f"{name}.shop")
         expect("the check", alert["labels"]["check"], "web")
+        direct = {"alertname": "RollcallTargetDown", "service_name": f"{name}.shop"}
+        until("the agent's ticket is muted", lambda: monitoring.inhibited(**direct))
         mend(pod)
         ready_pods("shop", name)
         until("its end", lambda: len(told.chat(name)), 2)

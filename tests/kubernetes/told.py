@@ -22,7 +22,7 @@ TEMPLATE = (
 DIRECT, RULES = "rollcall", "rules"
 releases = [DIRECT]
 
-# The alerts that have to begin once and end once, as (release, name, service), and the events that each chat has to get.
+# The alerts that have to begin once and end once, as (name, service), and the events that each chat has to get.
 due_alerts = set()
 due_events = {}
 chats = []
@@ -84,11 +84,11 @@ def says(what, text, words):
     expect(f"{what} lacks words: {text}", [it for it in words if it not in text], [])
 
 
-def alert(name, service, *words, seconds=300, only=None):
-    """Waits for this alert from every release, or `only` from one, and returns the direct one."""
+def alert(name, service, *words, seconds=300):
+    """Waits for this alert from every release, and returns the direct one."""
     about = name, service
-    for release in [only] if only else releases:
-        due_alerts.add((release, *about))
+    due_alerts.add(about)
+    for release in releases:
         what = f"{name} for {service} from {release}"
         first, *_ = until(what, lambda it=release: history(it, about), seconds=seconds)
         says(what, " ".join(first["annotations"].values()), words)
@@ -113,10 +113,11 @@ def delays(page, first_message):
 
 def states():
     """What has arrived about each thing, and what is due."""
-    found, wanted = {}, {it: ["firing", "resolved"] for it in due_alerts}
+    found, wanted = {}, {}
     for release in releases:
         for about, each in alerts(release):
             found.setdefault((release, *about), []).append(each["status"])
+        wanted |= {(release, *it): ["firing", "resolved"] for it in due_alerts}
     for each in chats:
         found.setdefault(("chat", each["chat"]), []).append(each["event"])
     return found, wanted | {("chat", name): it for name, it in due_events.items()}

@@ -1,6 +1,6 @@
 //! Whether a node is lost, or was meant to go.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,9 @@ use crate::model::closed_set;
 
 /// How long a node may call itself not ready. A kubelet that starts does so until it has heard from its runtime.
 const KUBELET_START: Millis = 20_000;
+
+/// The longest pause between two nodes that Kubernetes finds lost in one outage.
+const NEXT_LOSS: Millis = 30_000;
 
 /// What is kept of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,7 +81,7 @@ pub(crate) struct Memory {
 
 /// The verdicts on all nodes, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Nodes(pub(crate) BTreeMap<ArcStr, Memory>);
+pub(crate) struct Nodes(pub(crate) HashMap<ArcStr, Memory, foldhash::fast::RandomState>);
 
 /// What holds for all nodes at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -148,6 +151,12 @@ impl Memory {
 }
 
 impl Nodes {
+    /// Whether one has only just been lost. Kubernetes marks a few a second, so it may not have come to others.
+    pub(crate) fn are_being_lost(&self, now: Millis) -> bool {
+        let mut lost = self.0.values().filter(|it| it.condition == Condition::Lost);
+        lost.any(|it| (now - it.since).abs() < NEXT_LOSS)
+    }
+
     /// Since when a node that is ready has been so.
     pub(super) fn ready_since(&self, name: &str) -> Millis {
         self.0.get(name).map_or(Millis::MIN, |node| node.since)

@@ -14,6 +14,9 @@ use super::{
 /// almost as long to notice a dead node.
 const MAX_LAG: Millis = MINUTE;
 
+/// The same while it is busy with other dead nodes.
+const MAX_BACKLOG: Millis = 5 * MINUTE;
+
 /// What is behind a check. Of several workloads, the last in this order counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Backend {
@@ -38,6 +41,7 @@ pub(crate) struct Target {
     pub(crate) agents: Option<u64>,
     /// Whether it has none because the hub has no room to hand it to them.
     pub(crate) is_left_out: bool,
+    pub(crate) are_nodes_being_lost: bool,
     /// The longest of its checks.
     pub(crate) interval: Millis,
     /// Until when a check may fail that has never passed, because the target is new.
@@ -114,7 +118,12 @@ impl Memory {
             let wait = self.waits.entry(failure.check.clone()).or_insert(wait);
             wait.explained = wait.explained.max(target.outage_ended);
             let is_starting = !failure.has_passed && now < target.starts_until;
-            if wait.is_over(failure, backend, now) && !is_starting {
+            let awaits_node = target.are_nodes_being_lost
+                && self.held_until.is_none()
+                && failure.is_silence()
+                && matches!(backend, Backend::Serving { .. })
+                && (now - wait.since).abs() < MAX_BACKLOG;
+            if wait.is_over(failure, backend, now) && !is_starting && !awaits_node {
                 own.get_or_insert((failure, backend));
             } else if let Backend::Down(service) = backend {
                 following.push(((failure, backend), service.clone()));

@@ -301,9 +301,8 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         F: Fn(&K) -> Option<T>,
     {
         let (source, daemon) = (self.source.0, &self.metrics.daemon);
-        let key = |object: &K| {
-            format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
-        };
+        let key =
+            |object: &K| [object.namespace().unwrap_or_default(), object.name_any()].join("/");
         let summary = |object: &K| (self.summarise)(object).map(Arc::new);
         let mut events = pin!(events);
         let mut listing = None::<BTreeMap<_, _>>;

@@ -51,8 +51,8 @@ pub(super) struct Owned {
     pub(super) has_ended: bool,
     pub(super) depends_on: Option<String>,
     pub(super) labels: Labels,
-    pub(super) references: Vec<Reference>,
-    pub(super) checks: Vec<Expected>,
+    pub(super) references: Box<[Reference]>,
+    pub(super) checks: Box<[Expected]>,
     /// How long kubelet needs to call it unready or restart it, and whether its agent makes all its readiness probes.
     kubelet: (Millis, bool),
     pub(super) pod: Pod,
@@ -83,7 +83,8 @@ impl Owned {
         let maintenance = annotations.maintenance_until.map(jiff::Timestamp::as_millisecond);
         let longest = |of: fn(&Container) -> Option<i64>| containers(spec).filter_map(of).max();
         let revision = REVISION_LABELS.iter().find_map(|it| pod.labels().get(*it));
-        let images = images(spec);
+        let mut images = images(spec);
+        images.shrink_to_fit();
         let release =
             images.iter().fold(hash::check(revision.map_or("", String::as_str), ""), |sum, it| {
                 sum.wrapping_add(hash::check(&it.0, &it.1))
@@ -120,8 +121,8 @@ impl Owned {
             has_ended,
             depends_on: annotations.depends_on(&namespace),
             labels: Labels::of(pod.metadata.labels.as_ref()),
-            references: references::of(containers(spec), &namespace),
-            checks,
+            references: references::of(containers(spec), &namespace).into(),
+            checks: checks.into(),
             kubelet: (slowest * 1000, inherited == probes().count()),
             pod: summary,
         })

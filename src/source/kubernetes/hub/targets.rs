@@ -80,7 +80,7 @@ pub(super) fn judge(
     memories: &mut Memories,
     objects: &Objects,
     (workloads, verdicts): (&Workloads<'_>, &BTreeMap<ArcStr, workload::Memory>),
-    setting: Setting,
+    (setting, are_nodes_being_lost): (Setting, bool),
 ) -> Vec<Report> {
     let (mut last, mut reports) = (std::mem::take(memories), Vec::new());
     let (services, others): (Vec<_>, Vec<_>) =
@@ -113,6 +113,7 @@ pub(super) fn judge(
             target = Target {
                 failing: failures.iter().map(|it| (it.clone(), backend(it))).collect(),
                 agents: probed.agents,
+                are_nodes_being_lost,
                 interval: probed.interval(),
                 starts_until: shared.created + setting.grace,
                 outage_ended: setting.outage_ended,

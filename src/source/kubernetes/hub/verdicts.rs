@@ -163,7 +163,7 @@ impl Verdicts {
             &mut self.targets,
             objects,
             (&workloads, &self.workloads),
-            setting,
+            (setting, self.nodes.are_being_lost(now)),
         ));
         by_service(all)
     }

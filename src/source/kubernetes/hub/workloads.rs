@@ -54,15 +54,18 @@ impl<'a> Workloads<'a> {
                 known.controller = owner.controller.clone();
             }
         }
-        for owned in &objects.pods {
-            let owner = owners.get(&owned.owner);
-            let workload = all.entry(owner.map_or(&owned.owner, |it| &it.workload));
-            let workload = workload.or_insert_with(|| unlisted(owned));
-            workload.is_watched |=
-                owner.map_or(owned.is_watched && !owned.has_ended, |it| it.is_watched);
-            workload.controller.created = workload.controller.created.min(owned.pod.created);
-            workload.controller.is_deleted &= owner.is_some() || owned.pod.is_ending;
-            workload.pods.push(owned);
+        // Their names put the pods of one owner next to each other, mostly.
+        for pods in objects.pods.chunk_by(|one, next| one.owner == next.owner) {
+            let owner = owners.get(&pods[0].owner);
+            let workload = all.entry(owner.map_or(&pods[0].owner, |it| &it.workload));
+            let workload = workload.or_insert_with(|| unlisted(&pods[0]));
+            for owned in pods {
+                workload.is_watched |=
+                    owner.map_or(owned.is_watched && !owned.has_ended, |it| it.is_watched);
+                workload.controller.created = workload.controller.created.min(owned.pod.created);
+                workload.controller.is_deleted &= owner.is_some() || owned.pod.is_ending;
+            }
+            workload.pods.extend(pods.iter().map(Arc::as_ref));
         }
         for key in awaited {
             all.entry(key).or_insert(Workload { is_watched: true, ..Workload::default() });

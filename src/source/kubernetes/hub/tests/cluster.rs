@@ -28,6 +28,8 @@ pub(super) struct Cluster {
     /// What each node's agent reports and renews; and texts that stay as they are.
     pub(super) entries: BTreeMap<String, Vec<Value>>,
     pub(super) texts: BTreeMap<&'static str, String>,
+    /// When a further node was lost, if one has been.
+    pub(super) node_lost: Option<Millis>,
     pub(super) outage_ended: Option<Millis>,
     pub(super) flaws: Vec<Flaw>,
     pub(super) verdicts: Verdicts,
@@ -60,6 +62,7 @@ impl Cluster {
             agents: NODES.map(|it| (it, it)).into(),
             entries: BTreeMap::new(),
             texts: BTreeMap::new(),
+            node_lost: None,
             outage_ended: None,
             flaws: Vec::new(),
             verdicts: Verdicts::default(),
@@ -172,6 +175,13 @@ impl Cluster {
         let config = &Config::default();
         let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
         let nodes = NODES.map(|it| json!({ "metadata": metadata(it, it), "status": ready }));
+        let lost = self.node_lost.map(|at| {
+            let since = Timestamp::from_millis(at).to_string();
+            let silent =
+                json!({ "type": "Ready", "status": "Unknown", "lastTransitionTime": since });
+            let name = format!("lost{at}");
+            json!({ "metadata": metadata(&name, &name), "status": { "conditions": [silent] } })
+        });
         let agents = self.agents.iter().map(|(node, uid)| {
             let container = json!({ "name": "agent", "env": [{ "name": REPORT_LEASE }] });
             let spec = json!({ "nodeName": node, "containers": [container] });
@@ -193,7 +203,7 @@ impl Cluster {
         Objects {
             pods: each(self.pods.values().cloned(), |it| Owned::of(it, config)),
             owners: each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config)),
-            nodes: each(nodes, |it| summary::node(it, &[])),
+            nodes: each(nodes.into_iter().chain(lost), |it| summary::node(it, &[])),
             services: each(services(), |it| Service::of(it, config)),
             shared: targets.collect(),
             targets: Vec::new(),
@@ -238,9 +248,11 @@ impl Cluster {
         &self.report(service).verdict.evidence.cause
     }
 
-    /// The services that are down and follow no other.
+    /// The services that are down and follow no other, without the nodes.
     pub(super) fn pages(&self) -> Vec<&str> {
-        let pages = |it: &&Report| it.verdict.condition == Condition::Down && it.follows.is_empty();
+        let pages = |it: &&Report| {
+            it.verdict.condition == Condition::Down && it.follows.is_empty() && it.node.is_none()
+        };
         self.reports
             .values()
             .flatten()

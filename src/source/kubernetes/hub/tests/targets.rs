@@ -71,6 +71,21 @@ fn silence_waits_until_kubernetes_would_have_noticed_a_dead_node() {
 }
 
 #[test]
+fn silence_waits_for_up_to_five_minutes_while_kubernetes_finds_further_nodes_lost() {
+    for (losses, rest) in [(5, 10), (15, 1)] {
+        let mut cluster = exposed(1);
+        for node in cluster.probers("web.svc") {
+            cluster.claim(&node, "web.svc", "http", &json!({ "code": 504 }));
+        }
+        for _ in 0..losses {
+            cluster.node_lost = Some(cluster.now);
+            cluster.stays(&[], 20);
+        }
+        assert_eq!(cluster.until(SERVICE, 99), Some(rest));
+    }
+}
+
+#[test]
 fn the_restart_of_the_one_pod_that_it_selects_is_no_outage() {
     let mut cluster = exposed(3);
     cluster.services.get_mut("web").unwrap()["spec"]["selector"]["role"] = "primary".into();
