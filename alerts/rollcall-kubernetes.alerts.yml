@@ -83,50 +83,6 @@ groups:
             images, failing exec probes and other failures that only the hub sees may go unnoticed.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallHubAbsent.md'
 
-      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
-      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
-      # at which Prometheus has last scraped a node's agent.
-      - record: target_address:rollcall_agent_scraped:group
-        expr: |
-          group by (job, target, address) (
-            label_replace(label_replace(
-              topk by (job, node) (1,
-                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
-              ),
-            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
-          )
-
-      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
-      - record: job:rollcall_scraped_as_probed:group
-        expr: |
-          group by (job) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target, address) target_address:rollcall_agent_scraped:group
-          )
-
-      - record: instance_target:rollcall_peer_outdated:group
-        expr: |
-          group by (job, instance, target) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target) target_address:rollcall_agent_scraped:group
-            and on (job) last_over_time(job:rollcall_scraped_as_probed:group[1w])
-            unless on (job, target, address) target_address:rollcall_agent_scraped:group
-          )
-
-      # The other probes between agents.
-      - record: path:rollcall_peer_healthy:max
-        expr: |
-          max by (job, instance, source_node, target) (
-            rollcall_target_healthy{service_name="rollcall-peers"}
-            unless on (job, instance, target) instance_target:rollcall_peer_outdated:group
-          )
-
-      # The agents that have only old addresses. They reach no peer, but need not be cut off.
-      - record: instance:rollcall_peers_outdated:group
-        expr: |
-          group by (job, instance) (instance_target:rollcall_peer_outdated:group)
-          unless on (job, instance) path:rollcall_peer_healthy:max
-
       # Each agent is the target NODE.peer of a few others; `source_node` is who probes. A node is
       # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
       # witnesses must not be unreachable itself, unless no path at all works.
@@ -163,7 +119,7 @@ groups:
                 (path:rollcall_peer_healthy:max and on (job, target) path:rollcall_peer_healthy:max == 1),
                 "target", "$1.peer", "source_node", "(.+)"
               )
-              and on (job, target) instance_target:rollcall_peer_outdated:group
+              and on (job, target) instance_target:rollcall_hub_peer_outdated:group
               unless on (job, target) path:rollcall_peer_healthy:max,
               "node", "$1", "target", "(.+)\\.peer"
             )

@@ -314,6 +314,50 @@ groups:
           )
           and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
 
+      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
+      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
+      # at which Prometheus has last scraped a node's agent.
+      - record: target_address:rollcall_hub_agent_scraped:group
+        expr: |
+          group by (job, target, address) (
+            label_replace(label_replace(
+              topk by (job, node) (1,
+                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
+              ),
+            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
+          )
+
+      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
+      - record: job:rollcall_hub_scraped_as_probed:group
+        expr: |
+          group by (job) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      - record: instance_target:rollcall_hub_peer_outdated:group
+        expr: |
+          group by (job, instance, target) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target) target_address:rollcall_hub_agent_scraped:group
+            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
+            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      # The other probes between agents.
+      - record: path:rollcall_peer_healthy:max
+        expr: |
+          max by (job, instance, source_node, target) (
+            rollcall_target_healthy{service_name="rollcall-peers"}
+            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
+          )
+
+      # The agents that have only old addresses. They reach no peer, but need not be cut off.
+      - record: instance:rollcall_hub_peers_outdated:group
+        expr: |
+          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
+          unless on (job, instance) path:rollcall_peer_healthy:max
+
       # A pod that kubelet has only just called unready is starting.
       - record: service:rollcall_tickets_left_to_hub:group
         expr: |
@@ -361,7 +405,7 @@ groups:
             unless on (job, instance, target_node)
             (
               count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-              unless on (job, instance) instance:rollcall_peers_outdated:group
+              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
               unless on (job, instance)
               rollcall_target_healthy{service_name="rollcall-peers"} == 1
             )
@@ -408,8 +452,7 @@ groups:
 
       # The critical targets about which their daemon is believed. An agent that reaches none of
       # several peers is cut off. It is believed about the pods of its node (series with a
-      # `target_node`), but not about other targets. rollcall-kubernetes.alerts.yml records the agents
-      # that only have old addresses of their peers.
+      # `target_node`), but not about other targets.
       - record: instance_check:rollcall_targets_believed_critical:sum
         expr: |
           sum by (job, instance, target_namespace, check, service_name, protocol) (
@@ -417,7 +460,7 @@ groups:
             unless on (job, instance, target_node)
             (
               count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-              unless on (job, instance) instance:rollcall_peers_outdated:group
+              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
               unless on (job, instance)
               rollcall_target_healthy{service_name="rollcall-peers"} == 1
             )
@@ -620,7 +663,7 @@ groups:
                 unless on (job, instance, target_node)
                 (
                   count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                  unless on (job, instance) instance:rollcall_peers_outdated:group
+                  unless on (job, instance) instance:rollcall_hub_peers_outdated:group
                   unless on (job, instance)
                   rollcall_target_healthy{service_name="rollcall-peers"} == 1
                 )
@@ -908,7 +951,7 @@ groups:
               unless on (job, instance, target_node)
               (
                 count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                unless on (job, instance) instance:rollcall_peers_outdated:group
+                unless on (job, instance) instance:rollcall_hub_peers_outdated:group
                 unless on (job, instance)
                 rollcall_target_healthy{service_name="rollcall-peers"} == 1
               )

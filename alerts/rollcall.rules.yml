@@ -265,7 +265,7 @@ groups:
             unless on (job, instance, target_node)
             last_over_time((
               count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-              unless on (job, instance) instance:rollcall_peers_outdated:group
+              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
               unless on (job, instance)
               rollcall_target_healthy{service_name="rollcall-peers"} == 1
             )[10m:1m])

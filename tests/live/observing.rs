@@ -96,13 +96,14 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         .collect();
     assert!(!recorded.is_empty());
     // Nothing here is muted, has a dependency, fails intermittently or different checks, loses its daemon or
-    // goes into maintenance while down; the drill, `verdicts` and alerts/tests have that.
+    // goes into maintenance while down, and no daemon has peers; the drill, `verdicts` and alerts/tests have that.
     let absent = [
         "service:rollcall_intermittent_majority:sum",
         "service:rollcall_withheld:group",
         "check:rollcall_chosen_to_page:group",
         "instance_check:rollcall_critical_unobserved:group",
         "target:rollcall_closed_by_maintenance:group",
+        "path:rollcall_peer_healthy:max",
     ];
     // Nor is there a hub, without which its records must stay empty.
     let (of_hub, others): (Vec<&&str>, Vec<_>) =
