@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+mod acknowledgement;
 mod cause;
 pub(crate) mod dependencies;
 mod downtime;
@@ -27,6 +28,7 @@ mod unsteady;
 
 use self::{cause::Fact, downtime::Downtime};
 pub(crate) use self::{
+    acknowledgement::Acknowledgement,
     cause::{list, with_reason},
     history::{History, RELAPSE},
     page::Page,
@@ -99,6 +101,9 @@ pub(crate) struct Member {
     page: Page,
     #[serde(default)]
     downtime: Downtime,
+    /// When it last began to page, or lost more instances than before.
+    #[serde(default)]
+    worsened: Millis,
     /// How long it must fail before people are told.
     #[serde(default)]
     delay: Millis,

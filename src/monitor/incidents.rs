@@ -20,7 +20,9 @@ use tracing::warn;
 pub(crate) mod rechecks;
 
 use crate::{
-    judge::incident::{FailingServices, History, Sample, Unsteady, dependencies::Problem},
+    judge::incident::{
+        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady, dependencies::Problem,
+    },
     model::{
         clock::{self, Timestamp},
         sync::Mutex,
@@ -59,6 +61,7 @@ pub(crate) struct IncidentState {
     pub(crate) standings: Arc<FailingServices>,
     pub(crate) unsteady: Arc<Unsteady>,
     pub(crate) problems: Vec<Problem>,
+    pub(crate) acknowledgements: Arc<[Acknowledgement]>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
     pub(crate) is_starting: bool,
     /// Whether what other daemons have found may be missing, because the catalog is out of date.
@@ -70,6 +73,11 @@ pub(crate) struct IncidentState {
 }
 
 impl IncidentState {
+    /// The latest acknowledgement of a whole incident, unless that has got worse since.
+    pub(crate) fn acknowledgement_of(&self, incident: &Incident) -> Option<&Acknowledgement> {
+        self.acknowledgements.iter().filter(|it| it.holds_for(incident)).max_by_key(|it| it.at)
+    }
+
     /// For how long it can be relied on if no status changes.
     pub(super) fn valid_for(&self) -> Duration {
         // A probe that passes again is no change, but is what these wait for.
@@ -186,6 +194,7 @@ impl Incidents {
             standings: findings.standings.into(),
             unsteady: findings.unsteady.into(),
             problems,
+            acknowledgements: Arc::clone(&last.acknowledgements),
             is_starting,
             is_stale,
             is_sampled: true,

@@ -46,6 +46,11 @@ impl Downtime {
         self.ended
     }
 
+    /// Whether the verdict pages, or has only paused as in a crash loop.
+    pub(super) fn has_just_been_down(&self, now: Millis) -> bool {
+        self.since.is_some() || is_within(self.ended, PAGE_HOLD, now)
+    }
+
     pub(super) fn begin_page(&mut self, now: Millis) {
         self.pages = if self.has_just_paged(now) { self.pages.saturating_add(1) } else { 1 };
     }

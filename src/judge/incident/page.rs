@@ -42,6 +42,9 @@ impl Member {
         let is_fading = failing.errors.as_ref().is_some_and(|it| !it.is_recent);
         let present = if is_fading { counts.with_errors(0) } else { counts };
         let pages = present.pages_without(failing.recovering);
+        if pages {
+            self.follow_worsening(failing, now);
+        }
         let is_delayed = self.downtime.follow(pages, now) < self.delay;
         let page = match self.page {
             Page::Due if counts.pages() => Page::Due,
