@@ -42,6 +42,7 @@ pub(crate) mod latency;
 pub(crate) mod mutes;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod node_report;
+pub(crate) mod notices;
 pub(crate) mod posts;
 pub mod recording;
 pub(crate) mod services;

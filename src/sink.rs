@@ -11,6 +11,7 @@ mod delivery;
 pub(crate) mod links;
 pub(crate) mod messages;
 pub(crate) mod observed;
+pub(crate) mod outboxes;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
 #[cfg(feature = "kubernetes")]

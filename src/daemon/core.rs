@@ -25,6 +25,7 @@ use crate::{
         checks::{CheckTable, Command, CommandSenders},
         events,
         incidents::Incidents,
+        notices,
         services::Services,
     },
     outbound::{Outbound, datacenters::Datacenters},
@@ -72,6 +73,7 @@ pub(super) struct Core {
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
     pub(super) receivers: Switch,
+    pub(super) notices: watch::Sender<notices::Latest>,
     pub(super) services: Arc<Services>,
     pub(super) metrics: metrics::Daemon,
     pub(super) outbound: Outbound,
@@ -128,6 +130,7 @@ impl Core {
         let agent = Arc::new(agent);
         let core = Self {
             services: Arc::default(),
+            notices: watch::Sender::default(),
             receivers: Switch::new(!config.kubernetes.is_hub()),
             incidents: Incidents::new(
                 maintenance.mutes.clone(),

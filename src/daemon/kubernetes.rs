@@ -11,7 +11,10 @@ use crate::{
     daemon::config::Settings,
     monitor::node_report::Coverage,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    sink::{readiness_gate::ReadinessGate, report::Reporter},
+    sink::{
+        readiness_gate::ReadinessGate,
+        report::{self, Reporter},
+    },
     source::{
         feed::Feed,
         kubernetes::discovery::{self, Discovery},
@@ -58,6 +61,8 @@ pub(super) async fn start(
         None => Coverage::None,
     });
     if let Some(lease) = config.kubernetes.report_lease.clone() {
+        let passing = report::notices::run(client.clone(), lease.clone(), core.notices.subscribe());
+        tasks.spawn_until(&sources.stop, "notices", passing);
         let reporter = Reporter {
             client: client.clone(),
             lease,

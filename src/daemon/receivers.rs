@@ -9,13 +9,14 @@ use futures_util::future::{BoxFuture, FutureExt as _, select_all};
 use tokio::{
     sync::watch,
     task::{JoinError, JoinSet},
+    time::sleep,
 };
 use tokio_util::sync::CancellationToken;
 
 use super::{config::Settings, core::Core};
 use crate::{
     api::native,
-    model::hash,
+    model::{clock, hash},
     monitor::{
         election::Elections,
         events::{self, Event},
@@ -25,12 +26,14 @@ use crate::{
         Outbound,
         http::{Client, Destination},
     },
+    runtime::tasks::blocking,
     sink::{
         AlertingConfig, Hook,
         alertmanager::{Alerter, Place, Rules},
         links::Links,
         messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
+        outboxes::{self, Address},
         webhook::Poster,
     },
     source::kubernetes,
@@ -39,12 +42,11 @@ use crate::{
 /// Everything that the task of one receiver is made from.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Receiver {
-    /// With the number of earlier ones like it.
-    Transitions(Box<Hook>, usize),
-    /// The same, and `alerting.check_down`.
-    Messages(Box<Hook>, usize, Format, Links, Option<bool>),
+    Transitions(Box<Hook>, Address),
+    /// With the number of earlier ones like it, and `alerting.check_down`.
+    Messages(Box<Hook>, Address, usize, Format, Links, Option<bool>),
     Alertmanagers(Vec<Destination>, Box<AlertingConfig>),
-    /// Finds the checks without a result, for transitions and Alertmanagers.
+    /// Finds the checks without a result, and the notices.
     Survey,
 }
 
@@ -54,12 +56,17 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     let mut all = Vec::new();
     for webhook in &config.webhooks {
         let hook = webhook.read()?;
-        let nth = hooks.iter().filter(|earlier| earlier.shares_outbox_name(&hook)).count();
+        let address = Address::of(&hook, &hooks);
+        let is_alike = |it: &&Hook| {
+            (&it.url, &it.config.routing_key_file, it.format.is_some())
+                == (&hook.url, &webhook.routing_key_file, true)
+        };
         all.push(match hook.format.clone() {
-            None => Receiver::Transitions(hook.clone().into(), nth),
+            None => Receiver::Transitions(hook.clone().into(), address),
             Some(format) => Receiver::Messages(
                 hook.clone().into(),
-                nth,
+                address,
+                hooks.iter().filter(is_alike).count(),
                 format,
                 alerting.links(),
                 alerting.check_down,
@@ -71,10 +78,19 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
         let each = config.alertmanagers.iter().map(|url| alerting.destination(url));
         all.push(Receiver::Alertmanagers(each.collect::<Result<_, _>>()?, alerting.clone().into()));
     }
-    if !config.alertmanagers.is_empty() || hooks.iter().any(|hook| hook.format.is_none()) {
+    if !all.is_empty() || config.kubernetes.report_lease.is_some() {
         all.push(Receiver::Survey);
     }
     Ok(all)
+}
+
+impl Receiver {
+    const fn address(&self) -> Option<&Address> {
+        match self {
+            Self::Transitions(_, address) | Self::Messages(_, address, ..) => Some(address),
+            Self::Alertmanagers(..) | Self::Survey => None,
+        }
+    }
 }
 
 /// Whether the receivers run. Those of a hub do only while it leads.
@@ -114,6 +130,10 @@ pub(super) struct Receivers {
     node_name: String,
     /// Whether the daemon knows of all instances of its services.
     sees_all: bool,
+    /// Whether a hub tells people of its notices.
+    reports_to_hub: bool,
+    /// Whether there are outboxes without a receiver, which are dropped after a while.
+    has_orphans: bool,
     stop: CancellationToken,
 }
 
@@ -150,6 +170,8 @@ impl Receivers {
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),
             sees_all: !config.kubernetes.enabled || config.kubernetes.is_hub(),
+            reports_to_hub: config.kubernetes.report_lease.is_some(),
+            has_orphans: false,
             stop,
         }
     }
@@ -169,6 +191,7 @@ impl Receivers {
                     None
                 }
                 Ok(()) = turns.changed() => None,
+                () = sleep(outboxes::KEPT / 10), if self.has_orphans => None,
                 (ended, index, _) = ended => Some((ended, index)),
             };
             // Ending this task stops the daemon: it must not run on without a receiver.
@@ -203,6 +226,10 @@ impl Receivers {
                 self.outbound.release(name);
             }
         }
+        let addresses: Vec<_> = wanted.iter().filter_map(Receiver::address).cloned().collect();
+        let (folder, metrics) = (self.data_dir.clone(), self.outbound.metrics.clone());
+        let assign = move || outboxes::assign(&folder, &addresses, &metrics, clock::now().millis());
+        self.has_orphans = is_on && blocking(assign).await;
         wanted.retain(|receiver| self.running.iter().all(|it| it.receiver != *receiver));
         for receiver in wanted {
             let (stop, mut names) = (self.stop.child_token(), Vec::new());
@@ -227,20 +254,22 @@ impl Receivers {
         };
         let (observed, events) = (Arc::clone(&self.observed), || self.events.follow(u64::MAX).1);
         match receiver {
-            Receiver::Transitions(hook, nth) => {
+            Receiver::Transitions(hook, address) => {
                 let (client, events) = (client(&hook.destination), events());
                 Box::pin(async move {
                     let label = (client.name(), &metrics);
-                    let poster = Poster::open((&hook, nth), label, &folder, observed, encode).await;
+                    let poster =
+                        Poster::open(&hook, label, address.path(&folder), observed, encode).await;
                     poster.run(client, events, stop).await;
                 })
             }
-            Receiver::Messages(hook, nth, format, links, sees_all) => {
+            Receiver::Messages(hook, address, nth, format, links, sees_all) => {
                 let announcer =
                     self.announcer((&hook, nth), links, sees_all.unwrap_or(self.sees_all));
-                let messenger = Messenger { client: client(&hook.destination), format };
+                let messenger =
+                    Messenger { client: client(&hook.destination), format, urgency: hook.urgency };
                 Box::pin(async move {
-                    announcer.run(messenger, (&hook, nth), (&folder, &metrics), stop).await;
+                    announcer.run(messenger, address.path(&folder), &metrics, stop).await;
                 })
             }
             Receiver::Alertmanagers(destinations, config) => {
@@ -262,6 +291,12 @@ impl Receivers {
             services: hook.config.services.clone(),
             exempt: kubernetes::PEERS,
             min_severity,
+            min_notice_severity: hook.config.min_severity.unwrap_or(if is_pager {
+                Severity::Critical
+            } else {
+                Severity::Warning
+            }),
+            remind_every: hook.config.reminders(),
             is_pager: is_pager || (keeps_state && min_severity == Severity::Critical),
             links,
             node: self.node_name.clone(),
@@ -279,7 +314,8 @@ impl Receivers {
         let name = format!("{:016x}", hash::check(&hook.url, &same.to_string()));
         let elections = self.elections.clone().filter(|_| sees_all);
         let standby = elections.map(|(elections, lease)| Standby::new(elections, name, lease));
-        Announcer { incidents: self.incidents.clone(), audience, standby }
+        let observed = (!self.reports_to_hub).then(|| Arc::clone(&self.observed));
+        Announcer { incidents: self.incidents.clone(), observed, audience, standby }
     }
 
     fn alerter(&self, config: &AlertingConfig) -> Alerter {

@@ -56,7 +56,8 @@ pub(super) async fn start(
 /// its sources have.
 fn observe(core: &Core, stop: &CancellationToken, tasks: &mut Tasks) -> Arc<Observed> {
     let cluster = core.shared.clone().map(|shared| shared as Arc<dyn ClusterChecks>);
-    let observed = Arc::new(Observed::new(Arc::clone(&core.check_table), cluster));
+    let observed = Observed::new(Arc::clone(&core.check_table), cluster);
+    let observed = Arc::new(observed.publishing(core.notices.clone()));
     let (own, mut readiness) = (Arc::clone(&observed), core.readiness.subscribe());
     let unread = core.unread_sources.clone();
     tasks.spawn_until(stop, "completion", async move {

@@ -25,17 +25,18 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod unsteady;
+pub(crate) mod why;
 
-use self::{cause::Fact, downtime::Downtime};
 pub(crate) use self::{
     acknowledgement::Acknowledgement,
-    cause::{list, with_reason},
+    cause::{Fact, Kind as FactKind, list, with_reason},
     history::{History, RELAPSE},
     page::Page,
     sample::{Sample, is_response},
     standing::{FailingService, FailingServices},
     unsteady::Unsteady,
 };
+use self::{downtime::Downtime, why::Why};
 use super::{error_rate::Errors, service::Counts};
 use crate::model::closed_set;
 
@@ -122,6 +123,8 @@ pub(crate) struct Description {
     pub(crate) instances: Vec<ArcStr>,
     /// What one of their probes found.
     pub(crate) detail: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) why: Option<Why>,
     /// The percentage of intermittent errors, if these were the worst.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) errors: Option<u8>,

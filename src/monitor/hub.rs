@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
+use super::notices::Latest;
 use crate::{
     judge::workload::{Condition, Tally, Verdict, node},
     model::{InstanceId, ServiceName},
@@ -24,6 +25,8 @@ pub(crate) type Reports = BTreeMap<ArcStr, Vec<Report>>;
 pub(crate) struct Hub {
     /// `None` until it has judged the cluster.
     pub(crate) reports: Option<Arc<Reports>>,
+    /// Those of all agents, from then on.
+    pub(crate) notices: Latest,
     /// Whether it has long been unable to renew them.
     pub(crate) is_outdated: bool,
     pub(crate) role: Role,

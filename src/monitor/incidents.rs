@@ -21,7 +21,8 @@ pub(crate) mod rechecks;
 
 use crate::{
     judge::incident::{
-        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady, dependencies::Problem,
+        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady,
+        dependencies::Problem,
     },
     model::{
         clock::{self, Timestamp},

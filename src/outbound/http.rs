@@ -253,7 +253,7 @@ impl Client {
             let request = self.request(method.clone(), headers.clone(), body.clone())?;
             let response = self.attempt(request).await?;
             if !response.status().is_success() {
-                return Err(Error::refusal(response.status(), response.headers(), String::new()));
+                return Err(self.refusal(response.status(), response.headers(), String::new()));
             }
             exchange::read_body(response).await
         })
@@ -294,9 +294,14 @@ impl Client {
             if head.status.is_success() {
                 return Ok(Response::from_parts(head, text));
             }
-            Err(Error::refusal(head.status, &head.headers, text))
+            Err(self.refusal(head.status, &head.headers, text))
         })
         .await
+    }
+
+    fn refusal(&self, status: StatusCode, headers: &HeaderMap, reason: String) -> Error {
+        let retry_after = retry::retry_after(self.destination.url.path(), headers);
+        Error::Status { status, retry_after, reason }
     }
 
     /// The start of a body on one line, without the secrets of the request, which error pages repeat.
@@ -369,10 +374,6 @@ impl Client {
 impl Error {
     fn transport(error: &dyn StdError) -> Self {
         Self::Transport(with_causes(error))
-    }
-
-    fn refusal(status: StatusCode, headers: &HeaderMap, reason: String) -> Self {
-        Self::Status { status, retry_after: retry::retry_after(headers), reason }
     }
 
     /// The status of the answer, if there was one.

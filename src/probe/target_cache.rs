@@ -76,9 +76,18 @@ impl Target {
 
 impl Probe {
     /// Whether a probe may resume the TLS session of the one before.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "a full handshake is right for any type")]
     fn resumes(&self) -> bool {
-        let tls = match &self.0 {
+        self.tls_client().is_some_and(tls::Client::resumes)
+    }
+
+    /// Whether it would fail if a certificate that it has seen expired.
+    pub(crate) fn minds_expiry(&self) -> bool {
+        self.tls_client().map_or(matches!(self.0, Kind::Certificate(_)), tls::Client::verifies)
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a full handshake is right for any type")]
+    fn tls_client(&self) -> Option<&tls::Client> {
+        match &self.0 {
             Kind::Http(probe) => probe.tls(),
             Kind::Tcp(probe) => probe.tls(),
             Kind::Grpc(probe) => probe.tls(),
@@ -86,8 +95,7 @@ impl Probe {
             Kind::Websocket(probe) => probe.tls(),
             // `certificate` checks need full handshakes; `etcd` checks have several targets.
             _ => None,
-        };
-        tls.is_some_and(tls::Client::resumes)
+        }
     }
 
     /// A copy of the check for one-off probes, whose results must not affect later probes of the

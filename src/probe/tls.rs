@@ -317,6 +317,10 @@ impl Client {
         Ok(self)
     }
 
+    pub(super) fn verifies(&self) -> bool {
+        self.verifies
+    }
+
     /// Whether sessions may be resumed.
     pub(super) fn resumes(&self) -> bool {
         self.resumes

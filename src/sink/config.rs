@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     links::Links,
-    messages::{Format, Severity, Template},
+    messages::{Format, Severity, Template, Urgency},
 };
 use crate::{
     model::{
@@ -106,6 +106,15 @@ pub(crate) struct WebhookConfig {
     /// [pages](concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
     pub(crate) min_severity: Option<Severity>,
+    /// How often it is [reminded](alerts.md#reminders) of a critical incident that nobody has acknowledged: at least
+    /// 1m, or 0s for never. Default: 4h for `slack`, `teams`, `discord` and `ntfy`, and 0s for `template`.
+    #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
+    pub(crate) remind_every: Option<Period>,
+    /// For `slack`, `discord` and `teams`: [whom to mention](alerts.md#mentions-and-priority) in a critical message.
+    /// Default: nobody.
+    pub(crate) mention: Option<String>,
+    /// For `ntfy`: the priority of a critical message, from 1 to 5. Default: 4.
+    pub(crate) priority: Option<u8>,
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
     pub(crate) routing_key_file: Option<PathBuf>,
@@ -144,24 +153,22 @@ pub(crate) struct Hook {
     pub(crate) destination: Destination,
     /// `None` for transitions.
     pub(crate) format: Option<Format>,
+    pub(crate) urgency: Urgency,
     pub(crate) config: WebhookConfig,
 }
 
-impl Hook {
-    /// What its outbox is named after. All of `PagerDuty`'s services have one URL.
-    pub(super) fn outbox_name(&self) -> String {
-        match &self.config.routing_key_file {
-            Some(file) => format!("{} {}", self.url, file.display()),
-            None => self.url.clone(),
-        }
-    }
-
-    pub(crate) fn shares_outbox_name(&self, other: &Self) -> bool {
-        self.format.is_some() == other.format.is_some() && self.outbox_name() == other.outbox_name()
-    }
-}
+/// How often a chat is reminded by default, and at most.
+const REMIND_EVERY: Duration = Duration::from_secs(4 * 3600);
+const MIN_REMINDER_PAUSE: Duration = Duration::from_secs(60);
 
 impl WebhookConfig {
+    /// The time between reminders, if it gets any.
+    pub(crate) fn reminders(&self) -> Option<Duration> {
+        use FormatName::{Discord, Ntfy, Slack, Teams};
+        let usual = matches!(self.format, Slack | Teams | Discord | Ntfy).then_some(REMIND_EVERY);
+        self.remind_every.map(Period::get).or(usual).filter(|it| !it.is_zero())
+    }
+
     /// Reads its files, and checks that its keys fit together.
     pub(crate) fn read(&self) -> Result<Hook, String> {
         let url = match (self.url.as_str(), &self.url_file) {
@@ -171,6 +178,9 @@ impl WebhookConfig {
         };
         if let Some((key, formats)) = self.stray_key() {
             return Err(format!("`{key}` needs {formats}"));
+        }
+        if self.reminders().is_some_and(|it| it < MIN_REMINDER_PAUSE) {
+            return Err("`remind_every` must be at least 1m, or 0s for no reminders".to_owned());
         }
         let mut destination =
             Destination::new(&url, self.auth.as_ref(), &self.tls)?.with_headers(&self.headers)?;
@@ -193,7 +203,8 @@ impl WebhookConfig {
             }
             FormatName::Template => Some(Format::Template(self.read_template()?)),
         };
-        Ok(Hook { url, destination, format, config: self.clone() })
+        let urgency = Urgency::new(self.mention.as_deref(), self.priority, format.as_ref())?;
+        Ok(Hook { url, destination, format, urgency, config: self.clone() })
     }
 
     /// A key that the format would ignore, with the format that it is for.
@@ -212,6 +223,20 @@ impl WebhookConfig {
                 self.min_severity.is_some() && is(FormatName::Transitions),
                 "a `format` other than `transitions`",
             ),
+            (
+                "remind_every",
+                self.remind_every.is_some()
+                    && (is(FormatName::Transitions) || is(FormatName::Pagerduty)),
+                "the `format` of a chat, or `template`",
+            ),
+            (
+                "mention",
+                self.mention.is_some()
+                    && ![FormatName::Slack, FormatName::Discord, FormatName::Teams]
+                        .contains(&self.format),
+                "`format: slack`, `discord` or `teams`",
+            ),
+            ("priority", self.priority.is_some() && !is(FormatName::Ntfy), "`format: ntfy`"),
         ];
         keys.into_iter().find(|(_, is_stray, _)| *is_stray).map(|(key, _, needs)| (key, needs))
     }

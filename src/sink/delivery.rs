@@ -34,7 +34,10 @@ mod outbox;
 mod tests;
 
 use self::{file::Saved, outbox::Entry};
-pub(super) use self::{file::path, outbox::Outbox};
+pub(super) use self::{
+    file::{Backlog, file_name, hand_over},
+    outbox::Outbox,
+};
 use crate::{
     model::sync::Mutex,
     outbound::http::Error,
@@ -97,6 +100,11 @@ pub(super) trait Notification:
 
     /// As much of it as has to be remembered once it is sent.
     fn summary(self: &Arc<Self>) -> Arc<Self>;
+
+    /// What is remembered of it when its receiver gets another address, at which nobody may have heard of it.
+    fn for_new_address(&self) -> Option<Self> {
+        None
+    }
 }
 
 /// Takes notifications.

@@ -1,18 +1,23 @@
-//! Tells people of incidents, in a chat or on a pager.
+//! Tells people of incidents and notices, in a chat or on a pager.
 //!
-//! `plan` compares a receiver's `view` of the present incidents with what it was told last, and `message`
-//! words the difference. A message waits in the outbox as data; `format` makes the body when it is sent,
+//! `plan` compares a receiver's `view` of the present incidents with what it was told last, and `wording`
+//! words the difference; `notices` does both for what is no outage. A message waits in the outbox as data; `format` makes the body when it is sent,
 //! so that no key is ever stored.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use http::Response;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 mod aliases;
 mod format;
 mod message;
+mod notices;
 mod plan;
 mod standby;
 mod template;
@@ -20,24 +25,31 @@ mod template;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod urgency;
 mod view;
+mod wording;
 
 pub(crate) use self::{
     format::Format,
     message::{Message, Severity, title, whole_seconds},
     standby::Standby,
     template::Template,
+    urgency::Urgency,
     view::Audience,
 };
-use self::{message::Event, plan::Plan};
+use self::{
+    message::Event,
+    notices::{NoticePlan, Outlook},
+    plan::Plan,
+};
 use super::{
-    Hook,
-    delivery::{self, Delivery, Receiver},
+    delivery::{Delivery, Receiver},
+    observed::Observed,
     stall::{self, Stall},
 };
 use crate::{
     model::clock,
-    monitor::incidents::Incidents,
+    monitor::{incidents::Incidents, notices::Notices},
     outbound::http::{Client, Error},
     runtime::metrics::outbound::Outbound as Metrics,
 };
@@ -45,10 +57,15 @@ use crate::{
 /// How often the incidents are looked at while one is active, since messages also fall due by time.
 const TICK: Duration = Duration::from_secs(1);
 
+/// The same for notices.
+const NOTICE_TICK: Duration = Duration::from_secs(5);
+
 /// The task of one webhook with a format.
 #[derive(Debug)]
 pub(crate) struct Announcer {
     pub(crate) incidents: Incidents,
+    /// The source of notices, unless a hub tells of them.
+    pub(crate) observed: Option<Arc<Observed>>,
     pub(crate) audience: Audience,
     /// In a cluster, only the leader sends.
     pub(crate) standby: Option<Standby>,
@@ -59,18 +76,18 @@ pub(crate) struct Announcer {
 pub(crate) struct Messenger {
     pub(crate) client: Client,
     pub(crate) format: Format,
+    pub(crate) urgency: Urgency,
 }
 
 impl Announcer {
-    /// Continues with the receiver's file in `folder`. `nth` tells apart webhooks with the same URL.
+    /// Continues with the receiver's `file`.
     pub(crate) async fn run(
         mut self,
         messenger: Messenger,
-        (hook, nth): (&Hook, usize),
-        (folder, metrics): (&Path, &Metrics),
+        file: PathBuf,
+        metrics: &Metrics,
         stop: CancellationToken,
     ) {
-        let file = delivery::path(folder, "messages", &hook.outbox_name(), nth);
         let name = messenger.client.name();
         let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
         tokio::join!(
@@ -80,10 +97,15 @@ impl Announcer {
     }
 
     async fn follow(&mut self, delivery: &Delivery<Message>) {
-        let mut plan = {
+        let told: Vec<_> = {
             let outbox = delivery.outbox();
-            let told = outbox.subjects().filter_map(|key| outbox.latest(key)).cloned();
-            Plan::new(told, clock::now().millis())
+            outbox.subjects().filter_map(|key| outbox.latest(key)).cloned().collect()
+        };
+        let mut notice_plan = NoticePlan::new(&told);
+        let mut plan = Plan::new(told.into_iter(), clock::now().millis());
+        let mut notices = match &self.observed {
+            Some(observed) => observed.notices.subscribe(),
+            None => watch::channel(None).1,
         };
         if let Some(standby) = &mut self.standby {
             standby.resume(delivery);
@@ -93,6 +115,10 @@ impl Announcer {
             // Meanwhile another daemon may have become the leader, and told of the incidents' ends.
             if self.standby.is_some() && stall.notice() {
                 sleep(stall::CATCH_UP).await;
+            }
+            let latest = notices.borrow_and_update().clone();
+            if let Some(latest) = latest {
+                delivery.extend(self.notices_due(&mut notice_plan, &latest));
             }
             let present = Arc::clone(&changes.borrow_and_update());
             let due = plan.next(&present, &self.audience, clock::now().millis());
@@ -107,15 +133,41 @@ impl Announcer {
             }
             tokio::select! {
                 Ok(()) = changes.changed() => {}
+                Ok(()) = notices.changed() => {}
                 () = sleep(TICK), if !is_idle => {}
+                () = sleep(NOTICE_TICK), if !notice_plan.is_idle() => {}
             }
         }
+    }
+
+    fn notices_due(&mut self, plan: &mut NoticePlan, notices: &Notices) -> Vec<Arc<Message>> {
+        let due = plan.next(&Outlook {
+            notices,
+            audience: &self.audience,
+            leaders: self.standby.as_ref().and_then(Standby::leaders_notices).as_ref(),
+            is_muted: &|service| self.incidents.mutes.concern(service),
+            is_shared: &|service| self.observed.as_ref().is_some_and(|it| it.is_shared(service)),
+            now: clock::now().millis(),
+        });
+        if let Some(standby) = &mut self.standby {
+            standby.notices = plan.topics();
+        }
+        due
     }
 }
 
 impl Messenger {
     pub(crate) async fn post(&self, message: &Message) -> Result<Response<String>, Error> {
-        self.client.post_json(self.format.render(message).into_bytes()).await
+        let body = self.format.render(message, &self.urgency);
+        let error = match self.client.post_json(body.clone().into_bytes()).await {
+            Err(error) if error.is_about_content() => error,
+            result => return result,
+        };
+        let plain = self.format.render_without_extras(message);
+        let Some(plain) = plain.filter(|it| *it != body) else { return Err(error) };
+        let answer = self.client.post_json(plain.into_bytes()).await?;
+        warn!(receiver = self.client.name(), %error, "A message was only accepted without its link, mention and priority");
+        Ok(answer)
     }
 }
 

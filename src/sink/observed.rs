@@ -2,7 +2,7 @@
 //!
 //! That is the observed status, with two exceptions. A failure from before a restart, or a status from
 //! a shared check's former owner, is not news until a probe confirms it. And a check that stays unknown
-//! or stale has no event, so a survey of all checks finds it.
+//! or stale has no event, so a survey of all checks finds it. The survey also finds the `notices`.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -15,11 +15,14 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+mod notices;
+
 use crate::{
-    model::{CheckKey, Outcome, ServiceName, Status},
+    model::{CheckKey, Outcome, ServiceName, Status, clock},
     monitor::{
         checks::{Check, CheckTable},
         cluster::ClusterChecks,
+        notices::{Latest, Notices},
         state::Stats,
     },
     runtime::cpu::Stopwatch,
@@ -48,6 +51,7 @@ pub(crate) struct Observed {
     /// Whether every source has listed; until then an absent check is not known to be gone.
     is_complete: watch::Sender<bool>,
     survey: watch::Sender<Arc<Survey>>,
+    pub(super) notices: watch::Sender<Latest>,
     started: Instant,
 }
 
@@ -85,7 +89,19 @@ impl Observed {
         cluster: Option<Arc<dyn ClusterChecks>>,
     ) -> Self {
         let (is_complete, survey) = (watch::Sender::default(), watch::Sender::default());
-        Self { check_table, cluster, is_complete, survey, started: Instant::now() }
+        let notices = watch::Sender::default();
+        Self { check_table, cluster, is_complete, survey, notices, started: Instant::now() }
+    }
+
+    /// The same, with its notices in this channel.
+    pub(crate) fn publishing(self, notices: watch::Sender<Latest>) -> Self {
+        Self { notices, ..self }
+    }
+
+    /// Whether other daemons probe checks of a service, or that is not known.
+    pub(super) fn is_shared(&self, service: &str) -> bool {
+        let (Some(cluster), Ok(service)) = (&self.cluster, service.parse()) else { return false };
+        cluster.is_stale() || cluster.of_service(&service).iter().any(|it| !it.is_own)
     }
 
     pub(crate) const fn is_in_cluster(&self) -> bool {
@@ -112,17 +128,20 @@ impl Observed {
         let mut without_result = HashMap::<(CheckKey, u64), Instant>::new();
         loop {
             let (mut survey, before) = (Survey::new(), std::mem::take(&mut without_result));
-            let mut stopwatch = Stopwatch::start();
+            let (mut found, is_complete) = (Notices::default(), *self.is_complete.borrow());
+            let (mut stopwatch, now) = (Stopwatch::start(), clock::now());
             for part in self.check_table.walk() {
                 for check in part {
                     let stats = check.slot.read_numbers();
-                    let mut is_overdue = false;
+                    let mut is_overdue = None;
                     if let Some(max_silence) = self.max_silence(&check, &stats) {
                         let key = (check.key(), stats.probes - stats.inconclusive);
                         let since = before.get(&key).copied().unwrap_or_else(Instant::now);
                         without_result.insert(key, since);
-                        is_overdue = since.elapsed() >= max_silence;
+                        is_overdue = Some(since.elapsed() >= max_silence);
                     }
+                    notices::add(&mut found, (&check, &stats), is_overdue, now);
+                    let is_overdue = is_overdue == Some(true);
                     if is_overdue || !matches!(stats.status, Status::Passing | Status::Unknown) {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
                     }
@@ -132,6 +151,11 @@ impl Observed {
             }
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));
+            }
+            let found = is_complete.then(|| Arc::new(found));
+            let found = self.check_table.hub().map_or(found, |hub| hub.notices.clone());
+            if *self.notices.borrow() != found {
+                self.notices.send_replace(found);
             }
             sleep(SURVEY_EVERY).await;
         }

@@ -15,6 +15,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+pub(crate) mod notices;
 mod presence;
 #[cfg(test)]
 mod tests;

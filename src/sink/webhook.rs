@@ -8,7 +8,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    path::Path,
+    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -22,10 +22,11 @@ mod change;
 #[cfg(test)]
 mod tests;
 
-use self::change::{Change, REMOVED, Subject};
+pub(super) use self::change::Change;
+use self::change::{REMOVED, Subject};
 use super::{
     Hook,
-    delivery::{self, Delivery, Receiver},
+    delivery::{Delivery, Receiver},
     observed::{Condition, Evidence, Observed, Snapshot},
 };
 use crate::{
@@ -95,15 +96,14 @@ enum Found {
 type Catalog = HashMap<ServiceName, HashMap<(ArcStr, ArcStr), Status>>;
 
 impl Poster {
-    /// Continues with the receiver's file in `folder`. `nth` tells apart webhooks with the same URL.
+    /// Continues with the receiver's `file`.
     pub(crate) async fn open(
-        (hook, nth): (&Hook, usize),
+        hook: &Hook,
         (name, metrics): (&str, &Metrics),
-        folder: &Path,
+        file: PathBuf,
         observed: Arc<Observed>,
         encode: Encode,
     ) -> Self {
-        let file = delivery::path(folder, "webhook", &hook.outbox_name(), nth);
         let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
         let posts = observed.cluster.as_ref().map(|cluster| cluster.posts()).unwrap_or_default();
         Self { observed, services: hook.config.services.clone(), encode, posts, delivery }

@@ -41,7 +41,7 @@ const FOLLOW_EVERY: Duration = Duration::from_secs(10);
 const SAMPLE_WAIT: Duration = Duration::from_secs(15);
 
 /// How the names of the receivers' files begin.
-const FILES: [&str; 3] = ["alerts.", "alertmanager-", "messages-"];
+const FILES: [&str; 4] = ["alerts.", "alertmanager-", "messages-", "receivers."];
 
 pub(super) struct Leadership {
     store: Store,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Description, Incident, Member,
     sample::{Failing, KEYS},
+    why::Why,
 };
 use crate::judge::{error_rate::Errors, service::Counts, workload::Evidence};
 use crate::model::{Reason, closed_set};
@@ -99,8 +100,11 @@ impl Member {
         let total = counts.in_service();
         let mut facts = components(service, failing);
         facts.extend(attributes(service, failing));
-        facts.push(failure(service, failing, total));
+        let why = Why::of(failing);
+        facts.push(failure(service, failing, total, why.as_ref()));
         let is_same = old.facts.iter().map(Fact::brief).eq(facts.iter().map(Fact::brief));
+        // Earlier releases have stored no `why`.
+        let is_same = is_same && old.why.is_some() == why.is_some();
         if !is_same || old.failing != failing.count || old.instances != failing.instances {
             let (instances, detail) = (failing.instances.clone(), failing.detail.clone());
             self.description = Description {
@@ -108,6 +112,7 @@ impl Member {
                 total,
                 instances,
                 detail,
+                why,
                 facts,
                 ..Description::default()
             };
@@ -131,6 +136,7 @@ impl Member {
                 failing,
                 total: counts.in_service(),
                 instances: evidence.pods.clone(),
+                why: Some(Why::of_verdict(cause)),
                 is_minor: !counts.pages(),
                 is_node,
                 facts: vec![Fact { kind: Kind::Kubernetes, text }],
@@ -147,6 +153,7 @@ impl Member {
             self.description = Description {
                 total,
                 detail: detail.to_string(),
+                why: Some(Why::of_errors(reason)),
                 errors: Some(*percent),
                 facts: vec![Fact { kind: Kind::Failure, text }],
                 ..Description::default()
@@ -188,10 +195,16 @@ fn attributes(service: &str, failing: &Failing) -> Vec<Fact> {
     KEYS.iter().enumerate().rev().filter_map(fact).collect()
 }
 
-fn failure(service: &str, failing: &Failing, total: usize) -> Fact {
+fn failure(service: &str, failing: &Failing, total: usize, why: Option<&Why>) -> Fact {
     let (who, ending) = share(failing.count, total, "instance");
-    let reason = with_reason(failing.reason);
-    Fact { kind: Kind::Failure, text: format!("{who} of {service} fail{ending}{reason}") }
+    let text = match (why, failing.instances.first()) {
+        (Some(Why::Predicate(predicate)), _) if total == 1 => format!("{service} {predicate}"),
+        (Some(Why::Predicate(predicate)), Some(instance)) => {
+            format!("{who} of {service} fail{ending}; {instance} {predicate}")
+        }
+        _ => format!("{who} of {service} fail{ending}{}", with_reason(failing.reason)),
+    };
+    Fact { kind: Kind::Failure, text }
 }
 
 /// The end of a sentence that says that something fails.
@@ -278,6 +291,12 @@ impl Incident {
         let failure = cause.iter().find(|it| it.kind == Kind::Failure);
         let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
         both.map(Fact::brief).collect::<Vec<_>>().join(". ")
+    }
+
+    /// The host, node or zone at which all its services have stopped responding, such as `host 10.0.0.7`.
+    pub(crate) fn silent_place(&self) -> Option<String> {
+        let (_, place) = self.place.as_ref()?.text.split_once(" services fail at ")?;
+        Some(place.rsplit_once("; ")?.0.replacen('=', " ", 1))
     }
 
     pub(super) fn place(&self) -> Option<Fact> {

@@ -359,7 +359,7 @@ impl History {
         if begins {
             member.since = since.max(member.ended.take().unwrap_or(since));
             (member.outlasted, member.description.failing) = (outlasted, 0);
-            member.description.errors = None;
+            (member.description.errors, member.description.why) = (None, None);
             member.description.facts.clear();
         }
         (member.dependency, member.delay) = (dependency.cloned(), delay);

@@ -52,6 +52,8 @@ pub(crate) struct Failure {
     pub(crate) last_failed: Option<Millis>,
     /// When it was last seen to be well, if that is known.
     pub(crate) last_passed: Option<Millis>,
+    /// For a heartbeat that is overdue, when the last one came, if that is known.
+    pub(crate) last_report: Option<Millis>,
     /// Whether its last result says nothing about the failure.
     pub(crate) is_undescribed: bool,
     /// Whether no probe has confirmed it since the daemon started.
@@ -124,7 +126,9 @@ pub(super) struct Failing {
     /// Whether any has responded, which shows that its host is up.
     pub(super) has_responded: bool,
     pub(super) instances: Vec<ArcStr>,
+    /// Those of the first.
     pub(super) detail: String,
+    pub(super) last_report: Option<Millis>,
     /// The reason and the attributes that all have.
     pub(super) reason: Option<Reason>,
     pub(super) common: Attributes,
@@ -346,6 +350,7 @@ impl Failing {
         if self.count == 0 {
             (self.first, self.reason, self.oldest_evidence) = ((since, stamp), reason, evidence);
             shorten(&detail).clone_into(&mut self.detail);
+            self.last_report = failure.last_report;
         }
         narrow(&mut self.common, &failure.attributes, self.count);
         self.count += 1;

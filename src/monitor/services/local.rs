@@ -164,6 +164,7 @@ fn failure(check: &Check) -> Option<Failure> {
     let probe = &check.definition.probe;
     Some(Failure {
         last_failed: stats.last_started.map(Timestamp::millis),
+        last_report: last_passed.filter(|_| stats.streak.failures() == 1),
         // A heartbeat has no reason but its output.
         reason: probe.pushed().is_none().then_some(reason),
         components: reported_components(probe.probe_type().as_str(), &detail),

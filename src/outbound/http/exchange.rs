@@ -46,7 +46,7 @@ impl Client {
         *request.uri_mut() = uri.map_err(|error| unsent(Error::transport(&error)))?;
         match timeout(call.timeout, self.attempt(request)).await {
             Ok(Ok(response)) if self.is_gateway_failure(response.status()) => {
-                let error = Error::refusal(response.status(), response.headers(), String::new());
+                let error = self.refusal(response.status(), response.headers(), String::new());
                 Err(Unanswered { error, is_sent: true })
             }
             Ok(Ok(response)) => Ok(response),

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
-use http::{HeaderMap, header};
+use http::HeaderMap;
 use tokio::time::sleep;
 
 use super::{Error, breaker::Breaker};
 use crate::model::clock;
+
+const RETRY_AFTER: &str = "retry-after";
 
 /// Two retries, after 0.2 to 0.4 s and after 0.8 to 1.6 s.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
@@ -37,10 +39,22 @@ where
     }
 }
 
-/// The pause that a response asks for, in seconds or until a date (RFC 9110, 10.2.3).
-pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
-    let until_date =
-        || Some(super::parse_date(text)?.since(super::date(headers).unwrap_or_else(clock::now)));
-    text.parse().ok().map(Duration::from_secs).or_else(until_date)
+/// The pause that the response to a request for `path` asks for, in seconds or until a date (RFC 9110, 10.2.3).
+pub(super) fn retry_after(path: &str, headers: &HeaderMap) -> Option<Duration> {
+    let text = |name| Some(headers.get(name)?.to_str().ok()?.trim());
+    let seconds = |name| Duration::try_from_secs_f64(text(name)?.parse().ok()?).ok();
+    let until_date = || {
+        let date = super::parse_date(text(RETRY_AFTER)?)?;
+        Some(date.since(super::date(headers).unwrap_or_else(clock::now)))
+    };
+    // Before version 8 of its API, which its webhook URLs still use, Discord counts in milliseconds. Its own header is
+    // always in seconds, and so is an answer of the CDN in front of it, which has neither that nor `Via`.
+    let old_paths = ["/api/webhooks/", "/api/v6/webhooks/", "/api/v7/webhooks/"];
+    let reset = seconds("x-ratelimit-reset-after");
+    let is_discord = old_paths.iter().any(|it| path.starts_with(it))
+        && (reset.is_some() || text("via").is_some_and(|it| it.contains("google")));
+    match seconds(RETRY_AFTER) {
+        Some(asked) if is_discord => Some(asked / 1000).max(reset),
+        asked => asked.or_else(until_date),
+    }
 }

@@ -80,12 +80,31 @@ async fn five_failures_open_the_circuit_and_one_success_closes_it() {
 fn retry_after_is_seconds_or_a_date() {
     let read = |text| {
         let value = HeaderValue::from_static(text);
-        retry::retry_after(&HeaderMap::from_iter([(header::RETRY_AFTER, value)]))
+        retry::retry_after("/", &HeaderMap::from_iter([(header::RETRY_AFTER, value)]))
     };
     assert_eq!(read("7"), Some(Duration::from_secs(7)));
     assert_eq!(read("Sun, 06 Nov 1994 08:49:37 GMT"), Some(Duration::ZERO));
     assert!(read("Fri, 31 Dec 2100 23:59:59 GMT").unwrap() > Duration::from_secs(86_400));
-    assert_eq!(read("soon"), None);
+    assert_eq!(read("1.5"), Some(Duration::from_millis(1500)));
+    assert_eq!([read("soon"), read("-1"), read("NaN"), read("inf")], [None; 4]);
+}
+
+#[test]
+fn discord_counts_in_milliseconds_where_its_url_has_no_new_version() {
+    let (reset, via) = (("x-ratelimit-reset-after", "0.75"), ("via", "1.1 google"));
+    for (path, asked, other, expected) in [
+        ("/api/webhooks/1/x", "1500", reset, 1500),
+        ("/api/webhooks/1/x/slack", "1500", via, 1500),
+        ("/api/webhooks/1/x", "1", reset, 750),
+        ("/api/webhooks/1/x", "60", ("server", "cloudflare"), 60_000),
+        ("/api/v10/webhooks/1/x", "2", reset, 2000),
+        ("/services/T/B/x", "30", via, 30_000),
+    ] {
+        let header = |(name, value): (&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
+        let headers = [("retry-after", asked), other].into_iter().map(header).collect();
+        let pause = retry::retry_after(path, &headers);
+        assert_eq!(pause, Some(Duration::from_millis(expected)), "{path} {asked}");
+    }
 }
 
 #[test]

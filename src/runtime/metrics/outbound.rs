@@ -100,6 +100,11 @@ impl Outbound {
         }
     }
 
+    /// For a receiver that is gone, and has no other series.
+    pub(crate) fn count_dropped(&self, receiver: &str, count: usize) {
+        self.dropped.with_label_values(&[receiver]).inc_by(count as u64);
+    }
+
     pub(crate) fn notifications(&self, receiver: &str) -> Notifications {
         let labels = &[receiver];
         Notifications {

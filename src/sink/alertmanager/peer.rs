@@ -51,7 +51,7 @@ impl Peer {
     ) -> Self {
         // The name is another if the same URL is listed twice.
         let url = format!("{} {}", client.url(), client.name());
-        let file = delivery::path(folder, "alertmanager", &url, 0);
+        let file = folder.join(delivery::file_name("alertmanager", &url, 0));
         let delivery =
             Delivery::open(client.name(), file, metrics.notifications(client.name())).await;
         Self {

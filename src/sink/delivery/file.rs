@@ -1,11 +1,12 @@
 //! An outbox on disk: one JSON file in the data directory for each receiver.
 
 use std::{
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use tokio::time::Instant;
 
 use super::{Notification, Outbox};
@@ -23,9 +24,35 @@ pub(super) struct Saved<N> {
     waiting: Vec<Arc<N>>,
 }
 
+/// How many notifications of a file wait, and how many subjects its receiver takes to be open.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::sink) struct Backlog {
+    pub(in crate::sink) waiting: usize,
+    pub(in crate::sink) open: usize,
+}
+
 /// The file of the receiver with this URL, which may be secret. `nth` tells equal URLs apart.
-pub(in crate::sink) fn path(folder: &Path, kind: &str, url: &str, nth: usize) -> PathBuf {
-    folder.join(format!("{kind}-{:016x}.json", hash::check(url, &nth.to_string())))
+pub(in crate::sink) fn file_name(kind: &str, url: &str, nth: usize) -> String {
+    format!("{kind}-{:016x}.json", hash::check(url, &nth.to_string()))
+}
+
+impl Backlog {
+    /// Blocks.
+    pub(in crate::sink) fn of(path: &Path) -> Self {
+        let count =
+            |it: Saved<IgnoredAny>| Ok(Self { waiting: it.waiting.len(), open: it.settled.len() });
+        StateFile::new(path.to_owned(), VERSION).load(count).unwrap_or_default()
+    }
+}
+
+/// Moves an outbox to a receiver's new address. Returns how many notifications wait. Blocks.
+pub(in crate::sink) fn hand_over<N: Notification>(from: &Path, to: PathBuf) -> io::Result<usize> {
+    let saved = StateFile::new(from.to_owned(), VERSION).load(Ok);
+    let Some(Saved::<N> { serial, settled, waiting }) = saved else { return Ok(0) };
+    let settled = settled.iter().filter_map(|it| it.for_new_address().map(Arc::new)).collect();
+    let count = waiting.len();
+    StateFile::new(to, VERSION).save(Saved { serial, settled, waiting })?;
+    fs::remove_file(from).map(|()| count)
 }
 
 impl<N: Notification> Saved<N> {

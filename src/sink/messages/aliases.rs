@@ -6,7 +6,7 @@
 //! A key that matches no incident of the new leader is an *orphan*, and is ended when its services recover.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
     time::Duration,
 };
@@ -18,7 +18,10 @@ use super::{
     message::{Event, Message},
     view::FailureKey,
 };
-use crate::judge::incident::{History, Incident};
+use crate::{
+    judge::incident::{History, Incident},
+    monitor::notices::Topic,
+};
 
 /// For how long the keys of a former leader can become aliases: a first message may still be waiting
 /// to settle. Orphans are ended only after that.
@@ -31,6 +34,9 @@ pub(super) struct OpenKeys {
     /// The keys that the receiver takes to be open, each with its [`Message::fallback_end`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     open: BTreeMap<String, Arc<Message>>,
+    /// The notices that the leader has told of.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) notices: BTreeSet<Topic>,
 }
 
 #[derive(Debug, Default)]
@@ -167,11 +173,11 @@ impl Aliases {
     }
 
     /// What this daemon proclaims while it leads.
-    pub(super) fn open_keys(&self) -> OpenKeys {
+    pub(super) fn open_keys(&self, notices: BTreeSet<Topic>) -> OpenKeys {
         let own = self.all.values().filter(|alias| alias.is_open());
         let own = own.map(|it| (it.key.clone(), Arc::new(it.last.fallback_end(&it.key))));
         let orphans = self.orphans().map(|(key, end)| (key.clone(), Arc::clone(end)));
-        OpenKeys { open: own.chain(orphans).collect() }
+        OpenKeys { open: own.chain(orphans).collect(), notices }
     }
 }
 

@@ -5,17 +5,21 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use url::Url;
 
 use super::{
-    Template,
+    Template, Urgency,
     message::{Event, Message, Severity},
 };
 
-/// Most bytes of a title, of one line, and of all lines. Slack's header and section, which take 150 and
+/// Most bytes of a title, of one line, and of all lines. Discord's title and Slack's section, which take 256 and
 /// 3,000 characters, are the smallest.
-const MAX_TITLE: usize = 150;
+const MAX_TITLE: usize = 250;
 const MAX_LINE: usize = 400;
 const MAX_TEXT: usize = 2800;
+
+/// Most bytes of Slack's header.
+const MAX_HEADER: usize = 150;
 
 /// A longer link is left out.
 const MAX_LINK: usize = 500;
@@ -51,12 +55,19 @@ impl Format {
         message.event != Event::Merged || self.keeps_state()
     }
 
-    pub(super) fn render(&self, message: &Message) -> String {
+    /// The body without what a receiver may refuse although it is not essential; `None` for a template.
+    pub(super) fn render_without_extras(&self, message: &Message) -> Option<String> {
+        let plain = Message { link: None, ..message.clone() };
+        (!matches!(self, Self::Template(_))).then(|| self.render(&plain, &Urgency::default()))
+    }
+
+    pub(super) fn render(&self, message: &Message, urgency: &Urgency) -> String {
+        let mention = urgency.mention(message);
         let body = match self {
-            Self::Slack => slack(message),
-            Self::Teams => teams(message),
-            Self::Discord => discord(message),
-            Self::Ntfy { topic } => ntfy(message, topic),
+            Self::Slack => slack(message, mention),
+            Self::Teams => teams(message, mention),
+            Self::Discord => discord(message, mention),
+            Self::Ntfy { topic } => ntfy(message, topic, urgency.priority(message)),
             Self::PagerDuty { routing_key } => pager_duty(message, routing_key),
             Self::Template(template) => return template.render(message),
         };
@@ -80,8 +91,17 @@ impl Message {
 
     /// As many lines as fit, each as `escape` writes its characters.
     pub(super) fn text(&self, escape: Escape) -> String {
-        let mut text = String::new();
-        for line in self.lines().iter().map(|line| fit(line, MAX_LINE, escape)) {
+        self.text_below("", escape)
+    }
+
+    /// The same, beginning with the rest of the title if the `heading` is cut.
+    fn text_below(&self, heading: &str, escape: Escape) -> String {
+        let (mut text, title) = (String::new(), fit(&self.title, usize::MAX, escape));
+        let shown = heading.strip_suffix('…').filter(|_| heading != title);
+        let rest =
+            shown.and_then(|it| title.strip_prefix(it)).filter(|it| it.len() <= 2 * MAX_LINE);
+        let lines = self.lines().into_iter().map(|line| fit(&line, MAX_LINE, escape));
+        for line in rest.map(|it| format!("…{it}")).into_iter().chain(lines) {
             if text.len() + line.len() + "\n…".len() > MAX_TEXT {
                 return text + "…";
             }
@@ -114,7 +134,7 @@ fn fit(text: &str, most: usize, escape: Escape) -> String {
     whole
 }
 
-fn slack(message: &Message) -> Value {
+fn slack(message: &Message, mention: Option<&str>) -> Value {
     let escape: Escape = |character| match character {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
@@ -127,15 +147,15 @@ fn slack(message: &Message) -> Value {
         Tone::Middling => '🟡',
         Tone::Good => '🟢',
     };
-    let header = fit(&format!("{sign} {}", message.title), MAX_TITLE, escape);
-    let mut blocks = vec![json!({ "type": "header", "text": plain(&header) })];
-    let text = Some(message.text(escape)).filter(|text| !text.is_empty());
+    let heading = fit(&message.title, MAX_HEADER - sign.len_utf8() - " ".len(), escape);
+    let mut blocks = vec![json!({ "type": "header", "text": plain(&format!("{sign} {heading}")) })];
+    let text = Some(message.text_below(&heading, escape)).filter(|text| !text.is_empty());
     blocks.extend(text.map(|text| json!({ "type": "section", "text": plain(&text) })));
+    let markup = |text| json!({ "type": "mrkdwn", "text": text, "verbatim": true });
+    blocks.extend(mention.map(|it| json!({ "type": "section", "text": markup(it.to_owned()) })));
     let mut footer = vec![plain(&fit(&message.footer(), MAX_LINE, escape))];
-    footer.extend(message.short_link().map(|link| {
-        let text = format!("<{}|Details>", fit(link, usize::MAX, escape));
-        json!({ "type": "mrkdwn", "text": text, "verbatim": true })
-    }));
+    let link = message.short_link().map(|link| fit(link, usize::MAX, escape));
+    footer.extend(link.map(|link| markup(format!("<{link}|Details>"))));
     blocks.push(json!({ "type": "context", "elements": footer }));
     // `text` is what a phone shows.
     json!({
@@ -148,7 +168,7 @@ fn slack(message: &Message) -> Value {
 }
 
 /// An Adaptive Card, as Workflows takes it. Unlike a `TextBlock`, a `TextRun` knows no Markdown.
-fn teams(message: &Message) -> Value {
+fn teams(message: &Message, mention: Option<&str>) -> Value {
     let block = |run: Value| json!({ "type": "RichTextBlock", "inlines": [run] });
     let color = match message.tone() {
         Tone::Bad => "attention",
@@ -159,14 +179,18 @@ fn teams(message: &Message) -> Value {
     let mut body = vec![block(json!({
         "type": "TextRun", "text": title, "size": "large", "weight": "bolder", "color": color,
     }))];
-    let text = message.text(PLAIN);
+    let text = message.text_below(&title, PLAIN);
     body.extend(text.lines().map(|line| block(json!({ "type": "TextRun", "text": line }))));
+    let (people, tag) =
+        (mention.unwrap_or_default().split_whitespace(), |id| format!("<at>{id}</at>"));
+    let tags = people.clone().map(tag).collect::<Vec<_>>().join(" ");
+    body.extend(mention.map(|_| json!({ "type": "TextBlock", "text": tags, "wrap": true })));
     let footer = fit(&message.footer(), MAX_LINE, PLAIN);
     body.push(block(
         json!({ "type": "TextRun", "text": footer, "size": "small", "isSubtle": true }),
     ));
     let action = |url| json!({ "type": "Action.OpenUrl", "title": "Details", "url": url });
-    json!({
+    let mut card = json!({
         "type": "message",
         "summary": title,
         "attachments": [{
@@ -179,42 +203,65 @@ fn teams(message: &Message) -> Value {
                 "actions": Vec::from_iter(message.short_link().map(action)),
             },
         }],
-    })
+    });
+    if mention.is_some() {
+        let entity = |id| json!({ "type": "mention", "text": tag(id), "mentioned": { "id": id, "name": id } });
+        let entities: Vec<_> = people.map(entity).collect();
+        card["attachments"][0]["content"]["msteams"] = json!({ "entities": entities });
+    }
+    card
 }
 
-fn discord(message: &Message) -> Value {
+fn discord(message: &Message, mention: Option<&str>) -> Value {
     let color = match message.tone() {
         Tone::Bad => 0xd7_3a_49,
         Tone::Middling => 0xdb_ab_09,
         Tone::Good => 0x28_a7_45,
     };
+    // A title has Markdown, though no links.
+    let escape: Escape = |character| (character == '`').then_some("'");
+    let title = fit(&message.title, MAX_TITLE, escape);
     let mut embed = json!({
-        "title": fit(&message.title, MAX_TITLE, PLAIN),
+        "title": title,
         "color": color,
         "footer": { "text": fit(&message.footer(), MAX_LINE, PLAIN) },
     });
-    let text = message.text(|character| (character == '`').then_some("'"));
+    let text = message.text_below(&title, escape);
     if !text.is_empty() {
         embed["description"] = format!("```\n{text}\n```").into();
     }
-    if let Some(link) = message.short_link() {
-        embed["url"] = link.into();
+    // Discord refuses a link to a host without a dot.
+    let has_dot = |link: &str| {
+        Url::parse(link).is_ok_and(|it| it.host_str().is_some_and(|it| it.contains('.')))
+    };
+    match message.short_link() {
+        Some(link) if has_dot(link) => embed["url"] = link.into(),
+        Some(link) => embed["fields"] = json!([{ "name": "Details", "value": link }]),
+        None => {}
     }
-    json!({ "embeds": [embed], "allowed_mentions": { "parse": [] } })
+    let mut body = json!({ "embeds": [embed], "allowed_mentions": { "parse": [] } });
+    // Only `content` can mention anybody, and it has nothing from a target.
+    if let Some(mention) = mention {
+        body["content"] = mention.into();
+        body["allowed_mentions"]["parse"] = json!(["users", "roles", "everyone"]);
+    }
+    body
 }
 
-fn ntfy(message: &Message, topic: &str) -> Value {
-    let (priority, tag) = match message.tone() {
+fn ntfy(message: &Message, topic: &str, priority: Option<u8>) -> Value {
+    let (usual, tag) = match message.tone() {
         Tone::Bad => (4, "red_circle"),
         Tone::Middling => (3, "yellow_circle"),
         Tone::Good => (2, "green_circle"),
     };
-    let text = format!("{}\n{}", message.text(PLAIN), fit(&message.footer(), MAX_LINE, PLAIN));
+    let (title, footer) =
+        (fit(&message.title, MAX_TITLE, PLAIN), fit(&message.footer(), MAX_LINE, PLAIN));
+    let text = format!("{}\n{footer}", message.text_below(&title, PLAIN));
     let mut body = json!({
         "topic": topic,
-        "title": fit(&message.title, MAX_TITLE, PLAIN),
+        "title": title,
         "message": text.trim_start(),
-        "priority": priority,
+        "priority": priority.unwrap_or(usual),
         "tags": [tag],
     });
     if let Some(link) = message.short_link() {
@@ -229,10 +276,6 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
     if message.event.is_last() {
         return json!({ "routing_key": routing_key, "dedup_key": key, "event_action": "resolve" });
     }
-    let summary = match message.cause.first() {
-        Some(cause) => format!("{}: {cause}", message.title),
-        None => message.title.clone(),
-    };
     let link = |href| json!({ "href": href, "text": "Details" });
     json!({
         "routing_key": routing_key,
@@ -241,7 +284,7 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         "client": "rollcall",
         "links": Vec::from_iter(message.short_link().map(link)),
         "payload": {
-            "summary": fit(&summary, MAX_SUMMARY, PLAIN),
+            "summary": fit(&message.title, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),
             "severity": if message.is_test { json!("info") } else { json!(message.severity) },
             "timestamp": message.began,

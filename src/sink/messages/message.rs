@@ -1,39 +1,31 @@
-//! A message about an incident, in words and as data. Its fields are those of templates and of the
-//! outbox's file: a new one needs a default.
+//! A message about an incident or a notice. Its fields are those of templates and of the outbox's file: a new one
+//! needs a default.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashSet},
-    fmt,
-    sync::Arc,
-    time::Duration,
-};
+use std::{cmp::Reverse, collections::HashSet, fmt, sync::Arc};
 
 use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::view::{FailureKey, View};
+use super::{
+    view::{FailureKey, View},
+    wording::{self, headline, inert},
+};
 use crate::{
-    judge::incident::{FailingServices, Incident, Member, Millis, Step, list},
-    judge::service::{Condition, Verdict},
-    model::{
-        clock::{self, Timestamp},
-        duration::Period,
+    judge::{
+        incident::{FailingServices, Incident, Member, Millis, why::Why},
+        service::Verdict,
     },
-    runtime::printable,
+    model::clock::{self, Timestamp},
+    monitor::notices::Topic,
     sink::delivery::Notification,
 };
 
-/// Most services that a message describes, and most services or instances that one phrase names.
-const MAX_SERVICES: usize = 10;
-const MAX_NAMED: usize = 3;
+/// Most services that a message describes.
+pub(super) const MAX_SERVICES: usize = 10;
 
 /// Most troubles by which another daemon recognises an incident.
 const MAX_TROUBLES: usize = 16;
-
-/// Most characters of a name in a title.
-const MAX_NAME: usize = 64;
 
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
@@ -52,10 +44,22 @@ pub(super) enum Event {
     Opened,
     /// It is more severe, concerns further services, or has another cause.
     Updated,
+    /// It is still critical, and nobody has acknowledged it.
+    Reminder,
     Improved,
     Ended,
     /// It goes on as a part of another incident that was told.
     Merged,
+}
+
+/// What a message is about.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Kind {
+    #[default]
+    Incident,
+    Certificate,
+    NoResult,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,10 +67,15 @@ pub(crate) struct Message {
     /// The same in all messages about one incident, whose own id may change by a merger.
     pub(super) key: String,
     pub(super) incident: String,
+    #[serde(default)]
+    pub(super) kind: Kind,
     pub(super) event: Event,
     pub(super) severity: Severity,
     pub(super) title: String,
     pub(super) cause: Vec<String>,
+    /// What stands below the title. Release 0.2.0 has not stored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lines: Option<Vec<String>>,
     pub(super) services: Vec<Service>,
     pub(super) more_services: usize,
     pub(super) began: String,
@@ -82,22 +91,24 @@ pub(crate) struct Message {
     pub(super) memory: Memory,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Service {
-    name: ArcStr,
-    failing: usize,
-    total: usize,
+    pub(super) name: ArcStr,
+    pub(super) failing: usize,
+    pub(super) total: usize,
     /// The percentage of intermittent errors, if it pages for them.
     #[serde(default)]
-    error_percent: Option<u8>,
-    follows: Option<ArcStr>,
-    instances: Vec<ArcStr>,
-    detail: String,
-    /// Only needed for the order and the title, while the message is written.
+    pub(super) error_percent: Option<u8>,
+    pub(super) follows: Option<ArcStr>,
+    pub(super) instances: Vec<ArcStr>,
+    pub(super) detail: String,
+    /// Only needed for the order and the words, while the message is written.
     #[serde(skip)]
-    verdict: Verdict,
+    pub(super) verdict: Verdict,
     #[serde(skip)]
-    is_node: bool,
+    pub(super) why: Option<Why>,
+    #[serde(skip)]
+    pub(super) is_node: bool,
 }
 
 /// What decides whether a further message is news.
@@ -118,6 +129,12 @@ pub(super) struct Memory {
     /// The key under which another daemon has told of its incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) alias: Option<String>,
+    /// What its notice is about; `None` for an incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) topic: Option<Topic>,
+    /// Whether it has gone to an address that the receiver no longer has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_untold: bool,
 }
 
 impl Event {
@@ -130,27 +147,40 @@ impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
         let View { incident, audience, now, .. } = *view;
         let (services, ended) = (services(incident, view.standings), incident.last_end());
-        let lasted = u64::try_from(ended.unwrap_or(now) - incident.began).unwrap_or(0);
-        let duration = Period::from(Duration::from_secs(lasted.div_ceil(1000))).to_string();
-        let unrecovered = if ended.is_some() { unrecovered(view) } else { Vec::new() };
+        let duration = wording::lasted(ended.unwrap_or(now) - incident.began);
+        let unrecovered = if ended.is_some() { wording::unrecovered(view) } else { Vec::new() };
         let is_resolved = ended.is_some() && unrecovered.is_empty();
         let prefix = match event {
             Event::Opened | Event::Merged => String::new(),
             Event::Updated => "Update: ".to_owned(),
+            Event::Reminder => format!("Reminder after {duration}: "),
             Event::Ended if is_resolved => format!("Resolved after {duration}: "),
             Event::Ended if ended.is_some() => {
                 format!("Closed after {duration} without full recovery: ")
             }
             Event::Improved | Event::Ended => format!("Improved after {duration}: "),
         };
-        let place =
-            if audience.is_partial { format!(" on {}", audience.node) } else { String::new() };
-        let facts = incident.cause().into_iter().map(|fact| fact.text);
-        let cause: Vec<_> = match event {
-            Event::Opened | Event::Updated => facts.collect(),
-            Event::Ended if ended.is_some() => facts.take(1).chain(unrecovered).collect(),
-            // The evidence is that of the worst moment.
-            Event::Improved | Event::Ended | Event::Merged => Vec::new(),
+        let more_services = services.len().saturating_sub(MAX_SERVICES) + incident.omitted;
+        let (place, facts) = (audience.place(), incident.cause());
+        let texts = facts.iter().map(|fact| fact.text.clone());
+        let short = || headline(&services, ended.is_some(), incident.is_widespread) + &place;
+        let (title, cause, lines): (_, Vec<_>, _) = match event {
+            Event::Opened | Event::Updated | Event::Reminder => {
+                let title = wording::title(incident, &services, &place);
+                let mut lines = wording::statements(&facts, &services, &title);
+                lines.extend(wording::evidence(&services, more_services, &title));
+                (title, texts.collect(), lines)
+            }
+            Event::Ended if ended.is_some() => (
+                short(),
+                texts.take(1).chain(unrecovered).collect(),
+                wording::epilogue(view, &services),
+            ),
+            // The cause is that of the worst moment.
+            Event::Improved => {
+                (short(), Vec::new(), wording::evidence(&services, more_services, &short()))
+            }
+            Event::Ended | Event::Merged => (short(), Vec::new(), Vec::new()),
         };
         let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
         let independent = services.partition_point(|it| it.follows.is_none());
@@ -158,14 +188,13 @@ impl Message {
         Self {
             key: key.to_owned(),
             incident: incident.id.clone(),
+            kind: Kind::Incident,
             event,
             severity,
-            title: inert(&format!(
-                "{prefix}{}{place}",
-                headline(&services, ended.is_some(), incident.is_widespread)
-            )),
+            title: inert(&format!("{prefix}{title}")),
             cause: cause.iter().map(|text| inert(text)).collect(),
-            more_services: services.len().saturating_sub(MAX_SERVICES) + incident.omitted,
+            lines: Some(lines.iter().map(|text| inert(text)).collect()),
+            more_services,
             services: services.into_iter().take(MAX_SERVICES).map(Service::into_inert).collect(),
             began: whole_seconds(incident.began),
             duration,
@@ -187,6 +216,15 @@ impl Message {
         }
     }
 
+    pub(super) const fn topic(&self) -> Option<&Topic> {
+        self.memory.topic.as_ref()
+    }
+
+    /// Whether somebody should look at it at once.
+    pub(super) fn is_urgent(&self) -> bool {
+        (self.severity == Severity::Critical || self.is_test) && !self.event.is_last()
+    }
+
     /// The key under which the receiver knows its incident.
     pub(super) fn receivers_key(&self) -> &str {
         self.memory.alias.as_deref().unwrap_or(&self.key)
@@ -198,7 +236,7 @@ impl Message {
             if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
         let title =
             inert(&format!("{how}: {}", headline(&self.services, true, self.memory.is_widespread)));
-        Self { event, title, cause: Vec::new(), is_unresolved: true, ..self.clone() }
+        Self { event, title, cause: Vec::new(), lines: None, is_unresolved: true, ..self.clone() }
     }
 
     /// A short end under `key`, for a daemon that takes over and does not know the incident.
@@ -220,9 +258,11 @@ impl Message {
         let opened = Self {
             key: format!("test-{now}"),
             incident: "test".to_owned(),
+            kind: Kind::Incident,
             event: Event::Opened,
             severity: Severity::Warning,
             title: "Test: this is how rollcall says that example is down".to_owned(),
+            lines: None,
             cause: vec![
                 "the only instance of example reports \"db\": DOWN (only a test)".to_owned(),
             ],
@@ -230,12 +270,9 @@ impl Message {
                 name,
                 failing: 1,
                 total: 1,
-                error_percent: None,
-                follows: None,
                 instances: vec!["example-1".into()],
                 detail: "status 503".to_owned(),
-                verdict: Verdict::default(),
-                is_node: false,
+                ..Service::default()
             }],
             more_services: 0,
             began: whole_seconds(now),
@@ -251,33 +288,34 @@ impl Message {
         [opened, ended]
     }
 
-    /// What stands below the title: the cause, then what the probes of each service found.
+    /// What stands below the title.
     pub(super) fn lines(&self) -> Vec<String> {
-        let mut lines = self.cause.clone();
-        if self.event.is_last() {
-            return lines;
-        }
-        lines.extend(self.services.iter().map(|service| {
-            let Service { name, failing, instances, detail, .. } = service;
-            let named = &instances[..instances.len().min(MAX_NAMED).min(*failing)];
-            let who = match failing - named.len() {
-                _ if named.is_empty() => name.to_string(),
-                0 => list(named, MAX_NAMED),
-                more => format!("{} and {more} more", named.join(", ")),
-            };
-            let who = if who == *name { who } else { format!("{name} ({who})") };
-            if detail.is_empty() { inert(&who) } else { format!("{}: {detail}", inert(&who)) }
-        }));
-        lines.extend((self.more_services > 0).then(|| format!("and {} more", self.more_services)));
-        lines
+        self.lines.clone().unwrap_or_else(|| {
+            let evidence = wording::evidence(&self.services, self.more_services, &self.title);
+            let evidence = evidence.into_iter().filter(|_| !self.event.is_last());
+            self.cause.iter().cloned().chain(evidence).collect()
+        })
     }
 
     pub(super) fn footer(&self) -> String {
-        inert(&format!("Began {} · incident {} · seen by {}", self.began, self.incident, self.node))
+        let Self { began, incident, node, .. } = self;
+        inert(&match (self.kind, self.event) {
+            (Kind::Incident, Event::Reminder) => {
+                format!(
+                    "Began {began} · seen by {node} · to stop reminders: rollcall ack {incident}"
+                )
+            }
+            (Kind::Incident, _) => format!("Began {began} · incident {incident} · seen by {node}"),
+            (Kind::Certificate | Kind::NoResult, _) => format!("Seen by {node}"),
+        })
     }
 }
 
 impl Service {
+    pub(super) fn named(name: &ArcStr) -> Self {
+        Self { name: name.clone(), ..Self::default() }
+    }
+
     fn into_inert(self) -> Self {
         Self { detail: inert(&self.detail), ..self }
     }
@@ -313,6 +351,7 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
             instances,
             detail: worst.detail.clone(),
             verdict: counts.verdict(),
+            why: worst.why.clone(),
             is_node: worst.is_node,
         }
     };
@@ -323,89 +362,6 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
         (it.follows.is_some(), !it.is_node, !it.verdict.pages, Reverse(it.failing))
     });
     all
-}
-
-/// Such as `redis is down, and with it api and web`.
-fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
-    let leading = match services.partition_point(|it| it.is_node) {
-        1 if !is_widespread => 1,
-        nodes @ 2.. => return lost_nodes(nodes, &services[nodes..], is_past),
-        _ => services.partition_point(|it| it.follows.is_none()),
-    };
-    let (independent, dependent) = services.split_at(leading);
-    let short = |name: &str| match name.char_indices().nth(MAX_NAME) {
-        Some((end, _)) => format!("{}…", &name[..end]).into(),
-        None => ArcStr::from(name),
-    };
-    let names = |some: &[Service]| {
-        list(&some.iter().map(|it| short(&it.name)).collect::<Vec<_>>(), MAX_NAMED)
-    };
-    let failing: usize = services.iter().map(|it| it.failing).sum();
-    let is_partial = services.iter().any(|it| it.verdict.condition != Condition::Down);
-    let fail = |count: usize| match count {
-        _ if is_past => "failed",
-        1 => "fails",
-        _ => "fail",
-    };
-    let own = match independent {
-        [only] if only.verdict.condition == Condition::Down => {
-            format!("{} {} down", names(independent), if is_past { "was" } else { "is" })
-        }
-        [Service { error_percent: Some(percent), .. }] => {
-            format!("about {percent} % of the requests to {} {}", names(independent), fail(2))
-        }
-        [Service { total: 1, .. }] => format!("{} {}", names(independent), fail(1)),
-        [Service { failing, total, .. }] => {
-            format!("{failing} of {total} instances of {} {}", names(independent), fail(*failing))
-        }
-        _ => {
-            let count = services.len();
-            let all =
-                if count <= MAX_NAMED { names(services) } else { format!("{count} services") };
-            let part = match is_partial {
-                true if services.iter().any(|it| it.error_percent.is_some()) => {
-                    "requests to ".to_owned()
-                }
-                true => format!("{failing} instances of "),
-                false => String::new(),
-            };
-            return format!("{part}{all} {}", fail(count));
-        }
-    };
-    if dependent.is_empty() { own } else { format!("{own}, and with it {}", names(dependent)) }
-}
-
-/// Such as `100 nodes are lost, and 12 services are down`.
-fn lost_nodes(nodes: usize, others: &[Service], is_past: bool) -> String {
-    let (is, are) = if is_past { ("was", "were") } else { ("is", "are") };
-    let down = match others.iter().filter(|it| it.verdict.pages).count() {
-        0 => String::new(),
-        1 => format!(", and 1 service {is} down"),
-        count => format!(", and {count} services {are} down"),
-    };
-    format!("{nodes} nodes {are} lost{down}")
-}
-
-/// Says which services of an incident that has ended are not well.
-fn unrecovered(view: &View<'_>) -> Vec<String> {
-    let mut found = BTreeMap::<&str, Vec<ArcStr>>::new();
-    for name in view.incident.services.keys() {
-        let how = match view.last_step(name) {
-            _ if view.standings.contains_key(name) => "still failing, in another incident",
-            Some(Step::Moved) => "went on failing, in another incident",
-            Some(Step::Removed) => "not recovered, but removed or in maintenance",
-            Some(Step::Failed | Step::Recovered) | None => continue,
-        };
-        found.entry(how).or_default().push(name.clone());
-    }
-    found.iter().map(|(how, names)| format!("{how}: {}", list(names, MAX_NAMED))).collect()
-}
-
-/// A text of somebody else's on one line. A zero-width space keeps `@here` and `<!channel>` from
-/// mentioning anybody, in whichever chat a template is for.
-fn inert(text: &str) -> String {
-    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    printable::line(&words).replace('@', "@\u{200b}").replace('<', "<\u{200b}")
 }
 
 /// Such as `2026-11-20T14:00:03Z`.
@@ -443,6 +399,11 @@ impl Notification for Message {
 
     fn summary(self: &Arc<Self>) -> Arc<Self> {
         Arc::clone(self)
+    }
+
+    /// Its end is still sent, in case the same people are behind the new address.
+    fn for_new_address(&self) -> Option<Self> {
+        Some(Self { memory: Memory { is_untold: true, ..self.memory.clone() }, ..self.clone() })
     }
 }
 

@@ -53,7 +53,7 @@ impl Plan {
     /// Continues after these messages.
     pub(super) fn new(told: impl Iterator<Item = Arc<Message>>, now: Millis) -> Self {
         let mut plan = Self::default();
-        told.for_each(|message| plan.note(message, now));
+        told.filter(|it| it.topic().is_none()).for_each(|message| plan.note(message, now));
         plan
     }
 
@@ -98,11 +98,11 @@ impl Plan {
             // Without etcd, what other daemons have found may be all that is left of it.
             let is_blind = present.is_stale && !gravest.last.memory.is_alone;
             let is_bad_news = |message: &Message| message.event == Event::Updated;
-            due.extend(
-                gravest
-                    .follow_up(&view, &present.unsteady)
-                    .filter(|it| !is_blind || is_bad_news(it)),
-            );
+            // Just after a start, an acknowledgement or a recovery may not be known yet.
+            let may_remind = !present.is_starting && present.acknowledgement_of(incident).is_none();
+            let next = gravest.follow_up(&view, &present.unsteady);
+            let next = next.or_else(|| may_remind.then(|| gravest.reminder(&view))?);
+            due.extend(next.filter(|it| !is_blind || is_bad_news(it)));
             self.told.insert(gravest.last.key.clone(), gravest);
         }
         // An incident that was not saved before a kill is found again, under the same id.
@@ -147,14 +147,22 @@ impl Plan {
 }
 
 impl Told {
+    fn message(&self, view: &View<'_>, event: Event, severity: Severity) -> Message {
+        let mut message = Message::new(view, &self.last.key, event, severity);
+        message.memory.is_relapse = self.last.memory.is_relapse;
+        message.memory.is_alone = self.last.memory.is_alone;
+        message
+    }
+
+    fn reminder(&self, view: &View<'_>) -> Option<Message> {
+        let pause = Millis::try_from(view.audience.remind_every?.as_millis()).ok()?;
+        let is_due =
+            has_passed(self.last.memory.at, pause, view.now) && view.alarm()? == Severity::Critical;
+        is_due.then(|| self.message(view, Event::Reminder, Severity::Critical))
+    }
+
     fn follow_up(&mut self, view: &View<'_>, unsteady: &Unsteady) -> Option<Message> {
         let (last, now) = (Arc::clone(&self.last), view.now);
-        let message = |event, severity| {
-            let mut message = Message::new(view, &last.key, event, severity);
-            message.memory.is_relapse = last.memory.is_relapse;
-            message.memory.is_alone = last.memory.is_alone;
-            message
-        };
         let eased = self.eased.take();
         if let Some(ended) = view.incident.last_end() {
             if view.has_moved() {
@@ -166,10 +174,14 @@ impl Told {
             }
             let is_in_doubt = services().any(|it| unsteady.suspected.contains(it));
             let wait = if last.memory.is_relapse || is_in_doubt { RELAPSE } else { END_WAIT };
-            return has_passed(ended, wait, now).then(|| message(Event::Ended, last.severity));
+            return has_passed(ended, wait, now)
+                .then(|| self.message(view, Event::Ended, last.severity));
         }
         let news = self.news(view);
         if let Some(severity) = view.alarm() {
+            if last.memory.is_untold {
+                return Some(self.message(view, Event::Opened, severity));
+            }
             let has_other_root = view
                 .incident
                 .services
@@ -179,7 +191,7 @@ impl Told {
             let has_spread = view.incident.is_widespread && !last.memory.is_widespread;
             let is_due = has_spread || has_passed(last.memory.at, GROWTH_PAUSE, now);
             if severity > last.severity || (is_news && is_due) {
-                let mut update = message(Event::Updated, severity.max(last.severity));
+                let mut update = self.message(view, Event::Updated, severity.max(last.severity));
                 update.memory.rings_again =
                     news == Some(Severity::Critical) && has_passed(last.memory.at, RELAPSE, now);
                 return Some(update);
@@ -191,7 +203,7 @@ impl Told {
         let since = *self.eased.insert(eased.unwrap_or(now));
         let is_wanted = view.audience.min_severity == Severity::Warning;
         let event = if is_wanted { Event::Improved } else { Event::Ended };
-        has_passed(since, EASING_WAIT, now).then(|| message(event, Severity::Warning))
+        has_passed(since, EASING_WAIT, now).then(|| self.message(view, event, Severity::Warning))
     }
 
     /// The worst that the receiver has not heard of. Services share an incident by inference, which
@@ -214,6 +226,6 @@ fn ids(incident: &Incident) -> impl Iterator<Item = &String> {
 }
 
 /// A clock that is set back must not hold up a message.
-const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
+pub(super) const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
     (now - since).abs() >= wait
 }

@@ -4,7 +4,7 @@
 //! that are still true.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{BTreeSet, HashMap, HashSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -21,6 +21,7 @@ use crate::{
     monitor::{
         election::{Candidacy, Elections},
         incidents::IncidentState,
+        notices::Topic,
     },
     sink::delivery::Delivery,
 };
@@ -57,6 +58,8 @@ pub(crate) struct Standby {
     /// last one, so this daemon ends them too.
     sent_alone: HashSet<String>,
     aliases: Aliases,
+    /// The notices that this daemon has told of. Each daemon tells its own, unless the leader does.
+    pub(super) notices: BTreeSet<Topic>,
 }
 
 impl Standby {
@@ -72,13 +75,15 @@ impl Standby {
             kept: Kept::new(),
             sent_alone: HashSet::new(),
             aliases: Aliases::default(),
+            notices: BTreeSet::new(),
         }
     }
 
     /// Continues with the keys that the outbox has.
     pub(super) fn resume(&mut self, delivery: &Delivery<Message>) {
         let outbox = delivery.outbox();
-        for message in outbox.subjects().filter_map(|key| outbox.latest(key)) {
+        let told = outbox.subjects().filter_map(|key| outbox.latest(key));
+        for message in told.filter(|it| it.topic().is_none()) {
             self.aliases.note(message, outbox.is_waiting(&message.key));
         }
     }
@@ -127,12 +132,19 @@ impl Standby {
         self.follow_delivery(delivery);
     }
 
+    /// The notices that the leader has told of; `None` if this daemon sends.
+    pub(super) fn leaders_notices(&self) -> Option<BTreeSet<Topic>> {
+        let follows = self.candidacy.as_ref().is_some_and(|it| !it.leads());
+        follows.then(|| self.leaders_keys().map(|it| it.notices).unwrap_or_default())
+    }
+
     fn leaders_keys(&self) -> Option<OpenKeys> {
         OpenKeys::deserialize(&*self.candidacy.as_ref()?.proclamation()?).ok()
     }
 
     fn proclaim(&self, leads: bool) {
-        let keys = if leads { self.aliases.open_keys() } else { OpenKeys::default() };
+        let keys =
+            if leads { self.aliases.open_keys(self.notices.clone()) } else { OpenKeys::default() };
         if let Some(candidacy) = &self.candidacy {
             candidacy.proclaim(json!(keys));
         }

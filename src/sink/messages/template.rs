@@ -66,6 +66,6 @@ impl Template {
 impl Variables {
     fn of(message: &Message) -> Self {
         let key = message.receivers_key().to_owned();
-        Self { message: Message { key, ..message.clone() }, text: message.text(PLAIN) }
+        Self { message: Message { key, lines: None, ..message.clone() }, text: message.text(PLAIN) }
     }
 }

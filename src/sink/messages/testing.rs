@@ -6,7 +6,7 @@ use crate::{runtime::metrics::Daemon, sink::testing::Fake};
 /// Runs a webhook until `stop`, with its outbox in `file`. `post` gets each message as templates do.
 pub(crate) async fn run_messages(
     (incidents, audience): (Incidents, Audience),
-    file: std::path::PathBuf,
+    file: PathBuf,
     stop: &CancellationToken,
     post: impl Fn(serde_json::Value) + Sync,
 ) {
@@ -18,6 +18,6 @@ pub(crate) async fn run_messages(
         }
         200
     });
-    let mut announcer = Announcer { incidents, audience, standby: None };
+    let mut announcer = Announcer { incidents, observed: None, audience, standby: None };
     tokio::join!(biased; stop.run_until_cancelled(announcer.follow(&delivery)), delivery.run(&receiver, stop));
 }

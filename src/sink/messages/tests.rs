@@ -9,16 +9,19 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    judge::incident::{sample::Failure, testing::World},
+    judge::incident::{Acknowledgement, sample::Failure, testing::World},
     monitor::{
         election::{Candidacy, Elections},
         incidents::IncidentState,
     },
     runtime::metrics::Daemon,
-    sink::{WebhookConfig, testing::Fake},
+    sink::{Hook, WebhookConfig, delivery::Notification as _, testing::Fake},
 };
 
+mod notices;
+mod reminders;
 mod takeover;
+mod wording;
 mod workloads;
 
 /// A world, and a receiver that follows it.
@@ -26,6 +29,7 @@ struct Rig {
     world: World,
     audience: Audience,
     plan: Plan,
+    acknowledgements: Vec<Acknowledgement>,
     all: Vec<Arc<Message>>,
 }
 
@@ -38,14 +42,21 @@ fn present(world: &World) -> IncidentState {
 impl Rig {
     fn new(world: World) -> Self {
         let audience = Audience { node: "n1".to_owned(), ..Audience::default() };
-        Self { world, audience, plan: Plan::default(), all: Vec::new() }
+        Self {
+            world,
+            audience,
+            plan: Plan::default(),
+            acknowledgements: Vec::new(),
+            all: Vec::new(),
+        }
     }
 
     /// The titles of the messages within so many seconds.
     fn within(&mut self, seconds: u32) -> Vec<String> {
         let before = self.all.len();
         for _ in 0..seconds {
-            let present = present(self.world.wait(1));
+            let acknowledgements = self.acknowledgements.clone().into();
+            let present = IncidentState { acknowledgements, ..present(self.world.wait(1)) };
             self.all.extend(self.plan.next(&present, &self.audience, self.world.now));
         }
         self.all[before..].iter().map(|message| message.title.clone()).collect()
@@ -57,7 +68,7 @@ impl Rig {
 
     fn ends_green(&self) -> bool {
         assert_eq!(self.last().event, Event::Ended);
-        Format::Slack.render(self.last()).contains('🟢')
+        Format::Slack.render(self.last(), &Urgency::default()).contains('🟢')
     }
 
     fn last(&self) -> &Message {
@@ -75,14 +86,8 @@ fn an_outage_and_its_consequences_are_one_message_and_one_end() {
     rig.is_silent_for(2);
     assert_eq!(rig.world.standings["redis"].awaited_dependents, ["api"]);
     rig.world.probed = None;
-    assert_eq!(rig.within(1), ["redis is down, and with it web"]);
-    let expected = [
-        "redis went down; web depends on it",
-        "the only instance of redis fails with timeout_connect",
-        "all 2 failing instances of web report redis: DOWN (refused)",
-        "redis (redis-1)",
-        "web (web-1 and web-2)",
-    ];
+    assert_eq!(rig.within(1), ["redis is down: connection timed out (affects web)"]);
+    let expected = ["web (web-1 and web-2), which needs redis"];
     assert_eq!(rig.last().lines(), expected);
     rig.world.report("api", "redis");
     rig.is_silent_for(600);
@@ -102,7 +107,7 @@ fn a_dependent_that_stays_down_is_told_by_itself() {
     assert_eq!(
         rig.within(60),
         [
-            "web is down",
+            "web is down: connection timed out",
             "Closed after 1m31s without full recovery: redis was down, and with it web"
         ]
     );
@@ -137,10 +142,10 @@ fn the_first_message_waits_until_the_other_instances_have_been_probed() {
     rig.is_silent_for(4);
     let mut never_probed = Rig::new(rig.world.clone());
     never_probed.is_silent_for(10);
-    assert_eq!(never_probed.within(1), ["1 of 4 instances of web fails"]);
+    assert_eq!(never_probed.within(1), ["1 of 4 instances of web fails: connection timed out"]);
 
     rig.world.fail("web-2").probed = None;
-    assert_eq!(rig.within(1), ["2 of 4 instances of web fail"]);
+    assert_eq!(rig.within(1), ["2 of 4 instances of web fail: connection timed out"]);
     assert!(rig.last().cause[0].contains("have version=2"), "{:?}", rig.last());
 }
 
@@ -148,7 +153,7 @@ fn the_first_message_waits_until_the_other_instances_have_been_probed() {
 fn a_rolling_restart_stays_a_warning() {
     let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
     rig.world.fail("web-1").probed = Some(rig.world.now);
-    assert_eq!(rig.within(5), ["1 of 3 instances of web fails"]);
+    assert_eq!(rig.within(5), ["1 of 3 instances of web fails: connection timed out"]);
     for (away, back) in [("web-2", "web-1"), ("web-3", "web-2")] {
         rig.world.fail(away);
         rig.is_silent_for(2);
@@ -179,12 +184,12 @@ fn a_failure_is_not_resolved_while_errors_are_suspected_and_then_becomes_their_p
     let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
     rig.world.err("web").errors[0].percent = 0;
     rig.world.fail("web-1");
-    assert_eq!(rig.within(10), ["1 of 3 instances of web fails"]);
+    assert_eq!(rig.within(10), ["1 of 3 instances of web fails: connection timed out"]);
     rig.world.heal("web");
     rig.is_silent_for(100);
     rig.world.errors[0].percent = 30;
-    assert_eq!(rig.within(1), ["Update: about 30 % of the requests to web fail"]);
-    assert_eq!(rig.last().lines(), ["about 30 % of the requests to web fail with 500", "web"]);
+    assert_eq!(rig.within(1), ["Update: about 30 % of the requests to web fail: status 500"]);
+    assert_eq!(rig.last().lines(), [""; 0]);
 }
 
 #[test]
@@ -199,7 +204,15 @@ fn flapping_gives_four_messages() {
     rig.within(600);
     let titles: Vec<_> = rig.all.iter().map(|message| message.title.as_str()).collect();
     let ends = ["Resolved after 31s: web was down", "Resolved after 19m31s: web was down"];
-    assert_eq!(titles, ["web is down", ends[0], "Again: web is down", ends[1]]);
+    assert_eq!(
+        titles,
+        [
+            "web is down: connection timed out",
+            ends[0],
+            "Again: web is down: connection timed out",
+            ends[1]
+        ]
+    );
 }
 
 #[test]
@@ -209,9 +222,14 @@ fn an_instance_that_stays_dead_hides_no_later_outage() {
         rig.audience.min_severity = if is_pager { Severity::Critical } else { Severity::Warning };
         rig.world.fail("web-1");
         assert_eq!(rig.within(600).len(), usize::from(!is_pager));
-        for page in ["web is down", "Again: web is down"] {
+        for page in
+            ["web is down: connection timed out", "Again: web is down: connection timed out"]
+        {
             rig.world.fail("web-2 web-3");
-            assert_eq!(rig.within(1), [if is_pager { page } else { "Update: web is down" }]);
+            assert_eq!(
+                rig.within(1),
+                [if is_pager { page } else { "Update: web is down: connection timed out" }]
+            );
             rig.world.heal("web-2 web-3");
             rig.is_silent_for(120);
             assert!(rig.within(1)[0].ends_with(": 1 of 3 instances of web fails"));
@@ -233,7 +251,14 @@ fn a_thousand_services_are_a_handful_of_messages() {
     rig.within(15);
     let titles: Vec<_> = rig.all.iter().map(|message| message.title.as_str()).collect();
     let end = "Resolved after 1m21s: 1000 services failed";
-    assert_eq!(titles, ["100 services fail", "Update: 1000 services fail", end]);
+    assert_eq!(
+        titles,
+        [
+            "100 services fail: connection timed out",
+            "Update: 1000 services fail: connection timed out",
+            end
+        ]
+    );
 }
 
 #[test]
@@ -243,7 +268,7 @@ fn the_services_that_are_seen_first_belong_to_the_burst() {
     rig.world.fail("s0-");
     rig.within(3);
     rig.world.fail("s");
-    assert_eq!(rig.within(1), ["Update: 100 services fail"]);
+    assert_eq!(rig.within(1), ["Update: 100 services fail: connection timed out"]);
     rig.world.heal("s");
     assert_eq!(rig.within(60), ["Resolved after 5s: 100 services failed"]);
     assert_eq!(rig.all.len(), 3);
@@ -260,7 +285,10 @@ fn incidents_that_turn_out_to_be_one_go_on_under_one_key() {
     rig.within(20);
     let events: Vec<_> = rig.all[2..].iter().map(|message| message.event).collect();
     assert_eq!(events, [Event::Merged, Event::Updated, Event::Ended]);
-    assert_eq!(rig.all[3].title, "Update: redis is down, and with it api and web");
+    assert_eq!(
+        rig.all[3].title,
+        "Update: redis is down: connection timed out (affects api and web)"
+    );
     let mut ended = [&rig.all[2].key, &rig.all[4].key];
     let mut opened = [&rig.all[0].key, &rig.all[1].key];
     ended.sort();
@@ -283,7 +311,7 @@ fn a_receiver_hears_only_of_its_services() {
     let mut rig = Rig::new(World::shop());
     rig.audience.services = vec!["w*".to_owned()];
     rig.world.fail("redis mail").report("web api", "cache");
-    assert_eq!(rig.within(60), ["web is down"]);
+    assert_eq!(rig.within(60), ["web is down: cache: refused"]);
     rig.world.heal("web");
     assert_eq!(rig.within(20), ["Resolved after 1m1s: web was down"]);
     for _ in 0..5 {
@@ -292,7 +320,10 @@ fn a_receiver_hears_only_of_its_services() {
         rig.world.heal("web");
         rig.within(30);
     }
-    assert_eq!((rig.all.len(), rig.last().title.as_str()), (3, "Again: web is down"));
+    assert_eq!(
+        (rig.all.len(), rig.last().title.as_str()),
+        (3, "Again: web is down: connection timed out")
+    );
     let said = format!("{:?}", rig.all);
     assert!(!said.contains("redis") && !said.contains("api"), "{said}");
 }
@@ -302,7 +333,7 @@ fn a_daemon_that_sees_one_node_calls_nothing_critical() {
     let mut rig = Rig::new(World::of(&["web-1"]));
     rig.audience.is_partial = true;
     rig.world.fail("web");
-    assert_eq!(rig.within(1), ["web is down on n1"]);
+    assert_eq!(rig.within(1), ["web is down on n1: connection timed out"]);
     assert_eq!(rig.last().severity, Severity::Warning);
 }
 
@@ -333,7 +364,7 @@ fn a_service_that_goes_down_within_a_known_incident_is_news() {
     assert_eq!(rig.within(600).len(), 1);
     for _ in 0..2 {
         rig.world.fail("web-2 web-3");
-        assert_eq!(rig.within(1), ["Update: web and x fail"]);
+        assert_eq!(rig.within(1), ["Update: web and x fail: nothing answers at host a"]);
         assert!(rig.last().memory.rings_again);
         rig.world.heal("web-2 web-3");
         rig.is_silent_for(600);
@@ -348,7 +379,7 @@ fn a_dependency_that_has_recovered_is_not_called_down() {
     rig.world.heal("redis");
     assert_eq!(rig.within(15).len(), 1);
     rig.world.fail("web");
-    assert_eq!(rig.within(60), ["web is down"]);
+    assert_eq!(rig.within(60), ["web is down: connection timed out"]);
 }
 
 #[test]
@@ -371,7 +402,7 @@ fn a_relapse_waits_for_its_cause_too() {
     rig.world.fail("web");
     rig.is_silent_for(5);
     rig.world.fail("redis").probed = None;
-    assert_eq!(rig.within(1), ["redis is down, and with it web"]);
+    assert_eq!(rig.within(1), ["redis is down: connection timed out (affects web)"]);
 }
 
 #[test]
@@ -379,7 +410,7 @@ fn muted_services_are_no_part_of_the_message_about_another() {
     let lines: Vec<_> = (0..7).map(|n| format!("db{n}-1")).chain(["web-1".to_owned()]).collect();
     let mut rig = Rig::new(World::of(&lines));
     rig.world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).fail("web");
-    assert_eq!(rig.within(60), ["web is down"]);
+    assert_eq!(rig.within(60), ["web is down: connection timed out"]);
     rig.world.heal("web");
     assert_eq!(rig.within(60), ["Resolved after 1m1s: web was down"]);
 }
@@ -423,8 +454,12 @@ async fn in_a_cluster(is_stale: bool, script: impl AsyncFnOnce(&Seat, &Chat, &At
     incidents
         .publish(IncidentState { is_stale, ..present(World::of(&["web-1"]).fail("web").wait(1)) });
     let standby = Standby::new(Arc::new(seat.clone()), String::new(), Duration::from_secs(180));
-    let mut announcer =
-        Announcer { incidents, audience: Audience::default(), standby: Some(standby) };
+    let mut announcer = Announcer {
+        incidents,
+        observed: None,
+        audience: Audience::default(),
+        standby: Some(standby),
+    };
     let metrics = Metrics::register(&Daemon::new()).notifications("chat");
     let delivery = Delivery::open("chat", folder.path().join("outbox"), metrics).await;
     let status = Arc::new(AtomicU16::new(200));
@@ -484,6 +519,10 @@ fn without_etcd_only_what_was_told_without_it_is_ended() {
     }
 }
 
+fn body(format: &Format, message: &Message, urgency: &Urgency) -> Value {
+    serde_json::from_str(&format.render(message, urgency)).unwrap()
+}
+
 fn hook(config: Value) -> Result<Hook, String> {
     serde_json::from_value::<WebhookConfig>(config).map_err(|error| error.to_string())?.read()
 }
@@ -512,7 +551,7 @@ fn what_a_target_wrote_stays_text_and_is_cut_to_fit() {
         (Format::Template(template), "/text"),
     ];
     for (format, pointer) in formats {
-        let body = format.render(&hostile());
+        let body = format.render(&hostile(), &Urgency::default());
         let json: Value = serde_json::from_str(&body).unwrap();
         let text = json.pointer(pointer).unwrap().as_str().unwrap();
         assert!(text.contains("channel") && text.len() <= 3000, "{format:?}: {text}");
@@ -540,9 +579,15 @@ fn a_template_is_tried_before_it_is_needed() {
 
     let [sample, _] = Message::samples("n1", None);
     let form = with("a={{ services[0].detail | urlencode }}", "application/x-www-form-urlencoded");
-    assert_eq!(form.unwrap().format.unwrap().render(&sample), "a=status%20503");
+    assert_eq!(
+        form.unwrap().format.unwrap().render(&sample, &Urgency::default()),
+        "a=status%20503"
+    );
     let brittle = with("{{ link | length }}", "application/json").unwrap().format.unwrap();
-    assert!(brittle.render(&sample).contains("example is down"), "a message is not lost to it");
+    assert!(
+        brittle.render(&sample, &Urgency::default()).contains("example is down"),
+        "a message is not lost to it"
+    );
 }
 
 #[test]
@@ -554,6 +599,13 @@ fn keys_that_do_not_fit_together_are_refused() {
         (json!({ "url": "http://x/", "format": "ntfy" }), "must end in the topic"),
         (json!({ "url": "http://x", "template": "{}" }), "`template` needs `format: template`"),
         (json!({ "url": "http://x", "min_severity": "critical" }), "other than `transitions`"),
+        (json!({ "url": "http://x", "remind_every": "1h" }), "needs the `format` of a chat"),
+        (json!({ "url": "http://x", "format": "slack", "remind_every": "5s" }), "at least 1m"),
+        (json!({ "url": "http://x", "format": "slack", "mention": "@ada" }), "`<@MEMBER_ID>`"),
+        (json!({ "url": "http://x", "format": "slack", "priority": 5 }), "needs `format: ntfy`"),
+        (json!({ "url": "http://x", "format": "teams", "mention": "ada" }), "e-mail addresses"),
+        (json!({ "url": "http://x/a", "format": "ntfy", "mention": "ada" }), "`mention` needs"),
+        (json!({ "url": "http://x/a", "format": "ntfy", "priority": 6 }), "from 1 to 5"),
         (json!({ "url": "http://x", "headers": { "X-Key": { "file": "/missing" } } }), "/missing"),
     ];
     for (config, said) in refusals {

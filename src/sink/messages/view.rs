@@ -1,6 +1,6 @@
 //! An incident as far as it concerns one receiver.
 
-use std::{borrow::Cow, collections::HashSet};
+use std::{borrow::Cow, collections::HashSet, time::Duration};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,9 @@ pub(crate) struct Audience {
     /// A service that it never hears of.
     pub(crate) exempt: &'static str,
     pub(crate) min_severity: Severity,
+    /// The same for what is no outage.
+    pub(crate) min_notice_severity: Severity,
+    pub(crate) remind_every: Option<Duration>,
     /// Whether a message rings, so that an end and a relapse would ring again.
     pub(crate) is_pager: bool,
     pub(crate) links: Links,
@@ -48,6 +51,16 @@ impl FailureKey {
 }
 
 impl Audience {
+    pub(super) fn hears_of(&self, service: &str) -> bool {
+        service != self.exempt
+            && (self.services.is_empty() || pattern::any_matches(&self.services, service))
+    }
+
+    /// Such as ` on node-1`, if what the daemon says may not hold elsewhere.
+    pub(super) fn place(&self) -> String {
+        if self.is_partial { format!(" on {}", self.node) } else { String::new() }
+    }
+
     /// Without the services of others, and without those that are muted, unless they were told before
     /// or explain the failure of one that is not.
     pub(super) fn part<'a>(
@@ -61,9 +74,7 @@ impl Audience {
         let followed: HashSet<&str> =
             audible.filter_map(|(_, it)| it.dependency.as_deref()).collect();
         let wants = |name: &str| {
-            name != self.exempt
-                && (self.services.is_empty() || pattern::any_matches(&self.services, name))
-                && (!is_muted(name) || followed.contains(name) || was_told(name))
+            self.hears_of(name) && (!is_muted(name) || followed.contains(name) || was_told(name))
         };
         if incident.services.keys().all(|name| wants(name)) {
             return Some(Cow::Borrowed(incident));

@@ -263,3 +263,44 @@ fn a_report_that_is_too_large_keeps_its_first_failures() {
     assert!(text.len() > MAX_SIZE * 8 / 10);
     assert_eq!(NodeReport::parse(&text).unwrap().critical[0], entry(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move() {
+    use crate::monitor::notices::{ANNOTATION, Notice, Notices, Topic};
+    let (topic, services) = (Topic::Certificate(5), ["web".into()].into());
+    let example = "secret.example".to_owned();
+    let notice = Notice { topic, services, is_urgent: false, is_of_issuer: false, example };
+    let unheard = Notices { unheard: notice.services.clone(), ..Notices::default() };
+    let writes = Arc::new(Mutex::new(Vec::<Value>::new()));
+    let log = Arc::clone(&writes);
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let log = Arc::clone(&log);
+        async move {
+            let patch = request.into_body().collect().await.unwrap().to_bytes();
+            log.lock().extend(serde_json::from_slice::<Value>(&patch));
+            let lease = log.lock().last().cloned().unwrap_or_else(|| json!({ "metadata": {} }));
+            Ok::<_, std::io::Error>(Response::new(Body::from(lease.to_string().into_bytes())))
+        }
+    });
+    let client = Client::new(service, "rollcall");
+    // Each is a process of its own.
+    for (found, seconds, expected) in [
+        (Notices::default(), 600, 0),
+        (Notices::from_iter([&notice]), 600, 1),
+        (unheard, 600, 1),
+        (Notices::default(), 290, 1),
+        (Notices::default(), 320, 2),
+    ] {
+        let latest = watch::Sender::new(Some(Arc::new(found)));
+        let running = notices::run(client.clone(), "node-a".to_owned(), latest.subscribe());
+        drop(timeout(Duration::from_secs(seconds), running).await);
+        assert_eq!(writes.lock().len(), expected);
+    }
+    let texts: Vec<_> =
+        writes.lock().iter().map(|it| it["metadata"]["annotations"][ANNOTATION].clone()).collect();
+    let read: Vec<Notice> = serde_json::from_str(texts[0].as_str().unwrap()).unwrap();
+    assert_eq!(
+        (read, &texts[1]),
+        (vec![Notice { example: String::new(), ..notice }], &Value::Null)
+    );
+}

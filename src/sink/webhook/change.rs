@@ -16,14 +16,14 @@ pub(super) const REMOVED: &str = "removed";
 
 /// A check, by the names that a receiver knows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Subject {
+pub(in crate::sink) struct Subject {
     pub(super) service: ArcStr,
     pub(super) instance: ArcStr,
     pub(super) check: ArcStr,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Change {
+pub(in crate::sink) struct Change {
     #[serde(flatten)]
     pub(super) subject: Subject,
     /// A status, or [`REMOVED`].

@@ -29,8 +29,14 @@ impl Rig {
         let config = json!({ "url": "http://127.0.0.1:1", "services": services });
         let hook = serde_json::from_value::<WebhookConfig>(config).unwrap().read().unwrap();
         let observed = Arc::clone(&world.observed);
-        let poster =
-            Poster::open((&hook, 0), ("hook", &world.metrics), folder, observed, encode).await;
+        let poster = Poster::open(
+            &hook,
+            ("hook", &world.metrics),
+            folder.join("outbox.json"),
+            observed,
+            encode,
+        )
+        .await;
         let status = Arc::new(AtomicU16::new(200));
         let shared = Arc::clone(&status);
         let answer = Box::new(move |_: &[Arc<Change>]| shared.load(Relaxed));

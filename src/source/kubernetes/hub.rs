@@ -187,7 +187,9 @@ impl Hub {
                 self.register(reports, has_judged).await;
                 has_judged = true;
             }
+            let notices = reports.is_some().then(|| Arc::new(caches.notices()));
             self.check_table.change_hub(|hub| {
+                hub.notices = notices.or(hub.notices.take());
                 hub.refusal.clone_from(&refusal);
                 hub.is_outdated = freeze.is_long();
                 hub.reports = reports.clone().or(hub.reports.take());

@@ -43,9 +43,9 @@ spec:
           key in ['annotations', 'managedFields', 'resourceVersion'] ||
           dyn(object.metadata)[?key] == dyn(oldObject.metadata)[?key])) &&
         [variables.annotations, variables.oldAnnotations].all(side, side.all(key,
-          key == 'rollcall.dev/report' ||
+          key in ['rollcall.dev/report', 'rollcall.dev/notices'] ||
           variables.annotations[?key] == variables.oldAnnotations[?key]))
-      message: a rollcall agent may change only the annotation rollcall.dev/report
+      message: a rollcall agent may change only the annotations rollcall.dev/report and rollcall.dev/notices
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -25,7 +25,8 @@ impl Member<'_> {
     /// What a pager gets within so many seconds, such as `trigger web KEY`. This daemon's keys are `own`.
     async fn pages(&mut self, seconds: u32) -> Vec<String> {
         let line = |message: &Arc<Message>| {
-            let body = Format::PagerDuty { routing_key: String::new() }.render(message);
+            let body = Format::PagerDuty { routing_key: String::new() }
+                .render(message, &Urgency::default());
             let body: Value = serde_json::from_str(&body).unwrap();
             let [action, key] = ["event_action", "dedup_key"].map(|it| body[it].as_str().unwrap());
             let key = key.trim_start_matches("rollcall-");
@@ -76,6 +77,7 @@ async fn play_in(folder: &Path, world: World, script: impl AsyncFnOnce(&mut Memb
     let standby = Standby::new(Arc::new(seat.clone()), String::new(), Duration::from_secs(5));
     let mut announcer = Announcer {
         incidents: incidents.clone(),
+        observed: None,
         audience: Audience::default(),
         standby: Some(standby),
     };

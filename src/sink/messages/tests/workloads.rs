@@ -25,13 +25,13 @@ impl Rig {
 fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
     let mut rig = Rig::new(World::default());
     rig.judge("mail", Down, 0, "the image is missing");
-    assert_eq!(rig.within(1), ["mail is down"]);
+    assert_eq!(rig.within(1), ["mail is down: the image is missing"]);
     rig.is_silent_for(100);
     rig.judge("mail", Down, 0, "n3 is lost");
     rig.world.verdicts.get_mut("mail").unwrap().since -= 100_000;
     rig.judge("n3.node", Down, 0, "n3 is silent");
     rig.judge("db", Down, 0, "n3 is lost");
-    assert_eq!(rig.within(1), ["n3.node is down, and with it db"]);
+    assert_eq!(rig.within(1), ["n3.node is down: n3 is silent (affects db)"]);
     let cause = ["node n3 is lost, and with it pods of db", "db: n3 is lost", "n3 is silent"];
     assert_eq!(
         (rig.last().severity, &rig.last().cause[..]),
@@ -40,14 +40,14 @@ fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
     assert_eq!(rig.world.standings["db"].follows, None, "its own page is not withheld");
     rig.is_silent_for(60);
     rig.judge("web", Degraded, 2, "n3 is lost");
-    assert_eq!(rig.within(1), ["Update: n3.node is down, and with it db and web"]);
+    assert_eq!(rig.within(1), ["Update: n3.node is down: n3 is silent (affects db and web)"]);
 }
 
 #[test]
 fn a_workload_that_is_degraded_is_a_warning_even_if_no_pod_serves() {
     let mut rig = Rig::new(World::default());
     rig.judge("backup", Degraded, 0, "its Job has failed (twice)");
-    assert_eq!(rig.within(1), ["backup fails"]);
+    assert_eq!(rig.within(1), ["backup fails: its Job has failed (twice)"]);
     assert_eq!(rig.last().severity, Severity::Warning);
     assert_eq!(rig.world.standings["backup"].brief, "backup: its Job has failed (twice)");
     rig.recover();
@@ -100,7 +100,7 @@ fn a_hundred_nodes_that_are_noticed_one_by_one_are_one_incident_and_three_messag
     assert_eq!(
         titles,
         [
-            "m00.node is down, and with it db0",
+            "m00.node is down: silent (affects db0)",
             "Update: 10 nodes are lost, and 10 services are down",
             "Update: 100 nodes are lost, and 100 services are down",
         ]

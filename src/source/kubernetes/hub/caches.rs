@@ -18,13 +18,16 @@ use super::{
     summary::{self, Machine, Owner},
     verdicts::Objects,
 };
-use crate::source::{
-    SourceId,
-    kubernetes::{
-        agents::Agent,
-        config::{AGENTS, PODS},
-        targets::{Lists, Targets},
-        watch::{Cache, Watch},
+use crate::{
+    monitor::notices::Notices,
+    source::{
+        SourceId,
+        kubernetes::{
+            agents::Agent,
+            config::{AGENTS, PODS},
+            targets::{Lists, Targets},
+            watch::{Cache, Watch},
+        },
     },
 };
 
@@ -134,6 +137,11 @@ impl Caches {
         all.into_iter().fold((true, None), |(all, first), (is_current, refusal)| {
             (all && is_current, first.or(refusal))
         })
+    }
+
+    pub(super) fn notices(&self) -> Notices {
+        let leases = self.reports.as_ref().and_then(|it| it.leases.borrow().list());
+        leases.iter().flatten().flat_map(|it| &it.notices).collect()
     }
 
     pub(super) fn objects(&self) -> Objects {

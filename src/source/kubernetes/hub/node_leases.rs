@@ -29,6 +29,7 @@ use crate::{
     monitor::{
         hub::Role,
         node_report::{self, Flaw, NodeReport},
+        notices::{self, Notice},
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
     source::kubernetes::{
@@ -56,6 +57,7 @@ const AT_ONCE: usize = 8;
 pub(super) struct NodeLease {
     pub(super) node: ArcStr,
     pub(super) report: Option<Result<NodeReport, Flaw>>,
+    pub(super) notices: Vec<Notice>,
     /// A hash of its work, and the [`Work::share`] of that.
     work: Option<u64>,
     pub(super) share: u64,
@@ -85,7 +87,10 @@ impl NodeLease {
     pub(super) fn of(lease: &Lease, prefix: &str) -> Option<Self> {
         let text = lease.annotations().get(work::ANNOTATION);
         let work = text.and_then(|it| Work::unpack(it).ok()).unwrap_or_default();
+        let notices = lease.annotations().get(notices::ANNOTATION);
+        let notices = notices.filter(|it| it.len() <= notices::MAX_SIZE);
         Some(Self {
+            notices: notices.and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default(),
             node: lease.metadata.name.as_deref()?.strip_prefix(prefix)?.into(),
             report: lease
                 .annotations()

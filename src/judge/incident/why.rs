@@ -1,0 +1,317 @@
+//! Says in a few words why a service fails, for the first line of a message.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Millis, sample::Failing};
+use crate::model::{Reason, clock::Timestamp};
+
+/// Most characters of what a target has said.
+const MAX_SAID: usize = 100;
+
+/// How the outputs of heartbeats begin.
+const JOB_FAILED: &str = "the job has failed";
+const JOB_SUCCEEDED: &str = "the job has succeeded";
+const RUN_MISSED: &str = "the run of ";
+const TTL_EXPIRED: &str = "TTL expired";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Why {
+    /// It follows "web is down: ", such as `connection refused`.
+    Finding(String),
+    /// It follows the name in place of "is down", such as `failed with exit code 3`. It has nothing that a
+    /// target has written.
+    Predicate(String),
+}
+
+impl Why {
+    /// `None` if nothing is known.
+    pub(super) fn of(failing: &Failing) -> Option<Self> {
+        let Failing { detail, reason, components, .. } = failing;
+        let predicate = of_heartbeat(detail, failing.last_report).or_else(|| of_forecast(detail));
+        if let Some(predicate) = predicate {
+            return Some(Self::Predicate(predicate));
+        }
+        let most_reported = components.values().rev().max_by_key(|(count, _)| *count);
+        let finding = match most_reported {
+            Some((_, report)) => of_component(report),
+            None => of_probe(*reason, detail),
+        };
+        (!finding.is_empty()).then_some(Self::Finding(finding))
+    }
+
+    /// For intermittent errors, whose reason is a status or the name of a [`Reason`].
+    pub(super) fn of_errors(reason: &str) -> Self {
+        let words = Reason::named(reason).map(|it| words(it).to_owned());
+        Self::Finding(words.unwrap_or_else(|| format!("status {reason}")))
+    }
+
+    /// For the cause that a hub has found, without the count of pods at its beginning.
+    pub(super) fn of_verdict(cause: &str) -> Self {
+        let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
+        let rest = cause.split_once("; ").filter(|(first, _)| is_count(first));
+        Self::Finding(in_words(rest.map_or(cause, |(_, rest)| rest)))
+    }
+}
+
+/// A statement in which a [`Reason`] has its words, and not its name.
+pub(crate) fn in_words(statement: &str) -> String {
+    let named = |reason: &Reason| {
+        let (before, after) = statement.split_once(&format!(" with {reason}"))?;
+        let ends = after.is_empty() || after.starts_with([';', ',']);
+        ends.then(|| format!("{before} ({}){after}", words(*reason)))
+    };
+    Reason::ALL.iter().find_map(named).unwrap_or_else(|| statement.to_owned())
+}
+
+const fn words(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Dns => "its name cannot be resolved",
+        Reason::ConnectionRefused => "connection refused",
+        Reason::ConnectionReset => "connection closed without an answer",
+        Reason::Unreachable => "no route to its host",
+        Reason::TimeoutConnect => "connection timed out",
+        Reason::TimeoutTls => "the TLS handshake timed out",
+        Reason::TimeoutResponse => "no answer in time",
+        Reason::TlsUntrusted => "its certificate is not trusted",
+        Reason::TlsExpired => "its certificate is out of date",
+        Reason::TlsName => "its certificate is for another name",
+        Reason::TlsOther => "the TLS handshake failed",
+        Reason::Protocol => "its answer breaks the protocol",
+        Reason::Status => "an unexpected status",
+        Reason::Body => "an unexpected body",
+        Reason::Header => "an unexpected header",
+        Reason::NotServing => "it says that it is not serving",
+        Reason::Denied => "the configuration forbids the probe",
+        Reason::Internal => "a fault of rollcall or of its host",
+    }
+}
+
+/// Why a probe has said nothing about its target.
+pub(crate) const fn of_own_fault(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Unreachable => "rollcall's host has no route there",
+        Reason::Dns => "rollcall's name servers do not answer",
+        Reason::Denied => words(reason),
+        _ => words(Reason::Internal),
+    }
+}
+
+/// Such as `02:00 UTC on 2026-12-30`.
+pub(crate) fn moment(at: Millis) -> String {
+    let text = Timestamp::from_millis(at).to_string();
+    match (text.get(..10), text.get(11..16)) {
+        (Some(day), Some(time)) => format!("{time} UTC on {day}"),
+        _ => text,
+    }
+}
+
+/// What a detail has besides that which its [`Why::Predicate`] says.
+pub(crate) fn further_detail(detail: &str) -> &str {
+    let last = last_output(detail).unwrap_or(detail);
+    match last.split_once(": ") {
+        _ if detail.starts_with(RUN_MISSED) => "",
+        found if last.starts_with(JOB_FAILED) || last.starts_with(JOB_SUCCEEDED) => {
+            found.map_or("", |(_, said)| said)
+        }
+        _ => last,
+    }
+}
+
+/// The output before a time to live has passed, if that is what a detail says.
+fn last_output(detail: &str) -> Option<&str> {
+    Some(detail.strip_prefix(TTL_EXPIRED)?.split_once("): ").map_or("", |(_, last)| last))
+}
+
+fn of_heartbeat(detail: &str, last_report: Option<Millis>) -> Option<String> {
+    let failed =
+        |output: &str| {
+            let rest = output.strip_prefix(JOB_FAILED)?;
+            let code = rest.strip_prefix(" with exit status ").and_then(|it| it.split(':').next());
+            let code = code.and_then(|it| it.parse::<u8>().ok());
+            Some(code.map_or("reported a failure".to_owned(), |it| {
+                format!("failed with exit code {it}")
+            }))
+        };
+    if let Some(last) = last_output(detail) {
+        return Some(match (failed(last), last_report) {
+            (Some(failed), _) => format!("{failed}, and has not reported since"),
+            (None, Some(at)) => format!("has not reported since {}", moment(at)),
+            (None, None) => "has not reported in time".to_owned(),
+        });
+    }
+    let missed = detail.strip_prefix(RUN_MISSED).and_then(|it| it.split_once(" has not reported"));
+    failed(detail).or_else(|| Some(format!("has not reported its run of {}", missed?.0)))
+}
+
+/// For a `certificate` check that fails although the certificate is still valid.
+fn of_forecast(detail: &str) -> Option<String> {
+    let (_, rest) = detail.strip_prefix("certificate ")?.split_once(" expires at ")?;
+    let day = rest.get(..10).filter(|it| it.chars().all(|c| c.is_ascii_digit() || c == '-'))?;
+    Some(format!("has a certificate that expires on {day}"))
+}
+
+/// `db: DOWN (too many clients)` gives `db: too many clients`.
+fn of_component(report: &str) -> String {
+    let parts = report
+        .split_once(": ")
+        .and_then(|(name, rest)| Some((name, rest.split_once(" (")?.1.strip_suffix(')')?)));
+    parts.map_or_else(|| report.to_owned(), |(name, message)| format!("{name}: {message}"))
+}
+
+/// The words for a reason, unless the detail says more.
+fn of_probe(reason: Option<Reason>, detail: &str) -> String {
+    match reason {
+        Some(Reason::TlsExpired) if detail.contains(" expired at ") => {
+            "its certificate has expired".to_owned()
+        }
+        Some(Reason::TlsExpired) if detail.contains(" not valid ") => {
+            "its certificate is not valid yet".to_owned()
+        }
+        Some(Reason::Status | Reason::Body | Reason::Header | Reason::Protocol) | None
+            if !detail.is_empty() =>
+        {
+            let finding = of_detail(detail);
+            match finding.char_indices().nth(MAX_SAID) {
+                Some((end, _)) => format!("{}…", &finding[..end]),
+                None => finding,
+            }
+        }
+        _ => reason.map(words).unwrap_or_default().to_owned(),
+    }
+}
+
+/// A detail without what was probed, what was expected, and markup.
+fn of_detail(detail: &str) -> String {
+    // Such as `GET http://10.0.0.1/` or `TCP 10.0.0.1:80`.
+    let is_target = |text: &str| {
+        text.split(' ').count() <= 3
+            && text.rsplit(' ').next().is_some_and(|it| it.contains([':', '/']))
+    };
+    let finding = detail.split_once(": ").filter(|it| is_target(it.0)).map_or(detail, |it| it.1);
+    let quotes =
+        ["; body: ", "; page: ", " Output: "].iter().filter_map(|it| finding.split_once(it));
+    let (own, said) = quotes.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+    let is_noise = |part: &str| {
+        ["expected ", "trace "].iter().any(|it| part.starts_with(it)) || part == "no body"
+    };
+    let mut parts: Vec<_> = own.split("; ").filter(|it| !is_noise(it)).collect();
+    // A status that is in order only distracts from the expectation that is not met.
+    let has_more = parts.len() > 1;
+    parts.retain(|it| !(has_more && it.starts_with("200 OK")));
+    let own = parts.join("; ");
+    let own = own.split(" (os error ").next().unwrap_or_default().trim();
+    let said = said.split("\"; trace ").next().unwrap_or_default().trim().trim_matches('"');
+    if has_more || said.is_empty() || said.starts_with(['<', '{', '[']) || own.contains(said) {
+        own.to_owned()
+    } else if said.contains(own) {
+        said.to_owned()
+    } else {
+        format!("{own}: {said}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_is_summed_up_in_words() {
+        let (status, body) = (Some(Reason::Status), Some(Reason::Body));
+        let bad = "GET http://10.0.0.1/a: 502 Bad Gateway; expected 200-299";
+        for (reason, detail, expected) in [
+            (status, format!("{bad}; no body; trace 0af7"), "502 Bad Gateway"),
+            (
+                status,
+                format!("{bad}; body: \"no upstream\"; trace 0af7"),
+                "502 Bad Gateway: no upstream",
+            ),
+            (status, format!("{bad}; body: \"{{\"a\": 1}}\""), "502 Bad Gateway"),
+            (status, format!("{bad}; page: \"502 Bad Gateway\""), "502 Bad Gateway"),
+            (status, format!("{bad}; page: \"Back soon\""), "502 Bad Gateway: Back soon"),
+            (
+                status,
+                "HTTP GET http://a/: 503 Service Unavailable Output: <html>".into(),
+                "503 Service Unavailable",
+            ),
+            (
+                status,
+                "/usr/lib/check_disk: exit code 2: DISK CRITICAL".into(),
+                "exit code 2: DISK CRITICAL",
+            ),
+            (
+                body,
+                "GET http://a/: 200 OK; the body does not contain \"ok\"; body: \"no\"".into(),
+                "the body does not contain \"ok\"",
+            ),
+            (
+                None,
+                "TCP 10.0.0.1:1: Connection refused (os error 111)".into(),
+                "Connection refused",
+            ),
+            (None, "disk full: /var".into(), "disk full: /var"),
+            (Some(Reason::TimeoutConnect), "TCP a:1: timed out".into(), "connection timed out"),
+            (
+                Some(Reason::TlsExpired),
+                "GET https://a/: it expired at 2026".into(),
+                "its certificate has expired",
+            ),
+            (
+                Some(Reason::TlsExpired),
+                "GET https://a/: it is not valid yet".into(),
+                "its certificate is not valid yet",
+            ),
+        ] {
+            assert_eq!(of_probe(reason, &detail), expected);
+        }
+        assert_eq!(of_component("db: DOWN (too many (5) clients)"), "db: too many (5) clients");
+        assert_eq!(of_component("db: DOWN"), "db: DOWN");
+    }
+
+    #[test]
+    fn a_job_says_what_it_has_done_and_its_own_words_are_kept_apart() {
+        let expired = |last| format!("TTL expired (last output before timeout follows): {last}");
+        let two = Some(20_000 * 86_400_000 + 7_200_000);
+        for (detail, last_report, expected, further) in [
+            (
+                "the job has failed with exit status 3: disk full".into(),
+                None,
+                "failed with exit code 3",
+                "disk full",
+            ),
+            ("the job has failed".into(), None, "reported a failure", ""),
+            (
+                expired("the job has succeeded"),
+                two,
+                "has not reported since 02:00 UTC on 2024-10-04",
+                "",
+            ),
+            (
+                expired("the job has failed with exit status 1"),
+                two,
+                "failed with exit code 1, and has not reported since",
+                "",
+            ),
+            (expired("12 rows"), None, "has not reported in time", "12 rows"),
+            ("TTL expired".into(), None, "has not reported in time", ""),
+            (
+                "the run of 2026-12-30 02:00:00 CET has not reported within 1h".into(),
+                None,
+                "has not reported its run of 2026-12-30 02:00:00 CET",
+                "",
+            ),
+        ] {
+            assert_eq!(of_heartbeat(&detail, last_report).as_deref(), Some(expected));
+            assert_eq!(further_detail(&detail), further);
+        }
+        assert_eq!(of_heartbeat("GET http://a/: the job has failed", None), None);
+    }
+
+    #[test]
+    fn the_cause_of_a_hub_loses_its_count_and_its_codes() {
+        let cause = "1 of 3 pods serves; the check sql fails with timeout_connect; only the newest revision fails";
+        let expected = "the check sql fails (connection timed out); only the newest revision fails";
+        assert_eq!(Why::of_verdict(cause), Why::Finding(expected.to_owned()));
+        assert_eq!(in_words("it fails with status 503"), "it fails with status 503");
+    }
+}

@@ -1,0 +1,96 @@
+//! What people should hear of although it is no outage: certificates that are about to expire, and checks that
+//! stay without a result.
+//!
+//! All checks that see the same certificate share a notice, and so do those that lack a result for the same reason.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use crate::judge::incident::Millis;
+
+/// Where an agent lists its notices for the hub, among the annotations of its node's Lease.
+#[cfg(feature = "kubernetes")]
+pub(crate) const ANNOTATION: &str = "rollcall.dev/notices";
+
+/// Most bytes of that list.
+#[cfg(feature = "kubernetes")]
+pub(crate) const MAX_SIZE: usize = 6 << 10;
+
+/// `None` until all checks are known.
+pub(crate) type Latest = Option<Arc<Notices>>;
+
+/// What a notice is about. It is stored in outboxes, etcd and Leases.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Topic {
+    /// The one that expires then.
+    Certificate(Millis),
+    /// With the name of the `Reason` of their probes, or with none if there are no probes.
+    NoResult(ArcStr),
+}
+
+/// Agents and hubs of different releases read each other's: a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Notice {
+    pub(crate) topic: Topic,
+    pub(crate) services: BTreeSet<ArcStr>,
+    /// Whether the certificate is in its last days.
+    pub(crate) is_urgent: bool,
+    /// Whether it is that of an authority, and not the target's own.
+    pub(crate) is_of_issuer: bool,
+    /// An address that presents it, or what a probe without a result has said.
+    #[serde(skip)]
+    pub(crate) example: String,
+}
+
+/// The notices at one moment, and what is needed to tell whether an earlier one is over.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Notices {
+    pub(crate) due: BTreeMap<Topic, Notice>,
+    /// The expiries of all certificates that checks have seen last.
+    pub(crate) expiries: BTreeSet<Millis>,
+    /// The services that have presented a certificate since the daemon started.
+    pub(crate) certified: BTreeSet<ArcStr>,
+    /// The services with a check that has no present result.
+    pub(crate) unheard: BTreeSet<ArcStr>,
+}
+
+impl Notices {
+    pub(crate) fn add(&mut self, notice: &Notice) {
+        let known = self.due.entry(notice.topic.clone()).or_insert_with(|| notice.clone());
+        known.services.extend(notice.services.iter().cloned());
+        known.is_urgent |= notice.is_urgent;
+    }
+
+    /// Whether there is no evidence yet that an earlier notice about these services is over.
+    pub(crate) fn may_last<'a>(
+        &self,
+        topic: &Topic,
+        mut services: impl Iterator<Item = &'a ArcStr>,
+    ) -> bool {
+        match topic {
+            Topic::Certificate(expiry) => {
+                self.due.contains_key(topic)
+                    || self.expiries.contains(expiry)
+                    || services.any(|it| self.unheard.contains(it) && !self.certified.contains(it))
+            }
+            Topic::NoResult(_) => services.any(|it| self.unheard.contains(it)),
+        }
+    }
+}
+
+/// Those of all agents.
+impl<'a> FromIterator<&'a Notice> for Notices {
+    fn from_iter<I: IntoIterator<Item = &'a Notice>>(all: I) -> Self {
+        let mut notices = Self::default();
+        for notice in all {
+            notices.add(notice);
+        }
+        notices
+    }
+}

@@ -1,0 +1,164 @@
+//! The messages about certificates, and about checks without a result.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::{
+    judge::incident::testing::DAY,
+    monitor::notices::{Notice, Topic},
+};
+
+const EXPIRY: i64 = 20_005 * DAY;
+
+#[derive(Default)]
+struct Rig {
+    notices: Notices,
+    audience: Audience,
+    leaders: Option<BTreeSet<Topic>>,
+    is_muted: bool,
+    is_shared: bool,
+    plan: NoticePlan,
+    seconds: i64,
+    all: Vec<Arc<Message>>,
+}
+
+impl Rig {
+    /// Checks of these services have found something.
+    fn find(&mut self, topic: Topic, services: &str, is_urgent: bool) {
+        let services: BTreeSet<_> = services.split(' ').map(Into::into).collect();
+        match topic {
+            Topic::Certificate(_) => self.notices.certified.extend(services.clone()),
+            Topic::NoResult(_) => self.notices.unheard.extend(services.clone()),
+        }
+        let example = "a.example:443".to_owned();
+        self.notices.add(&Notice { topic, services, is_urgent, is_of_issuer: false, example });
+    }
+
+    fn expiring(services: &str) -> Self {
+        let mut rig = Self::default();
+        rig.find(Topic::Certificate(EXPIRY), services, false);
+        rig
+    }
+
+    fn within(&mut self, seconds: i64) -> Vec<String> {
+        let before = self.all.len();
+        for _ in 0..seconds / 5 {
+            self.seconds += 5;
+            self.all.extend(self.plan.next(&Outlook {
+                notices: &self.notices,
+                audience: &self.audience,
+                leaders: self.leaders.as_ref(),
+                is_muted: &|_| self.is_muted,
+                is_shared: &|_| self.is_shared,
+                now: 20_000 * DAY + self.seconds * 1000,
+            }));
+        }
+        self.all[before..].iter().map(|message| message.title.clone()).collect()
+    }
+
+    fn is_silent_for(&mut self, seconds: i64) {
+        assert_eq!(self.within(seconds), [""; 0]);
+    }
+}
+
+#[test]
+fn a_certificate_is_told_once_and_again_in_its_last_days_and_its_renewal_ends_that() {
+    let mut rig = Rig::expiring("api");
+    rig.is_silent_for(10);
+    rig.find(Topic::Certificate(EXPIRY), "web", false);
+    assert_eq!(rig.within(10), ["the certificate of api and web expires in 5 days"]);
+    let lines = ["It is valid until 00:00 UTC on 2024-10-09", "It is served at a.example:443"];
+    assert_eq!(rig.all[0].lines(), lines);
+    rig.plan = NoticePlan::new(&rig.all);
+    rig.is_silent_for(2 * 86_400);
+    rig.find(Topic::Certificate(EXPIRY), "web", true);
+    assert_eq!(rig.within(86_400), ["Update: the certificate of api and web expires in 3 days"]);
+    rig.notices.due.clear();
+    assert_eq!(rig.within(600), ["Resolved: the certificate of api and web has been renewed"]);
+    let severities: Vec<_> = rig.all.iter().map(|it| (it.severity, it.key.as_str())).collect();
+    let key = "certificate-1728432000";
+    assert_eq!(severities[..2], [(Severity::Warning, key), (Severity::Critical, key)]);
+}
+
+#[test]
+fn a_pager_rings_only_in_the_last_days_and_never_for_a_missing_result() {
+    let mut rig = Rig::expiring("web");
+    rig.audience.min_notice_severity = Severity::Critical;
+    rig.find(Topic::NoResult("denied".into()), "db", false);
+    rig.is_silent_for(3600);
+    rig.find(Topic::Certificate(EXPIRY), "web", true);
+    assert_eq!(rig.within(3600), ["the certificate of web expires in 5 days"]);
+}
+
+#[test]
+fn lack_of_news_is_no_renewal() {
+    let doubts: [fn(&mut Rig); 4] = [
+        |rig| _ = rig.notices.expiries.insert(EXPIRY),
+        |rig| _ = rig.notices.unheard.insert("web".into()),
+        |rig| rig.is_muted = true,
+        |rig| rig.is_shared = true,
+    ];
+    for doubt in doubts {
+        let mut rig = Rig::expiring("web");
+        rig.within(60);
+        rig.notices = Notices::default();
+        doubt(&mut rig);
+        rig.is_silent_for(3600);
+        (rig.notices, rig.is_muted, rig.is_shared) = Default::default();
+        assert_eq!(
+            rig.within(600),
+            ["Resolved: no check sees the old certificate of web any more"]
+        );
+    }
+}
+
+#[test]
+fn servers_with_the_old_and_the_new_certificate_give_three_messages() {
+    let mut rig = Rig::default();
+    for _ in 0..50 {
+        rig.find(Topic::Certificate(EXPIRY), "web", false);
+        rig.within(300);
+        rig.notices.due.clear();
+        rig.within(300);
+    }
+    assert_eq!(rig.all.len(), 3);
+}
+
+#[test]
+fn a_receiver_hears_only_of_its_services_and_not_during_a_window() {
+    let mut rig = Rig::expiring("api web");
+    (rig.audience.services, rig.is_muted) = (vec!["w*".to_owned()], true);
+    rig.is_silent_for(600);
+    rig.is_muted = false;
+    assert_eq!(rig.within(600), ["the certificate of web expires in 5 days"]);
+}
+
+#[test]
+fn a_daemon_of_a_cluster_tells_what_the_leader_does_not() {
+    let mut rig = Rig::expiring("web");
+    rig.leaders = Some([Topic::Certificate(EXPIRY)].into());
+    rig.is_silent_for(3600);
+    rig.leaders = Some(BTreeSet::new());
+    rig.is_silent_for(295);
+    assert_eq!(rig.within(5).len(), 1);
+}
+
+#[test]
+fn checks_without_a_result_share_a_message() {
+    let mut rig = Rig::default();
+    rig.find(Topic::NoResult("denied".into()), "a b", false);
+    assert_eq!(rig.within(60), ["a and b cannot be checked: the configuration forbids the probe"]);
+    rig.find(Topic::NoResult("denied".into()), "c d e", false);
+    rig.is_silent_for(500);
+    let update =
+        "Update: a, b, c and 2 more cannot be checked: the configuration forbids the probe";
+    assert_eq!(rig.within(3600), [update]);
+    assert_eq!(rig.all[1].lines().last().unwrap(), "Also: d and e");
+    rig.notices.due.clear();
+    rig.is_silent_for(600);
+    rig.notices.unheard.clear();
+    assert_eq!(
+        rig.within(600),
+        ["Resolved: no check of a, b, c and 2 more lacks a result any more"]
+    );
+}

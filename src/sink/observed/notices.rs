@@ -1,0 +1,92 @@
+//! Finds what one check adds to the notices.
+
+use std::time::Duration;
+
+use crate::{
+    model::{Outcome, Reason, Status, Validity, clock::Timestamp},
+    monitor::{
+        checks::{Check, discovered},
+        hub,
+        notices::{Notice, Notices, Topic},
+        state::Stats,
+    },
+    probe::ProbeType,
+};
+
+/// `is_overdue` is `None` if the check has a result, and otherwise whether it has long been without.
+pub(super) fn add(
+    notices: &mut Notices,
+    (check, stats): (&Check, &Stats),
+    is_overdue: Option<bool>,
+    now: Timestamp,
+) {
+    if discovered::source(&check.meta) == Some(hub::SOURCE) {
+        return;
+    }
+    let probe = &check.definition.probe;
+    let is_unprobed = stats.probes == stats.inconclusive && probe.pushed().is_none();
+    if is_overdue.is_some() || is_unprobed {
+        notices.unheard.insert(check.service.shared());
+    }
+    if is_overdue == Some(true) {
+        notices.add(&without_result(check));
+    }
+    // Nobody minds the expiry of a certificate that nobody verifies, such as one that a pod makes for itself.
+    if stats.certificate_expiry.is_none() || !probe.minds_expiry() {
+        return;
+    }
+    let expiries = [stats.certificate_expiry, stats.chain_expiry].into_iter().flatten();
+    notices.expiries.extend(expiries.map(Timestamp::millis));
+    if check.slot.lifetimes().own().is_some() {
+        notices.certified.insert(check.service.shared());
+    }
+    if let Some(notice) = expiring(check, stats, now) {
+        notices.add(&notice);
+    }
+}
+
+fn without_result(check: &Check) -> Notice {
+    let stats = check.slot.read();
+    let (reason, example) = match stats.last_outcome {
+        Some(Outcome::Inconclusive(reason)) => (reason.as_str(), stats.detail.map(String::from)),
+        _ => ("", None),
+    };
+    Notice {
+        topic: Topic::NoResult(reason.into()),
+        services: [check.service.shared()].into(),
+        is_urgent: false,
+        is_of_issuer: false,
+        example: example.unwrap_or_default(),
+    }
+}
+
+/// One that has expired fails its check, and is then told as an outage.
+fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
+    let lifetimes = check.slot.lifetimes();
+    let own = stats.certificate_expiry.zip(lifetimes.own())?;
+    let first = stats.chain_expiry.zip(lifetimes.chain()).filter(|it| it.0 < own.0).unwrap_or(own);
+    if first.0 <= now || stats.status == Status::Maintenance {
+        return None;
+    }
+    let within = |bound: fn(Validity) -> Duration| {
+        [first, own].into_iter().find(|(expiry, lifetime)| {
+            let start = Timestamp::default();
+            expiry.since(now) < bound(Validity { start, expiry: start.after(*lifetime) })
+        })
+    };
+    let (urgent, overdue) = (within(Validity::urgent_within), within(Validity::overdue_within));
+    // A `certificate` check may have a bound of its own.
+    let (expiry, _) = if check.definition.probe.probe_type() == ProbeType::Certificate {
+        let warns = stats.last_outcome == Some(Outcome::Warning(Reason::TlsExpired));
+        warns.then(|| urgent.or(overdue).unwrap_or(first))?
+    } else {
+        urgent.or(overdue)?
+    };
+    Some(Notice {
+        topic: Topic::Certificate(expiry.millis()),
+        services: [check.service.shared()].into(),
+        is_urgent: urgent.is_some(),
+        is_of_issuer: expiry < own.0,
+        example: check.target.destination().map(ToString::to_string).unwrap_or_default(),
+    })
+}

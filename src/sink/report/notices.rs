@@ -1,0 +1,104 @@
+//! Passes an agent's notices on to the hub, so that a certificate which many agents see is told once.
+//!
+//! They are written only when they change. The Lease goes with its node, so they need no renewal.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{Patch, PatchParams},
+};
+use serde_json::json;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tracing::warn;
+
+use super::{Error, SPACING, TIMEOUT};
+use crate::monitor::notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic};
+
+/// How long a notice stays after its end. Its target may have moved to an agent that has yet to probe it.
+const LINGER: Duration = Duration::from_secs(300);
+
+/// The pause after a failure.
+const RETRY: Duration = Duration::from_secs(60);
+
+/// Most services that are named for one notice.
+const MAX_SERVICES: usize = 10;
+
+/// What the Lease is to have, each with since when it is over.
+type Listed = BTreeMap<Topic, (Notice, Option<Instant>)>;
+
+/// Never returns.
+pub(crate) async fn run(client: Client, lease: String, mut latest: watch::Receiver<Latest>) {
+    let api = Api::<Lease>::default_namespaced(client);
+    let (mut stored, mut listed, mut has_failed) = (None, Listed::new(), false);
+    loop {
+        let Some(notices) = latest.borrow_and_update().clone() else {
+            changed(&mut latest).await;
+            continue;
+        };
+        let result = exchange((&api, &lease), &notices, &mut listed, &mut stored).await;
+        if let (Err(error), false) = (&result, has_failed) {
+            warn!(lease, %error, "Cannot pass notices on to the hub; will retry");
+        }
+        has_failed = result.is_err();
+        sleep(if has_failed { RETRY } else { SPACING }).await;
+        if !has_failed && listed.values().all(|(_, ended)| ended.is_none()) {
+            changed(&mut latest).await;
+        }
+    }
+}
+
+async fn changed(latest: &mut watch::Receiver<Latest>) {
+    if latest.changed().await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// `stored` is the text of the Lease, which is empty without notices, and `None` until it has been read.
+async fn exchange(
+    (api, name): (&Api<Lease>, &str),
+    notices: &Notices,
+    listed: &mut Listed,
+    stored: &mut Option<String>,
+) -> Result<(), Error> {
+    if stored.is_none() {
+        let lease = timeout(TIMEOUT, Box::pin(api.get_opt(name))).await??;
+        let text = lease.and_then(|it| it.annotations().get(ANNOTATION).cloned());
+        let text = stored.insert(text.unwrap_or_default());
+        let earlier: Vec<Notice> = serde_json::from_str(text).unwrap_or_default();
+        listed.extend(earlier.into_iter().map(|it| (it.topic.clone(), (it, None))));
+    }
+    listed.retain(|topic, (notice, ended)| {
+        let is_over = !notices.may_last(topic, notice.services.iter());
+        *ended = is_over.then(|| ended.unwrap_or_else(Instant::now));
+        ended.is_none_or(|ended| ended.elapsed() < LINGER)
+    });
+    listed.extend(notices.due.iter().map(|(topic, it)| (topic.clone(), (it.clone(), None))));
+    let text = text(listed);
+    if stored.as_ref() != Some(&text) {
+        let value = Some(&text).filter(|it| !it.is_empty());
+        let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION: value } } }));
+        timeout(TIMEOUT, Box::pin(api.patch(name, &PatchParams::default(), &patch))).await??;
+        *stored = Some(text);
+    }
+    Ok(())
+}
+
+/// As many as fit, beginning with the certificates that expire first.
+fn text(listed: &Listed) -> String {
+    let (mut shown, mut size) = (Vec::new(), "[]".len());
+    for (notice, _) in listed.values() {
+        let services = notice.services.iter().take(MAX_SERVICES).cloned().collect();
+        let short = json!(Notice { services, ..notice.clone() });
+        size += short.to_string().len() + ",".len();
+        if size > MAX_SIZE {
+            break;
+        }
+        shown.push(short);
+    }
+    if shown.is_empty() { String::new() } else { json!(shown).to_string() }
+}
