@@ -207,7 +207,7 @@ fn converted_receivers_get_what_their_apis_take() {
         "mattermost": { "webhook-url": format!("{at}/mattermost"), "channel": "ops" },
         "telegram": { "api-url": at, "token": "12:ab", "id": -100 },
         "gotify": { "server-url": format!("{at}/"), "token": "ab" },
-        "pushover": { "application-token": "a", "user-key": "u" },
+        "pushover": { "application-token": "a", "user-key": "u", "priority": 2, "sound": "siren" },
         "pagerduty": { "integration-key": "k" },
         "custom": {
             "url": format!("{at}/custom"), "method": "POST",
@@ -232,6 +232,7 @@ fn converted_receivers_get_what_their_apis_take() {
         ("/bot12:ab/sendMessage", "/chat_id", "-100"),
         ("/message", "/message", "\n"),
         ("/1/messages.json", "/user", "u"),
+        ("/1/messages.json", "/sound", "siren"),
         ("/v2/enqueue", "/event_action", "trigger"),
         ("/v2/enqueue", "/payload/severity", "info"),
         ("/custom", "/state", "down"),

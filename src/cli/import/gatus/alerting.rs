@@ -5,14 +5,23 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Entry, Import, Settings, Switch, provider, scalar, set, variable, variables};
+use super::{
+    Entry, Import, Others, Settings, Switch,
+    provider::{self, Converted, REMINDER, is_set},
+    scalar, set, variable, variables,
+};
+use crate::model::duration::Period;
 
 /// The defaults of Gatus.
 const FAILURES: u32 = 3;
 const SUCCESSES: u32 = 2;
 
-const MESSAGES: &str = "receivers get one message for each incident and one at its end, in rollcall's \
-                        words, without reminders";
+const MESSAGES: &str = "receivers are told of incidents, of their end and of expiring certificates, in \
+                        rollcall's words; mentions and raised priorities are for what is critical";
+
+/// The keys of a `default-alert` that are converted, or are named by their value.
+const DEFAULTS: [&str; 6] =
+    ["type", "enabled", "failure-threshold", "success-threshold", "send-on-resolved", REMINDER];
 
 /// An alert as written; what it lacks comes from its provider's `default-alert`.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -22,7 +31,21 @@ pub(super) struct Alert {
     enabled: Option<Switch>,
     failure_threshold: Option<String>,
     success_threshold: Option<String>,
+    minimum_reminder_interval: Option<String>,
+    send_on_resolved: Option<Switch>,
     provider_override: Option<Settings>,
+    #[serde(flatten)]
+    others: Others,
+}
+
+/// An alert with its defaults and overrides.
+#[derive(Debug)]
+struct Resolved {
+    r#type: String,
+    /// Its provider's settings, if there are any.
+    settings: Option<Settings>,
+    /// Its own keys and those of `default-alert` that are not converted.
+    lost: BTreeSet<String>,
 }
 
 /// The enabled alerts of an endpoint.
@@ -30,8 +53,8 @@ pub(super) struct Alert {
 pub(super) struct Alerts {
     pub(super) failures: BTreeSet<Threshold>,
     successes: BTreeSet<Threshold>,
-    /// The type of each, and its provider's settings, if there are any.
-    providers: Vec<(String, Option<Settings>)>,
+    providers: Vec<Resolved>,
+    group: Option<String>,
     changes: Vec<String>,
 }
 
@@ -48,17 +71,39 @@ pub(super) struct Alerting {
     /// Without their `overrides`.
     providers: BTreeMap<String, Settings>,
     /// By provider and group.
-    overrides: HashMap<(String, String), Settings>,
+    overrides: BTreeMap<(String, String), Settings>,
     receivers: Vec<Receiver>,
     /// The index of each receiver by its settings, or why there is none.
     known: HashMap<String, Result<usize, String>>,
-    used: BTreeSet<String>,
+    /// The groups of the endpoints that use each provider.
+    used: BTreeMap<String, BTreeSet<String>>,
 }
 
 #[derive(Debug)]
 struct Receiver {
     webhook: Settings,
     services: Vec<String>,
+}
+
+impl Alert {
+    /// The time between reminders, as it is written. Zero stands for none, as a missing one does.
+    fn reminder(&self, defaults: Option<&Value>) -> Option<String> {
+        let default = defaults.and_then(|it| scalar(&it[REMINDER]));
+        let is_zero = |text: &str| text.parse::<Period>().is_ok_and(|it| it.get().is_zero());
+        self.minimum_reminder_interval.clone().into_iter().chain(default).find(|it| !is_zero(it))
+    }
+
+    fn lost(&self, defaults: Option<&Value>) -> BTreeSet<String> {
+        let inherited = defaults.and_then(Value::as_object).into_iter().flatten();
+        let inherited = inherited
+            .filter(|(key, value)| is_set(value) && !DEFAULTS.contains(&key.as_str()))
+            .map(|(key, _)| format!("default-alert.{key}"));
+        let default = || Switch::try_from(scalar(&defaults?["send-on-resolved"])?).ok();
+        let omits_end =
+            self.send_on_resolved.clone().or_else(default).is_some_and(|it| it != Switch::On);
+        let end = omits_end.then(|| "send-on-resolved".to_owned());
+        self.others.keys().cloned().chain(inherited).chain(end).collect()
+    }
 }
 
 impl Alerts {
@@ -117,7 +162,7 @@ impl Alerting {
         written: impl Iterator<Item = &'a Alert>,
         group: Option<&str>,
     ) -> Alerts {
-        let mut alerts = Alerts::default();
+        let mut alerts = Alerts { group: group.map(str::to_owned), ..Alerts::default() };
         for alert in written {
             let name = alert.r#type.clone().unwrap_or_default();
             let mut provider = self.providers.get(&name).cloned();
@@ -146,9 +191,12 @@ impl Alerting {
             if let Some(provider) = &mut provider {
                 let of_group = group.and_then(|it| self.overrides.get(&(name.clone(), it.into())));
                 let all = of_group.into_iter().chain(&alert.provider_override).flatten();
-                provider.extend(all.map(|(key, value)| (key.clone(), value.clone())));
+                let given = all.filter(|(key, value)| *key != "group" && is_set(value));
+                provider.extend(given.map(|(key, value)| (key.clone(), value.clone())));
+                set(provider, REMINDER, alert.reminder(defaults.as_ref()));
             }
-            alerts.providers.push((name, provider));
+            let lost = alert.lost(defaults.as_ref());
+            alerts.providers.push(Resolved { r#type: name, settings: provider, lost });
         }
         if alerts.failures.len() > 1 || alerts.successes.len() > 1 {
             alerts.changes.push("the lowest thresholds of its `alerts` apply to all".to_owned());
@@ -162,23 +210,30 @@ impl Alerting {
             return;
         }
         entry.changes.extend_from_slice(&alerts.changes);
-        let mut seen = BTreeSet::new();
-        for (name, settings) in &alerts.providers {
-            self.used.insert(name.clone());
-            let receiver = match settings {
-                Some(settings) => self.receiver(name, settings),
+        let (mut seen, mut notes) = (BTreeSet::new(), BTreeSet::new());
+        for Resolved { r#type: name, settings, lost: own } in &alerts.providers {
+            self.used.entry(name.clone()).or_default().extend(alerts.group.clone());
+            let converted = match settings {
+                Some(settings) => provider::convert(name, settings),
                 None => Err("`alerting` has no such provider".to_owned()),
             };
+            let receiver = converted.and_then(|Converted { webhook, lost }| {
+                let index = self.receiver(webhook)?;
+                // Without their values, which may be secret.
+                let note = |key| format!("alerts of type `{name}`: `{key}`");
+                notes.extend(lost.iter().chain(own).map(note));
+                Ok(index)
+            });
             match receiver {
-                _ if !seen.insert(receiver.clone()) => {}
+                _ if !seen.insert(receiver.clone().map_err(|why| (name, why))) => {}
                 Ok(index) => self.receivers[index].services.push(entry.name.clone()),
                 Err(why) => entry.notes.push(format!("alerts of type `{name}`: {why}")),
             }
         }
+        entry.notes.extend(notes);
     }
 
-    fn receiver(&mut self, name: &str, settings: &Settings) -> Result<usize, String> {
-        let webhook = provider::webhook(name, settings)?;
+    fn receiver(&mut self, webhook: Settings) -> Result<usize, String> {
         let known = self.known.entry(Value::from(webhook.clone()).to_string());
         let found = known.or_insert_with(|| {
             provider::validate(&webhook)?;
@@ -190,8 +245,15 @@ impl Alerting {
 
     /// Adds the receivers to the result.
     pub(super) fn finish(self, import: &mut Import) {
-        let unused = self.providers.keys().filter(|name| !self.used.contains(*name));
+        let unused = self.providers.keys().filter(|name| !self.used.contains_key(*name));
         import.notes.extend(unused.map(|name| format!("`alerting.{name}`: no endpoint uses it")));
+        for (name, group) in self.overrides.keys() {
+            if self.used.get(name).is_some_and(|groups| !groups.contains(group)) {
+                let note =
+                    format!("`alerting.{name}.overrides`: no endpoint uses that of `{group}`");
+                import.notes.push(note);
+            }
+        }
         let all = import.converted();
         let webhook = |Receiver { mut webhook, services }| {
             set(&mut webhook, "services", Some(services).filter(|some| some.len() < all));

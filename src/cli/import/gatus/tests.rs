@@ -272,15 +272,118 @@ endpoints:
       - { type: discord }",
     );
     let expected = json!([
-        { "format": "slack", "url": "https://s.example/all", "services": ["a"] },
-        { "format": "ntfy", "url": "https://ntfy.sh/ops", "headers": { "Authorization": "Bearer tk_1" } },
-        { "format": "slack", "url": "https://s.example/db", "services": ["b", "c"] },
+        { "format": "slack", "url": "https://s.example/all", "remind_every": "0s", "services": ["a"] },
+        { "format": "ntfy", "url": "https://ntfy.sh/ops", "remind_every": "0s", "priority": 3,
+          "headers": { "Authorization": "Bearer tk_1" } },
+        { "format": "slack", "url": "https://s.example/db", "remind_every": "0s", "services": ["b", "c"] },
     ]);
     assert_eq!(import.sections["webhooks"], expected);
     assert_eq!(import.notes, ["`alerting.gotify`: no endpoint uses it"]);
     let notes = &import.entries[2].notes;
     assert!(notes[0].starts_with("alerts of type `email`: there is no such receiver"));
     assert!(notes[1].starts_with("alerts of type `discord`: "), "{notes:?}");
+}
+
+/// The webhook for a provider with these keys and an alert with those, and what is not converted.
+fn alerted(name: &str, provider: &str, alert: &str) -> (Value, Vec<String>) {
+    let mut import = file(&format!(
+        "alerting: {{ {name}: {{ {provider} }} }}
+endpoints: [{{ url: 'tcp://a:1', group: db, alerts: [{{ type: {name}, {alert} }}] }}]"
+    ));
+    let prefix = format!("alerts of type `{name}`: ");
+    import.notes.extend(import.entries[0].notes.iter().map(|note| note.replace(&prefix, "")));
+    (import.sections["webhooks"][0].clone(), import.notes)
+}
+
+#[test]
+fn mentions_priorities_and_reminders_are_kept() {
+    let own = "minimum-reminder-interval: 90m";
+    let default = "default-alert: { minimum-reminder-interval: 2h }";
+    for (name, provider, alert, key, expected) in [
+        ("discord", r#"message-content: "<@4242>\nup""#, "", "mention", json!("<@4242> up")),
+        ("ntfy", "priority: 5", "", "priority", json!(5)),
+        ("ntfy", "priority: $P", "", "priority", json!("${P}")),
+        ("ntfy", "priority: 5, overrides: [{ group: db, priority: 1 }]", "", "priority", json!(1)),
+        ("ntfy", "priority: 5", "provider-override: { priority: 0 }", "priority", json!(5)),
+        ("ntfy", "email: a@b.example", "", "headers", json!({ "X-Email": "a@b.example" })),
+        ("slack", default, own, "remind_every", json!("1h30m")),
+        ("slack", default, "minimum-reminder-interval: 0s", "remind_every", json!("2h")),
+        ("slack", "", "", "remind_every", json!("0s")),
+        ("mattermost", "", own, "remind_every", json!("1h30m")),
+        ("mattermost", "", "", "remind_every", Value::Null),
+        ("pagerduty", "integration-key: k", "", "min_severity", json!("critical")),
+    ] {
+        let place = match name {
+            "ntfy" => "topic: ops, ",
+            "pagerduty" => "",
+            _ => "webhook-url: 'https://c.example/', ",
+        };
+        let (webhook, lost) = alerted(name, &format!("{place}{provider}"), alert);
+        assert_eq!(webhook[key], expected, "{provider} {alert}");
+        assert_eq!(lost, [""; 0], "{provider} {alert}");
+    }
+}
+
+#[test]
+fn a_raised_priority_is_for_what_is_critical() {
+    let body = |name: &str, keys: &str, event: &str, severity: &str| {
+        let (webhook, lost) = alerted(name, keys, "");
+        assert_eq!(lost, [""; 0], "{keys}");
+        let mut environment = minijinja::Environment::new();
+        environment.set_auto_escape_callback(|_| minijinja::AutoEscape::Json);
+        let message = json!({ "event": event, "severity": severity, "title": "a", "text": "b" });
+        let message = minijinja::Value::from(minijinja::value::Serde(message));
+        let template = webhook["template"].as_str().unwrap();
+        let body = environment.render_named_str("body", template, message).unwrap();
+        serde_json::from_str::<Value>(&body).unwrap()
+    };
+    let loud = "application-token: t, user-key: u, priority: 2, resolved-priority: -1, retry: 30, \
+                sound: siren, device: phone, ttl: 600, title: '{{ Shop }}'";
+    let expected = json!({
+        "token": "t", "user": "u", "message": "a\nb", "priority": 2, "retry": 30, "expire": 3600,
+        "sound": "siren", "device": "phone", "ttl": 600, "title": "{{ Shop }}",
+    });
+    assert_eq!(body("pushover", loud, "opened", "critical"), expected);
+    let quiet = "application-token: t, user-key: u, priority: -2";
+    let gotify = "server-url: 'https://g.example', token: t, priority: 9";
+    for (name, keys, event, severity, priority) in [
+        ("pushover", loud, "reminder", "critical", 2),
+        ("pushover", loud, "opened", "warning", 0),
+        ("pushover", loud, "ended", "critical", -1),
+        ("pushover", quiet, "opened", "warning", -2),
+        ("pushover", quiet, "ended", "critical", 0),
+        ("gotify", gotify, "opened", "critical", 9),
+        ("gotify", gotify, "opened", "warning", 5),
+    ] {
+        assert_eq!(body(name, keys, event, severity)["priority"], priority, "{keys} {event}");
+    }
+}
+
+#[test]
+fn every_key_of_a_provider_or_an_alert_that_is_lost_is_named() {
+    let long = format!("message-content: {}", "x".repeat(301));
+    let unused = "`alerting.discord.overrides`: no endpoint uses that of `web`";
+    for (provider, alert, expected) in [
+        ("title: Shop, client: { insecure: true }", "", &["`client`", "`title`"][..]),
+        ("title: '', client: {}", "send-on-resolved: true", &[]),
+        (long.as_str(), "", &["`message-content`"]),
+        ("overrides: [{ group: db, novel: 1 }]", "", &["`novel`"]),
+        ("overrides: [{ group: web, title: Web }]", "", &[unused]),
+        ("", "provider-override: { title: Db }", &["`title`"]),
+        ("default-alert: { description: down }", "", &["`default-alert.description`"]),
+        ("default-alert: { send-on-resolved: false }", "", &["`send-on-resolved`"]),
+        (
+            "",
+            "description: down, send-on-resolved: false",
+            &["`description`", "`send-on-resolved`"],
+        ),
+        ("", "minimum-reminder-interval: 5s", &["`minimum-reminder-interval`"]),
+    ] {
+        let keys = format!("webhook-url: 'https://d.example/', {provider}");
+        assert_eq!(alerted("discord", &keys, alert).1, expected, "{provider} {alert}");
+    }
+    let keys = "topic: ops, priority: 9, click: 'https://a.example/', disable-cache: true";
+    assert_eq!(alerted("ntfy", keys, "").1, ["`click`", "`disable-cache`", "`priority`"]);
 }
 
 #[test]
