@@ -1,14 +1,14 @@
 //! The `outbound` section: which of the daemon's own calls go through which HTTP proxy.
 
-use std::{env, net::IpAddr, sync::Arc};
+use std::{collections::BTreeMap, env, sync::Arc};
 
 use http::{HeaderValue, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
-use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
 
+use self::exception::Exception;
 use crate::{
     model::{
         error::with_causes,
@@ -17,6 +17,7 @@ use crate::{
     probe::http::AuthSpec,
 };
 
+mod exception;
 #[cfg(test)]
 mod tests;
 
@@ -45,7 +46,8 @@ struct ProxyConfig {
     /// variable's URL, if any.
     auth: Option<AuthSpec>,
     /// Hosts that are called directly: names, each with all names below it, addresses, networks such
-    /// as `10.0.0.0/8`, or `*` for all. A name is not resolved for this.
+    /// as `10.0.0.0/8`, or `*` for all. With a port, as in `a.example:8443` or `[fd00::1]:80`, only
+    /// calls to that port are meant. A name is not resolved for this.
     no_proxy: Vec<String>,
     /// Whether calls to `localhost` and loopback addresses go through the proxy too.
     loopback: bool,
@@ -60,6 +62,8 @@ pub(crate) struct Proxies(Option<Arc<Rules>>);
 #[derive(Debug)]
 struct Rules {
     matcher: Matcher,
+    /// In its place for the ports that exceptions name, since a matcher knows no ports.
+    by_port: BTreeMap<u16, Matcher>,
     auth: Option<AuthSpec>,
     has_etcd: bool,
 }
@@ -102,18 +106,18 @@ impl ProxyConfig {
         let named_by = |name| {
             variable(name).map(|url| checked(name, &url)).transpose().map(Option::unwrap_or_default)
         };
-        if let Some(entry) = self.no_proxy.iter().find(|entry| !is_exception(entry)) {
+        if let Some(entry) = self.no_proxy.iter().find(|entry| !Exception::of(entry).is_valid()) {
             return Err(format!("`{entry}` in `no_proxy` is no name, address or network"));
         }
         let mut direct = self.no_proxy.clone();
-        let builder = match (&self.url, self.from_environment) {
+        let (http, https) = match (&self.url, self.from_environment) {
             (Some(url), false) if url.contains('@') => {
                 return Err("`url` has no credentials; use `auth`".into());
             }
-            (Some(url), false) => Matcher::builder().all(checked("`url`", url)?),
+            (Some(url), false) => checked("`url`", url).map(|url| (url.clone(), url))?,
             (None, true) => {
                 direct.extend(variable("NO_PROXY"));
-                Matcher::builder().http(named_by("HTTP_PROXY")?).https(named_by("HTTPS_PROXY")?)
+                (named_by("HTTP_PROXY")?, named_by("HTTPS_PROXY")?)
             }
             _ => return Err("it needs exactly one of `url` and `from_environment`".into()),
         };
@@ -121,9 +125,16 @@ impl ProxyConfig {
             auth.header().map_err(|error| with_causes(&error))?;
         }
         direct.extend((!self.loopback).then(|| LOOPBACK.to_owned()));
-        let direct: Vec<_> = direct.iter().flat_map(|list| list.split(',')).map(spelt).collect();
-        let matcher = builder.no(direct.join(",")).build();
-        Ok(Rules { matcher, auth: self.auth.clone(), has_etcd: self.etcd })
+        let entries = direct.iter().flat_map(|list| list.split(','));
+        let direct: Vec<_> = entries.map(Exception::of).collect();
+        let matcher = |port: Option<u16>| {
+            let applying = direct.iter().filter(|it| it.port.is_none() || it.port == port);
+            let hosts: Vec<_> = applying.map(Exception::spelt).collect();
+            Matcher::builder().http(&http).https(&https).no(hosts.join(",")).build()
+        };
+        let ports = direct.iter().filter_map(|it| it.port);
+        let by_port = ports.map(|port| (port, matcher(Some(port)))).collect();
+        Ok(Rules { matcher: matcher(None), by_port, auth: self.auth.clone(), has_etcd: self.etcd })
     }
 }
 
@@ -139,24 +150,6 @@ fn checked(name: &str, text: &str) -> Result<String, String> {
     })
 }
 
-/// Whether an entry of `no_proxy` can match any host.
-fn is_exception(entry: &str) -> bool {
-    let name = entry.strip_prefix("*.").unwrap_or(entry);
-    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
-    entry == "*"
-        || (is_name && !name.is_empty())
-        || entry.parse::<IpAddr>().is_ok()
-        || entry.parse::<IpNet>().is_ok()
-}
-
-/// An entry of `no_proxy` as the matcher takes it, whose `*` is for names only and stands alone.
-fn spelt(entry: &str) -> &str {
-    match entry.trim() {
-        "*" => "*,0.0.0.0/0,::/0",
-        entry => entry.strip_prefix("*.").unwrap_or(entry),
-    }
-}
-
 impl Proxies {
     /// Those for calls to etcd.
     pub(super) fn for_etcd(&self) -> Self {
@@ -165,7 +158,9 @@ impl Proxies {
 
     pub(super) fn choose(&self, destination: &Uri) -> Option<Proxy> {
         let rules = self.0.as_ref()?;
-        let chosen = rules.matcher.intercept(destination)?;
+        let usual = if destination.scheme_str() == Some("https") { 443 } else { 80 };
+        let matcher = rules.by_port.get(&destination.port_u16().unwrap_or(usual));
+        let chosen = matcher.unwrap_or(&rules.matcher).intercept(destination)?;
         let (uri, given) = (chosen.uri().clone(), chosen.basic_auth().cloned());
         Some(Proxy { uri, auth: rules.auth.clone(), given })
     }

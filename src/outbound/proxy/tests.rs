@@ -35,6 +35,42 @@ fn exceptions_and_loopback_are_called_directly() {
 }
 
 #[test]
+fn the_file_and_the_environment_take_the_entries_that_go_takes() {
+    for (entry, direct, proxied) in [
+        ("a.test:81", "http://a.test:81 https://x.a.test:81", "http://a.test http://b.test:81"),
+        ("a.test:443", "https://a.test http://a.test:443", "http://a.test https://a.test:80"),
+        ("a.test:80", "http://a.test", "https://a.test"),
+        ("a.test:", "http://a.test:1", "http://b.test"),
+        (" A.Test ", "http://a.test:1 http://X.A.TEST", "http://xa.test"),
+        (".a.test:81", "http://x.a.test:81 http://a.test:81", "http://x.a.test"),
+        ("*.a.test:81", "http://x.a.test:81 http://a.test:81", "http://x.a.test"),
+        (".b\u{fc}cher.test", "http://x.xn--bcher-kva.test", "http://bucher.test"),
+        ("10.0.0.1:81", "http://10.0.0.1:81", "http://10.0.0.1 http://10.0.0.2:81"),
+        ("10.1.2.3/8", "http://10.0.0.1:81 http://[::ffff:a00:1]", "http://11.0.0.1"),
+        ("::ffff:10.0.0.1", "http://10.0.0.1 http://[::ffff:a00:1]", "http://10.0.0.2"),
+        ("[FD00::1]:81", "http://[fd00::1]:81", "http://[fd00::1] http://[fd00::2]:81"),
+        ("[fd00::1]", "http://[fd00::1]:81", "http://[fd00::2]"),
+        ("fd00::1:81", "http://[fd00::1:81]", "http://[fd00::1]:81"),
+        ("fd00::/8", "http://[fd00::1]:81", "http://[fc00::1]"),
+        ("*", "http://a.test https://10.0.0.1:81 http://[fd00::1]", ""),
+    ] {
+        let list = format!("z.test, ,no/thing,{entry},y.test:81");
+        let variables = [("http_proxy", URL), ("https_proxy", URL), ("no_proxy", list.as_str())];
+        for proxies in [
+            resolve(&json!({ "url": URL, "no_proxy": ["z.test", entry] }), &[]).unwrap(),
+            resolve(&json!({ "from_environment": true }), &variables).unwrap(),
+        ] {
+            for url in direct.split(' ').chain(["http://z.test:81", "http://localhost:81"]) {
+                assert_eq!(chosen(&proxies, url), None, "{entry}: {url}");
+            }
+            for url in proxied.split_whitespace() {
+                assert!(chosen(&proxies, url).is_some(), "{entry}: {url}");
+            }
+        }
+    }
+}
+
+#[test]
 fn etcd_is_called_directly_unless_asked_for() {
     for etcd in [false, true] {
         let proxies = resolve(&json!({ "url": URL, "etcd": etcd }), &[]).unwrap();
@@ -75,7 +111,10 @@ fn what_cannot_work_is_refused() {
         (json!({ "url": "http://proxy.test/path" }), "must be like"),
         (json!({ "url": "" }), "must be like"),
         (json!({ "url": "http://me:secret@proxy.test" }), "use `auth`"),
-        (json!({ "url": URL, "no_proxy": ["a.test:80"] }), "`a.test:80` in `no_proxy`"),
+        (json!({ "url": URL, "no_proxy": ["a.test:http"] }), "`a.test:http` in `no_proxy`"),
+        (json!({ "url": URL, "no_proxy": ["a.test:65536"] }), "in `no_proxy`"),
+        (json!({ "url": URL, "no_proxy": [":80"] }), "in `no_proxy`"),
+        (json!({ "url": URL, "no_proxy": ["http://a.test"] }), "in `no_proxy`"),
         (json!({ "url": URL, "auth": { "bearer_file": "/does/not/exist" } }), "cannot read"),
         (json!({ "from_environment": true }), "HTTPS_PROXY must be like"),
     ] {
