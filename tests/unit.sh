@@ -110,8 +110,49 @@ within 5 refused
 is "after a bad configuration" "$(property ActiveState)" active
 cp /tmp/good.yml "$configuration"
 
-# A daemon that hangs. Two seconds, so that nobody has to wait for thirty.
+# "Secrets under systemd" in docs/install.md. The chat notes the path of each request.
+python3 - <<'CHAT' &
+import http.server
+class Chat(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        with open("/tmp/chat", "a") as paths:
+            print(self.path, file=paths)
+        self.send_response(200)
+        self.end_headers()
+    def log_message(self, *_): pass
+server = http.server.HTTPServer(("127.0.0.1", 8099), Chat)
+open("/tmp/chat", "w").close()
+server.serve_forever()
+CHAT
+chat=$!
+within 10 test -e /tmp/chat
+url=/etc/rollcall/secrets/slack-url
+groupadd --system rollcall-secrets
+install -d -m 2750 -g rollcall-secrets /etc/rollcall/secrets
+install -m 0640 -g rollcall-secrets /dev/null "$url"
+echo http://127.0.0.1:8099/first >"$url"
 mkdir -p /etc/systemd/system/rollcall.service.d
+printf '[Service]\nSupplementaryGroups=rollcall-secrets\n' >/etc/systemd/system/rollcall.service.d/secrets.conf
+echo "webhooks: [{ url_file: $url, format: slack }]" >>"$configuration"
+chgrp rollcall-secrets "$configuration"
+chmod 0640 "$configuration"
+if setpriv --reuid=65534 --regid=65534 --clear-groups cat "$url" 2>/dev/null; then fail "anybody reads the URL"; fi
+rollcall validate --strict "$configuration" >/dev/null
+rollcall notify test --config "$configuration" >/dev/null
+is "root's sample reaches the chat" "$(sort -u /tmp/chat)" /first
+systemctl daemon-reload
+systemctl restart rollcall
+echo "ok    starts with a URL and a configuration that only a group reads"
+echo http://127.0.0.1:8099/second >"$url"
+sed -i 's#^services:$#&\n  - { name: gone, instances: [{ address: 127.0.0.1, port: 1 }], checks: [{ tcp: {} }] }#' "$configuration"
+systemctl reload rollcall
+within 60 grep -qx /second /tmp/chat
+echo "ok    after a reload, an outage is told to the new URL"
+kill "$chat"
+install -m 0644 /tmp/good.yml "$configuration"
+
+# A daemon that hangs. Two seconds, so that nobody has to wait for thirty.
 printf '[Service]\nWatchdogSec=2\n' >/etc/systemd/system/rollcall.service.d/watchdog.conf
 systemctl daemon-reload
 systemctl restart rollcall

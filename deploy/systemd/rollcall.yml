@@ -4,6 +4,7 @@
 #   systemctl reload rollcall                        takes services and checks over at once
 #
 # The service runs as a user of its own: this file, and those named below, must be readable by all.
+# Keep secrets, such as a chat's URL, in files for a group: see "Secrets under systemd" in docs/install.md.
 
 # Made by the service; the unit lets rollcall write here and nowhere else.
 data_dir: /var/lib/rollcall
