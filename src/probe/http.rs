@@ -24,6 +24,7 @@ mod h2;
 mod head;
 mod json;
 mod kept;
+pub(super) mod page;
 mod proxy;
 mod redirect;
 mod repair;

@@ -8,6 +8,9 @@ use crate::probe::fault::printable;
 /// What stands before the components in a detail.
 const MARK: &str = "; reports: ";
 
+/// What stands before a text that the target has chosen.
+const QUOTATIONS: [&str; 3] = ["; body: \"", "; page: \"", " Output: "];
+
 /// Maximum number of components that a detail names.
 const MAX_NAMED: usize = 3;
 
@@ -47,7 +50,7 @@ fn one(Component { name, status, message }: &Component, room: usize) -> String {
 /// What stands before the components in a detail, and the rest. A quoted body names none, whatever
 /// it says.
 fn split(detail: &str) -> Option<(&str, &str)> {
-    let is_quoted = |before: &str| before.contains("; body: \"") || before.contains(" Output: ");
+    let is_quoted = |before: &str| QUOTATIONS.iter().any(|mark| before.contains(mark));
     detail.split_once(MARK).filter(|(before, _)| !is_quoted(before))
 }
 
@@ -140,6 +143,7 @@ mod tests {
         );
         assert_eq!(reported_components("exec", "1; reports: db: DOWN"), []);
         assert_eq!(reported_components("http", "503; body: \"; reports: db: DOWN\""), []);
+        assert_eq!(reported_components("http", "503; page: \"a\"; reports: db: DOWN\""), []);
     }
 
     #[test]

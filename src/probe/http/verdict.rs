@@ -1,10 +1,8 @@
 //! Judges a response.
 
-use std::fmt::Write;
-
 use super::{
-    HttpSpec, Probe, components, content, exchange::Received, head::is_redirect, json, reported,
-    request, retry_after,
+    HttpSpec, Probe, components, content, exchange::Received, head::is_redirect, json, page,
+    reported, request, retry_after,
 };
 use crate::{
     model::{Answer, Phase, Reason, clock},
@@ -163,7 +161,7 @@ fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> 
     Err(unmet)
 }
 
-/// Adds the failing components that a body names, or else its beginning.
+/// Adds the failing components that a body names, or else its title or its beginning.
 fn append_body(detail: &mut String, body: &[u8]) {
     let text = content::text(body);
     if body.is_empty() {
@@ -171,8 +169,7 @@ fn append_body(detail: &mut String, body: &[u8]) {
     } else if let Some(named) = reported::describe(&components::failing(&text)) {
         detail.push_str(&named);
     } else {
-        write!(detail, "; body: \"{}\"", printable(text.trim_ascii(), SHOWN_BODY))
-            .expect("a String takes every write");
+        detail.push_str(&page::quote(text.trim_ascii(), SHOWN_BODY));
     }
 }
 

@@ -25,7 +25,7 @@ use crate::{
     model::{Answer, Phase, Reason},
     probe::{
         fault::{Fault, printable},
-        http::{Authority, Headers, status_name},
+        http::{Authority, Headers, page, status_name},
         resolve::{self, Acknowledge, Close},
         tls,
         trace::Trace,
@@ -177,7 +177,7 @@ impl Socket {
 /// `body` is as much of it as has arrived with the head.
 fn refused(status: u16, body: Option<&[u8]>) -> Fault {
     let body = body.map(<[u8]>::trim_ascii).filter(|body| !body.is_empty());
-    let body = body.map(|body| format!("; body: \"{}\"", printable(body, SHOWN)));
+    let body = body.map(|body| page::quote(body, SHOWN));
     let detail = format!("{}; expected 101{}", status_name(status), body.unwrap_or_default());
     match status {
         429 => Fault::warning(Reason::Status, detail),

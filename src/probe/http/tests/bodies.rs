@@ -79,3 +79,16 @@ async fn a_check_may_ask_for_compression() {
         "{request}"
     );
 }
+
+#[tokio::test]
+async fn an_error_page_is_quoted_by_its_title_without_secrets() {
+    let spec = || json!({ "headers": { "X-Key": "open&sesame" } });
+    for (page, end) in [
+        ("<html>\n<title>502 Bad Gateway</title>", "200-299; page: \"502 Bad Gateway\""),
+        ("<title>No open&amp;sesame</title>", "; page: \"No (credentials, not shown)\""),
+        ("<h1>No <b>open</b>&#38;sesame</h1>", "; page: \"No (credentials, not shown)\""),
+    ] {
+        let text = detail(spec(), format!("HTTP/1.1 502 Bad Gateway\r\n\r\n{page}")).await;
+        assert!(text.ends_with(end), "{text}");
+    }
+}
