@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use serde_json::json;
 
+use std::path::Path;
+
 use super::*;
 use crate::sink::{
     WebhookConfig,
