@@ -9,6 +9,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
+pub(crate) mod acknowledgements;
 mod config;
 pub(crate) mod join;
 pub(crate) mod member;

@@ -217,7 +217,7 @@ impl Daemon {
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
-        services::start(&core, &config.data_dir, &stops.listening, &mut tasks).await;
+        services::start(&core, &config, &stops.listening, &mut tasks).await;
         sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
 
         let listeners = bound.ok().map(|bound| listeners::described(&config, bound));

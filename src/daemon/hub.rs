@@ -19,7 +19,7 @@ use crate::{
         feed::Feed,
         kubernetes::{
             HubConfig,
-            hub::{Hub, lease::Election, state::Store},
+            hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store},
         },
     },
 };
@@ -47,6 +47,7 @@ pub(super) fn start(
     let store = Store::new(client.clone(), &own.name);
     let replica = maintenance::Replica::new(core, Store::new(client.clone(), &own.name));
     tasks.spawn_until(&sources.stop, "shared maintenance", replica.run());
+    core.incidents.share_through(Annotation(Store::new(client.clone(), &own.name)));
     let (name, identity) = (own.name.clone(), config.node_name.clone());
     let election = Election { client, name, identity, port, metrics, contact };
     let leadership = Leadership::new(core, &config.data_dir, store, Arc::clone(&hub.verdicts));

@@ -1,14 +1,14 @@
 //! Starts the task that judges services, and derives incidents and availability from that.
 
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::future::join3;
 use tokio_util::sync::CancellationToken;
 
-use super::core::Core;
+use super::{config::Settings, core::Core};
 use crate::{
     api::Readiness,
-    cluster::shared::Catalog,
+    cluster::{acknowledgements::Key, shared::Catalog},
     monitor::{
         incidents::rechecks,
         services::{Local, population::Population},
@@ -19,12 +19,19 @@ use crate::{
 /// Call it before the API is served and the sinks start, so that neither misses what was saved.
 pub(super) async fn start(
     core: &Core,
-    data_dir: &Path,
+    config: &Settings,
     stop: &CancellationToken,
     tasks: &mut Tasks,
 ) {
+    let data_dir = config.data_dir.as_path();
     let (services, incidents) = (Arc::clone(&core.services), core.incidents.clone());
     tokio::join!(incidents.load(data_dir), services.load(data_dir));
+    if let Some((connection, _)) = &core.connection {
+        incidents.share_through(Key::new(connection));
+    } else if config.kubernetes.is_hub() {
+        incidents.expect_keeper();
+    }
+    tasks.spawn_until(stop, "acknowledgements", incidents.clone().keep_acknowledgements());
     let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
         Arc::new(Catalog::new(Arc::clone(shared)))
     } else {

@@ -17,11 +17,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+pub(crate) mod acknowledgements;
 pub(crate) mod rechecks;
 
 use crate::{
     judge::incident::{
-        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady, dependencies::Problem,
+        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady,
+        dependencies::Problem,
     },
     model::{
         clock::{self, Timestamp},
@@ -102,6 +104,7 @@ pub(crate) struct Incidents {
     adopted: watch::Sender<Option<Arc<History>>>,
     /// Apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
+    storage: Arc<acknowledgements::Storage>,
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     is_partial: bool,
@@ -130,12 +133,13 @@ impl Incidents {
         self.present.subscribe()
     }
 
-    /// Continues from the incidents in a data directory.
+    /// Continues from the incidents and acknowledgements in a data directory.
     pub(crate) async fn load(&self, directory: &Path) {
         let file = file(directory);
         let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
         let history = Arc::new(saved.unwrap_or_default());
         self.publish(IncidentState { history, is_starting: true, ..IncidentState::default() });
+        self.load_acknowledgements(directory).await;
     }
 
     /// Replaces the incidents by those that another daemon has told people of, with the next sample.
@@ -189,12 +193,12 @@ impl Incidents {
         }
         let history =
             if history == *last.history { Arc::clone(&last.history) } else { history.into() };
-        self.publish(IncidentState {
+        self.publish_sampled(IncidentState {
             history,
             standings: findings.standings.into(),
             unsteady: findings.unsteady.into(),
             problems,
-            acknowledgements: Arc::clone(&last.acknowledgements),
+            acknowledgements: Arc::default(),
             is_starting,
             is_stale,
             is_sampled: true,
@@ -204,13 +208,24 @@ impl Incidents {
             .send_if_modified(|next| next.take_if(|it| Some(&*it) == adopted.as_ref()).is_some());
     }
 
-    pub(crate) fn publish(&self, new: IncidentState) {
+    /// Keeps the present acknowledgements, which may have changed while the sample was applied.
+    fn publish_sampled(&self, mut new: IncidentState) {
         self.present.send_if_modified(|present| {
-            let differs = **present != new;
-            if differs {
-                *present = Arc::new(new);
-            }
-            differs
+            new.acknowledgements = Arc::clone(&present.acknowledgements);
+            replace(present, new)
         });
     }
+
+    pub(crate) fn publish(&self, new: IncidentState) {
+        self.present.send_if_modified(|present| replace(present, new));
+    }
+}
+
+/// Returns whether that is a change.
+fn replace(present: &mut Arc<IncidentState>, new: IncidentState) -> bool {
+    let differs = **present != new;
+    if differs {
+        *present = Arc::new(new);
+    }
+    differs
 }

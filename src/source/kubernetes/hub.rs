@@ -13,6 +13,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub(crate) mod acknowledgements;
 mod caches;
 mod inbox;
 mod instances;

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
-use kube::{ResourceExt as _, api::ObjectMeta};
 
 use super::state::{Error, Store};
 
@@ -13,14 +12,13 @@ const ANNOTATION: &str = "rollcall.dev/maintenance";
 pub(crate) type Requests = BTreeMap<ArcStr, ArcStr>;
 
 /// One that cannot be read is empty, so that outages page.
-fn requests(metadata: &ObjectMeta) -> Requests {
-    let text = metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION));
-    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+fn requests(text: &str) -> Requests {
+    serde_json::from_str(text).unwrap_or_default()
 }
 
 impl Store {
     pub(crate) async fn read_maintenance(&self) -> Result<Requests, Error> {
-        Ok(requests(&self.get_metadata().await?))
+        Ok(requests(&self.read_annotation(ANNOTATION).await?))
     }
 
     /// Replaces `old`, and nothing newer.
@@ -29,12 +27,7 @@ impl Store {
         old: &Requests,
         new: &Requests,
     ) -> Result<(), Error> {
-        let mut found = self.get().await?;
-        if requests(&found.metadata) != *old {
-            return Err(Error::Overtaken);
-        }
         let text = serde_json::to_string(new).expect("it is JSON");
-        found.annotations_mut().insert(ANNOTATION.to_owned(), text);
-        self.replace(&found).await.map(drop)
+        self.write_annotation(ANNOTATION, |found| requests(found) == *old, text).await
     }
 }

@@ -10,10 +10,7 @@ use std::{
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
-use kube::{
-    Api, Client,
-    api::{ObjectMeta, PostParams},
-};
+use kube::{Api, Client, ResourceExt as _, api::PostParams};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -170,7 +167,7 @@ impl Store {
         }
     }
 
-    pub(super) async fn replace(&self, new: &ConfigMap) -> Result<ConfigMap, Error> {
+    async fn replace(&self, new: &ConfigMap) -> Result<ConfigMap, Error> {
         match timeout(TIMEOUT, self.api.replace(&self.name, &PostParams::default(), new)).await {
             Ok(Err(kube::Error::Api(status))) if status.code == 409 => Err(Error::Overtaken),
             Ok(answer) => Ok(answer?),
@@ -178,12 +175,29 @@ impl Store {
         }
     }
 
-    pub(super) async fn get_metadata(&self) -> Result<ObjectMeta, Error> {
+    /// Does not fetch the state. One that is absent is empty.
+    pub(super) async fn read_annotation(&self, name: &str) -> Result<String, Error> {
         let found = timeout(TIMEOUT, self.api.get_metadata(&self.name)).await;
-        Ok(found.map_err(|_| Error::Timeout)??.metadata)
+        let found = found.map_err(|_| Error::Timeout)??;
+        Ok(found.annotations().get(name).cloned().unwrap_or_default())
     }
 
-    pub(super) async fn get(&self) -> Result<ConfigMap, Error> {
+    /// Replaces an annotation that `is_expected`, and nothing newer.
+    pub(super) async fn write_annotation(
+        &self,
+        name: &str,
+        is_expected: impl FnOnce(&str) -> bool,
+        text: String,
+    ) -> Result<(), Error> {
+        let mut found = self.get().await?;
+        if !is_expected(found.annotations().get(name).map_or("", String::as_str)) {
+            return Err(Error::Overtaken);
+        }
+        found.annotations_mut().insert(name.to_owned(), text);
+        self.replace(&found).await.map(drop)
+    }
+
+    async fn get(&self) -> Result<ConfigMap, Error> {
         Ok(timeout(TIMEOUT, self.api.get(&self.name)).await.map_err(|_| Error::Timeout)??)
     }
 }

@@ -1,5 +1,6 @@
 //! What the hub makes of the objects of an API server.
 
+mod acknowledgements;
 mod causes;
 mod cluster;
 mod election;

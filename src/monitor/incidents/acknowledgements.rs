@@ -1,0 +1,290 @@
+//! Keeps the acknowledgements of incidents, and has them in [`IncidentState`].
+//!
+//! They are one list. A single daemon has it in a file. Several daemons have it at a [`Keeper`], which each
+//! reads again and again and changes by compare-and-swap; their files are only copies, for a start without it.
+
+use std::{
+    fmt, io,
+    path::Path,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
+
+use super::{IncidentState, Incidents};
+use crate::{
+    judge::incident::{Acknowledgement, Incident, Millis},
+    model::clock,
+    runtime::{files::StateFile, printable, tasks::blocking},
+};
+
+#[cfg(test)]
+mod tests;
+
+/// In characters.
+pub(crate) const MAX_BY: usize = 128;
+pub(crate) const MAX_NOTE: usize = 512;
+
+/// Most acknowledgements, and most bytes of them: half of what the annotations of a `ConfigMap` may have.
+const MAX_KEPT: usize = 500;
+const MAX_SIZE: usize = 128 << 10;
+
+/// How often the keeper is read, and how often if that fails.
+const READ_EVERY: Duration = Duration::from_secs(2);
+const RETRY_EVERY: Duration = Duration::from_secs(5);
+
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// For how long a daemon must know no incident for an acknowledgement to drop it. One that has just joined
+/// does not know of an incident that has ended, so this is longer than that can have a relapse.
+const UNUSED_FOR: Duration = Duration::from_secs(600);
+
+/// The longest wait for other changes at this daemon.
+const TURN_WAIT: Duration = Duration::from_secs(3);
+
+/// How often a change is tried while other daemons overtake it.
+const ATTEMPTS: usize = 8;
+
+/// Holds one text for several daemons. An error is a message for the user.
+pub(crate) trait Keeper: fmt::Debug + Send + Sync {
+    /// The latest text. It is empty at first.
+    fn read(&self) -> BoxFuture<'_, Result<String, String>>;
+
+    /// Replaces `old`, and nothing newer. Returns whether it has.
+    fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>>;
+}
+
+/// Why a change is not confirmed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("the incident is ending: only services that follow a recovered dependency still fail")]
+    Ending,
+    #[error("too many acknowledgements; withdraw some")]
+    Full,
+    #[error("cannot store the acknowledgements: {0}")]
+    Unavailable(String),
+    #[error("cannot write the acknowledgements to disk: {0}")]
+    Write(io::Error),
+}
+
+/// Where the list is.
+#[derive(Debug, Default)]
+pub(super) struct Storage {
+    /// Unset if another program serves the API without a data directory.
+    file: OnceLock<StateFile>,
+    is_shared: AtomicBool,
+    keeper: OnceLock<Box<dyn Keeper>>,
+    /// Locked for the whole of a change. It counts them, so that an earlier read does not undo one.
+    turn: tokio::sync::Mutex<u64>,
+}
+
+type List = Vec<Acknowledgement>;
+
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    acknowledgements: List,
+}
+
+/// The acknowledgements without an incident, and since when.
+#[derive(Default)]
+struct Unused(Vec<(Acknowledgement, Instant)>);
+
+impl Incidents {
+    /// Acknowledges a whole incident, in place of whoever has before. Returns once that is stored.
+    pub(crate) async fn acknowledge(
+        &self,
+        incident: &Incident,
+        by: &str,
+        note: &str,
+    ) -> Result<Acknowledgement, Error> {
+        let (by, note) = (line("by", by, MAX_BY)?, line("note", note, MAX_NOTE)?);
+        let new = Acknowledgement::new(incident, by, note, clock::now().millis());
+        if !new.holds_for(incident) {
+            return Err(Error::Ending);
+        }
+        let add = |list: &mut List| {
+            list.retain(|it| !it.is_about(incident));
+            list.push(new.clone());
+            let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
+            if fits { Ok(()) } else { Err(Error::Full) }
+        };
+        self.change(add).await?;
+        Ok(new)
+    }
+
+    /// Withdraws the acknowledgement of a whole incident, if it has one.
+    pub(crate) async fn withdraw(&self, incident: &Incident) -> Result<(), Error> {
+        self.remove(|it| it.is_about(incident)).await
+    }
+
+    /// Refuses changes until [`Self::share_through`], since the keeper's list would replace them.
+    pub(crate) fn expect_keeper(&self) {
+        self.storage.is_shared.store(true, Relaxed);
+    }
+
+    /// Has the acknowledgements in common with other daemons. The first keeper stays.
+    pub(crate) fn share_through(&self, keeper: impl Keeper + 'static) {
+        self.storage.keeper.get_or_init(|| Box::new(keeper));
+        self.expect_keeper();
+    }
+
+    /// Follows the keeper, and drops the acknowledgements that are of no more use. Never returns.
+    pub(crate) async fn keep_acknowledgements(self) {
+        tokio::join!(self.follow_keeper(), self.sweep());
+    }
+
+    pub(super) async fn load_acknowledgements(&self, directory: &Path) {
+        let file = StateFile::new(directory.join("acknowledgements.json"), 1);
+        let file = self.storage.file.get_or_init(|| file).clone();
+        let saved = blocking(move || file.load(|Saved { acknowledgements }| Ok(acknowledgements)));
+        self.show(&saved.await.unwrap_or_default());
+    }
+
+    async fn follow_keeper(&self) {
+        let mut has_failed = false;
+        while self.storage.is_shared.load(Relaxed) {
+            let result = self.refresh().await;
+            if let (Err(error), false) = (&result, has_failed) {
+                warn!(%error, "Cannot read the acknowledgements; will retry");
+            }
+            has_failed = result.is_err();
+            sleep(if has_failed { RETRY_EVERY } else { READ_EVERY }).await;
+        }
+    }
+
+    async fn refresh(&self) -> Result<(), String> {
+        let Some(keeper) = self.storage.keeper.get() else { return Ok(()) };
+        let before = *self.storage.turn.lock().await;
+        let text = keeper.read().await?;
+        let turn = self.storage.turn.lock().await;
+        if *turn == before {
+            self.copy(decode(&text)).await;
+        }
+        Ok(())
+    }
+
+    async fn sweep(&self) {
+        let mut unused = Unused::default();
+        loop {
+            sleep(SWEEP_EVERY).await;
+            let due = unused.due(&self.present(), Instant::now());
+            if !due.is_empty()
+                && let Err(error) = self.remove(|it| due.contains(it)).await
+            {
+                warn!(%error, "Cannot drop old acknowledgements; will retry");
+            }
+        }
+    }
+
+    async fn remove(&self, is_meant: impl Fn(&Acknowledgement) -> bool) -> Result<(), Error> {
+        let remove = |list: &mut List| {
+            list.retain(|it| !is_meant(it));
+            Ok(())
+        };
+        self.change(remove).await
+    }
+
+    async fn change(&self, edit: impl Fn(&mut List) -> Result<(), Error>) -> Result<(), Error> {
+        let unavailable = |why: &str| Error::Unavailable(why.to_owned());
+        let turn = timeout(TURN_WAIT, self.storage.turn.lock()).await;
+        let mut turn = turn.map_err(|_| unavailable("earlier changes are still waiting"))?;
+        if !self.storage.is_shared.load(Relaxed) {
+            let mut list = self.present().acknowledgements.to_vec();
+            edit(&mut list)?;
+            if let Some(file) = self.storage.file.get().cloned() {
+                let saved = Saved { acknowledgements: list.clone() };
+                blocking(move || file.save(saved)).await.map_err(Error::Write)?;
+            }
+            self.show(&list);
+            return Ok(());
+        }
+        let keeper = self.storage.keeper.get().ok_or_else(|| unavailable("still starting"))?;
+        for _ in 0..ATTEMPTS {
+            let old = keeper.read().await.map_err(Error::Unavailable)?;
+            let mut list = decode(&old);
+            edit(&mut list)?;
+            let new = encode(&list);
+            if new == old || keeper.replace(&old, new).await.map_err(Error::Unavailable)? {
+                *turn += 1;
+                self.copy(list).await;
+                return Ok(());
+            }
+        }
+        Err(unavailable("other daemons keep changing them"))
+    }
+
+    /// Takes over the keeper's list.
+    async fn copy(&self, acknowledgements: List) {
+        if self.show(&acknowledgements)
+            && let Some(file) = self.storage.file.get()
+        {
+            file.store(move |file| file.save(Saved { acknowledgements })).await;
+        }
+    }
+
+    /// Returns whether the list is another than before.
+    fn show(&self, list: &[Acknowledgement]) -> bool {
+        self.present.send_if_modified(|present| {
+            let differs = *present.acknowledgements != *list;
+            if differs {
+                Arc::make_mut(present).acknowledgements = list.into();
+            }
+            differs
+        })
+    }
+}
+
+impl Unused {
+    /// Those that are to be dropped. Only the time counts in which this daemon has known all that fails.
+    fn due(&mut self, present: &IncidentState, now: Instant) -> List {
+        let is_complete = present.is_sampled && !present.is_starting && !present.is_stale;
+        if !is_complete || present.acknowledgements.is_empty() {
+            self.0.clear();
+            return List::new();
+        }
+        let mut active: Vec<_> =
+            present.history.incidents().filter(|it| !it.is_closed).cloned().collect();
+        // Other daemons may know of an earlier beginning.
+        for incident in &mut active {
+            incident.began = Millis::MIN;
+        }
+        let last = std::mem::take(&mut self.0);
+        let since =
+            |one: &Acknowledgement| last.iter().find(|it| it.0 == *one).map_or(now, |it| it.1);
+        let all = present.acknowledgements.iter();
+        let unused = all.filter(|it| !active.iter().any(|incident| it.is_about(incident)));
+        self.0 = unused.map(|it| (it.clone(), since(it))).collect();
+        self.0.iter().filter(|it| now - it.1 >= UNUSED_FOR).map(|it| it.0.clone()).collect()
+    }
+}
+
+fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
+    let (text, count) = (text.trim(), text.trim().chars().count());
+    if count > most {
+        let problem = format!("too many characters in `{field}`: {count}; the limit is {most}");
+        return Err(Error::Invalid(problem));
+    }
+    if printable::line(text) != text {
+        let problem = format!("`{field}` must be one line without control characters");
+        return Err(Error::Invalid(problem));
+    }
+    Ok(text.to_owned())
+}
+
+fn encode(list: &[Acknowledgement]) -> String {
+    serde_json::to_string(list).expect("it is JSON")
+}
+
+/// A text that cannot be read is empty, so that people are reminded.
+fn decode(text: &str) -> List {
+    serde_json::from_str(text).unwrap_or_default()
+}

@@ -1,0 +1,150 @@
+//! Daemons alone and with a keeper in memory.
+
+use futures_util::FutureExt as _;
+
+use super::*;
+use crate::{judge::incident::testing::World, model::sync::Mutex};
+
+/// It is away while it has `None`. The answer to a read takes a moment.
+#[derive(Debug, Clone)]
+struct Memory(Arc<Mutex<Option<String>>>);
+
+impl Keeper for Memory {
+    fn read(&self) -> BoxFuture<'_, Result<String, String>> {
+        let text = self.0.lock().clone().ok_or_else(|| "it is away".to_owned());
+        sleep(Duration::from_millis(10)).map(|()| text).boxed()
+    }
+
+    fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>> {
+        let is_replaced = self.0.lock().as_mut().filter(|it| *it == old).map(|it| *it = new);
+        std::future::ready(Ok(is_replaced.is_some())).boxed()
+    }
+}
+
+fn sharing() -> (Memory, [Incidents; 2]) {
+    let keeper = Memory(Arc::new(Mutex::new(Some(String::new()))));
+    let both = [Incidents::default(), Incidents::default()];
+    for daemon in &both {
+        daemon.share_through(keeper.clone());
+    }
+    (keeper, both)
+}
+
+fn outage(service: &str) -> World {
+    let mut world = World::of(&[format!("{service}-1")]);
+    world.fail(service).wait(5);
+    world
+}
+
+fn incident(service: &str) -> Incident {
+    outage(service).history.incidents().next().unwrap().clone()
+}
+
+fn names(daemon: &Incidents) -> Vec<String> {
+    let mut all: Vec<_> =
+        daemon.present().acknowledgements.iter().map(|it| it.by.clone()).collect();
+    all.sort();
+    all
+}
+
+#[tokio::test]
+async fn a_change_is_on_disk_when_it_is_confirmed_and_one_that_cannot_be_written_is_not_made() {
+    let (folder, web) = (tempfile::tempdir().unwrap(), incident("web"));
+    let started = async || {
+        let daemon = Incidents::default();
+        daemon.load(folder.path()).await;
+        daemon
+    };
+    let daemon = started().await;
+    daemon.acknowledge(&web, "ada", "").await.unwrap();
+    daemon.acknowledge(&web, "bob", "").await.unwrap();
+    assert_eq!(names(&started().await), ["bob"]);
+    daemon.withdraw(&web).await.unwrap();
+    assert!(names(&started().await).is_empty());
+    std::fs::create_dir(folder.path().join("acknowledgements.json.new")).unwrap();
+    assert!(matches!(daemon.acknowledge(&web, "ada", "").await, Err(Error::Write(_))));
+    assert!(names(&daemon).is_empty());
+}
+
+#[tokio::test]
+async fn a_sample_that_began_before_an_acknowledgement_does_not_undo_it() {
+    let daemon = Incidents::default();
+    let sampled = IncidentState { is_sampled: true, ..IncidentState::clone(&daemon.present()) };
+    daemon.acknowledge(&incident("web"), "ada", "").await.unwrap();
+    daemon.publish_sampled(sampled);
+    assert!(daemon.present().is_sampled);
+    assert_eq!(names(&daemon), ["ada"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_at_two_daemons_at_once_are_both_kept() {
+    let ((_, [a, b]), web, db) = (sharing(), incident("web"), incident("db"));
+    tokio::try_join!(a.acknowledge(&web, "ada", ""), b.acknowledge(&db, "bob", "")).unwrap();
+    for daemon in [a, b] {
+        daemon.refresh().await.unwrap();
+        assert_eq!(names(&daemon), ["ada", "bob"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_began_before_a_change_does_not_undo_it() {
+    let ((_, [daemon, _]), web) = (sharing(), incident("web"));
+    let (mut read, pause) = (Box::pin(daemon.refresh()), Duration::from_millis(1));
+    assert!(timeout(pause, &mut read).await.is_err());
+    daemon.acknowledge(&web, "ada", "").await.unwrap();
+    read.await.unwrap();
+    assert_eq!(names(&daemon), ["ada"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_keeper_nothing_changes() {
+    let ((keeper, [daemon, _]), web) = (sharing(), incident("web"));
+    daemon.acknowledge(&web, "ada", "").await.unwrap();
+    *keeper.0.lock() = None;
+    assert!(daemon.refresh().await.is_err());
+    assert!(matches!(daemon.withdraw(&web).await, Err(Error::Unavailable(_))));
+    assert_eq!(names(&daemon), ["ada"]);
+
+    let starting = Incidents::default();
+    starting.expect_keeper();
+    assert!(matches!(starting.acknowledge(&web, "ada", "").await, Err(Error::Unavailable(_))));
+}
+
+#[tokio::test]
+async fn a_full_list_takes_no_further_incident() {
+    let (daemon, web, db) = (Incidents::default(), incident("web"), incident("db"));
+    let one = daemon.acknowledge(&web, "ada", "").await.unwrap();
+    daemon.show(&vec![one; MAX_KEPT]);
+    assert!(matches!(daemon.acknowledge(&db, "bob", "").await, Err(Error::Full)));
+    daemon.acknowledge(&web, "bob", "").await.unwrap();
+    assert_eq!(names(&daemon), ["bob"]);
+}
+
+#[test]
+fn only_a_daemon_that_has_known_everything_for_ten_minutes_drops_one() {
+    let web = incident("web");
+    let given = Acknowledgement::new(&web, "ada".into(), String::new(), web.began);
+    let over = IncidentState {
+        acknowledgements: [given].into(),
+        is_sampled: true,
+        ..IncidentState::default()
+    };
+    let with =
+        |world: &World| IncidentState { history: world.history.clone().into(), ..over.clone() };
+    let mut joined = World::of(&["web-1"]);
+    joined.wait(60).fail("web").wait(5);
+    for (name, between, dropped) in [
+        ("unknown", over.clone(), 1),
+        ("closed", with(outage("web").heal("web").wait(400)), 1),
+        ("ended", with(outage("web").heal("web").wait(60)), 0),
+        ("open", with(&outage("web")), 0),
+        ("known only from later on", with(&joined), 0),
+        ("stale", IncidentState { is_stale: true, ..over.clone() }, 0),
+        ("starting", IncidentState { is_starting: true, ..over.clone() }, 0),
+    ] {
+        let (mut unused, start) = (Unused::default(), Instant::now());
+        assert!(unused.due(&over, start).is_empty(), "{name}");
+        assert!(unused.due(&between, start + UNUSED_FOR / 2).is_empty(), "{name}");
+        assert_eq!(unused.due(&over, start + UNUSED_FOR).len(), dropped, "{name}");
+    }
+}

@@ -1,0 +1,34 @@
+//! The acknowledgements that either replica has been given, in an annotation of the state's `ConfigMap`.
+
+use std::fmt;
+
+use futures_util::future::BoxFuture;
+
+use super::state::{Error, Store};
+use crate::monitor::incidents::acknowledgements::Keeper;
+
+const ANNOTATION: &str = "rollcall.dev/acknowledgements";
+
+pub(crate) struct Annotation(pub(crate) Store);
+
+impl Keeper for Annotation {
+    fn read(&self) -> BoxFuture<'_, Result<String, String>> {
+        Box::pin(async { self.0.read_annotation(ANNOTATION).await.map_err(|it| it.to_string()) })
+    }
+
+    fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>> {
+        Box::pin(async move {
+            match self.0.write_annotation(ANNOTATION, |found| found == old, new).await {
+                Ok(()) => Ok(true),
+                Err(Error::Overtaken) => Ok(false),
+                Err(error) => Err(error.to_string()),
+            }
+        })
+    }
+}
+
+impl fmt::Debug for Annotation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Annotation").finish_non_exhaustive()
+    }
+}
