@@ -16,6 +16,7 @@ macro_rules! eprintln {
     ($($argument:tt)*) => { $crate::cli::print_error(&format!($($argument)*)) };
 }
 
+mod ack;
 mod blackbox;
 mod client;
 mod cluster;
@@ -102,6 +103,8 @@ enum Command {
     Explain(explain::Args),
     /// List outages with their causes, or show one of them.
     Incidents(incidents::Args),
+    /// Acknowledge an incident, which stops its reminders until it gets worse.
+    Ack(ack::Args),
     /// Try the receivers of alerts and messages.
     #[command(subcommand)]
     Notify(notify::Command),
@@ -235,6 +238,7 @@ impl Command {
             Self::Ls(args) => asynchronously(ls::run(args, out)),
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Incidents(args) => asynchronously(incidents::run(args, out)),
+            Self::Ack(args) => asynchronously(ack::run(args, out)),
             Self::Notify(args) => asynchronously(notify::run(args, out)),
             Self::StatusPage(args) => asynchronously(status_page::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),

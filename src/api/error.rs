@@ -62,6 +62,11 @@ impl ApiError {
         &self.text
     }
 
+    /// The status, the message and the refusal, for a response of another form.
+    pub(super) fn into_parts(self) -> (StatusCode, String, Option<Denied>) {
+        (self.status, self.text, self.denied)
+    }
+
     pub(super) fn too_many(wait: Duration) -> Self {
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
         let header = Some((header::RETRY_AFTER, HeaderValue::from(seconds.max(1))));

@@ -32,6 +32,7 @@ use crate::{
     monitor::checks::{self, InstanceView},
 };
 
+pub(crate) mod acknowledgement;
 mod events;
 mod explain;
 pub(crate) mod gate;
@@ -174,6 +175,7 @@ pub(super) fn routes() -> Routes {
         )
         .route(incidents::PATH, get(rule::READ_SERVICES, incidents::list))
         .route(&format!("{}/{{id}}", incidents::PATH), get(rule::READ_SERVICES, incidents::show))
+        .route(&format!("{}/{{id}}/acknowledgement", incidents::PATH), acknowledgement::methods())
         .route(replay::PATH, get(rule::READ_SERVICES, replay::run))
         .route(tag_expiry::PATH, get(rule::READ_SERVICES, tag_expiry::list))
         .route(SELF, get(rule::READ_OPERATOR, self_health::show))

@@ -42,6 +42,7 @@ use crate::{
 
 mod accepted;
 mod access;
+mod acknowledgement;
 mod agent;
 mod backend;
 mod catalog;

@@ -15,7 +15,7 @@ use http::{HeaderMap, Method, header};
 use tokio::time::timeout;
 
 use super::{
-    auth::rule::{PROBE, PUBLIC, READ_CHECKS, WRITE_SERVICES},
+    auth::rule::{PROBE, PUBLIC, READ_CHECKS, WRITE_CHECKS, WRITE_SERVICES},
     error::ApiResult,
     params::Params,
     route::{Routes, get, on},
@@ -60,6 +60,7 @@ pub(super) fn routes() -> Routes {
         .route("/ui/changes", get(READ_CHECKS, changes))
         .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))
         .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES.logged(), action::maintain))
+        .route("/ui/acknowledgement", on(Method::POST, WRITE_CHECKS.logged(), action::acknowledge))
 }
 
 /// The routes for everybody.

@@ -9,7 +9,10 @@ use super::{
     print_json,
 };
 use crate::{
-    api::native::incidents::{Incident, PATH, Report},
+    api::native::{
+        acknowledgement::Acknowledgement,
+        incidents::{Incident, PATH, Report},
+    },
     runtime::printable,
 };
 
@@ -63,6 +66,11 @@ fn list(report: &Report, out: &mut impl Write) -> anyhow::Result<Exit> {
     if report.more > 0 {
         writeln!(out, "and {} more; raise --limit to see them", report.more)?;
     }
+    for incident in &report.incidents {
+        if let Some(given) = &incident.acknowledgement {
+            writeln!(out, "{} is {}", incident.id, cut(acknowledged(given), MAX_CELL))?;
+        }
+    }
     if report.stale {
         writeln!(
             out,
@@ -95,9 +103,13 @@ fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
         lasted(&incident)
     )?;
     match relapses {
-        0 => writeln!(out, "\n")?,
-        _ => writeln!(out, ", relapses: {relapses}\n")?,
+        0 => writeln!(out)?,
+        _ => writeln!(out, ", relapses: {relapses}")?,
     }
+    if let Some(given) = &incident.acknowledgement {
+        writeln!(out, "{}", acknowledged(given))?;
+    }
+    writeln!(out)?;
     for statement in &incident.cause {
         writeln!(out, "  {}", printable::line(&statement.text))?;
     }
@@ -115,6 +127,11 @@ fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
     Ok(Exit::Ok)
 }
 
+fn acknowledged(Acknowledgement { by, note, at }: &Acknowledgement) -> String {
+    let colon = if note.is_empty() { "" } else { ": " };
+    printable::line(&format!("acknowledged by {by} at {}{colon}{note}", seconds(at))).into_owned()
+}
+
 fn lasted(incident: &Incident) -> String {
     time(incident.duration_seconds.round())
 }
@@ -122,4 +139,27 @@ fn lasted(incident: &Incident) -> String {
 /// A timestamp of the API without its milliseconds.
 fn seconds(at: &str) -> String {
     at.split_once('.').map_or_else(|| at.to_owned(), |(whole, _)| format!("{whole}Z"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::cli::testing::run;
+
+    #[tokio::test]
+    async fn an_acknowledgement_is_shown_and_an_older_daemon_is_understood() {
+        let mut incident = json!({
+            "id": "a1", "merged": [], "status": "open", "began": "2026-11-20T14:00:03.120Z",
+            "duration_seconds": 42, "relapses": 0, "cause": [], "services": [], "more_services": 0,
+            "timeline": [],
+        });
+        let (_, out, _) = run(&["incidents", "a1"], &[(200, &incident.to_string())]).await;
+        assert_eq!(out.lines().nth(1), Some(""), "{out}");
+        incident["acknowledgement"] =
+            json!({"by": "ada", "note": "failing over", "at": "2026-11-20T14:00:30.500Z"});
+        let (_, out, _) = run(&["incidents", "a1"], &[(200, &incident.to_string())]).await;
+        let expected = "acknowledged by ada at 2026-11-20T14:00:30Z: failing over";
+        assert_eq!(out.lines().nth(1), Some(expected), "{out}");
+    }
 }

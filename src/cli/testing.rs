@@ -88,6 +88,7 @@ pub(super) async fn run(
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not for this")]
     let exit = match cli.command {
         super::Command::Explain(args) => super::explain::run(args, &mut out).await,
+        super::Command::Incidents(args) => super::incidents::run(args, &mut out).await,
         super::Command::Probe(args) => super::probe::run(args, &mut out).await,
         super::Command::Register(args) => super::register::run(args, &mut out).await,
         super::Command::Deregister(args) => super::register::deregister(args, &mut out).await,

@@ -26,7 +26,6 @@ pub(crate) mod testing;
 mod tests;
 mod unsteady;
 
-use self::{cause::Fact, downtime::Downtime};
 pub(crate) use self::{
     acknowledgement::Acknowledgement,
     cause::{list, with_reason},
@@ -36,6 +35,7 @@ pub(crate) use self::{
     standing::{FailingService, FailingServices},
     unsteady::Unsteady,
 };
+use self::{cause::Fact, downtime::Downtime};
 use super::{error_rate::Errors, service::Counts};
 use crate::model::closed_set;
 

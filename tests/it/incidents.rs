@@ -172,6 +172,99 @@ fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
     });
 }
 
+/// What `rollcall ack` prints for the user `ada`.
+fn ack(daemon: &Daemon, arguments: &[&str]) -> String {
+    let mut command = program();
+    command.env_remove("SUDO_USER").env("USER", "ada").arg("ack").args(arguments);
+    let output = command.args(["--http-addr", &daemon.http.to_string()]).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+/// Waits for an incident whose service is published as critical, and returns its id.
+fn outage_of_web(daemon: &Daemon) -> String {
+    wait_for("it is an incident", || incidents(daemon).len() == 1 && is_critical(daemon));
+    incidents(daemon)[0]["id"].as_str().unwrap().to_owned()
+}
+
+fn is_critical(daemon: &Daemon) -> bool {
+    daemon.get("/v1/health/checks/web?stale").text().contains("\"Status\":\"critical\"")
+}
+
+fn acknowledgement(daemon: &Daemon) -> Value {
+    daemon.json("/v1/rollcall/incidents")["incidents"][0]["acknowledgement"].clone()
+}
+
+#[test]
+fn an_acknowledgement_survives_a_restart_and_changes_no_status() {
+    let (folder, web) = (tempfile::tempdir().unwrap(), Web::start());
+    let config = folder.path().join("rollcall.yml");
+    fs::write(&config, format!("services:\n{}", service("web", &web, ""))).unwrap();
+    web.answers(503);
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    let id = &outage_of_web(&daemon);
+    let transitions = daemon.transitions();
+    let said = ack(&daemon, &[id, "--note", "rolling back"]);
+    assert_eq!(said, format!("incident {id} is acknowledged by ada\n"));
+    assert!(is_critical(&daemon) && daemon.transitions() == transitions);
+    let given = acknowledgement(&daemon);
+    assert_eq!(given["note"], "rolling back");
+
+    daemon.stop();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    wait_for("it is open again", || daemon.metric("rollcall_incidents_open") == Some(1.0));
+    assert_eq!(acknowledgement(&daemon), given);
+    for shown in [printed(&daemon, &[]), printed(&daemon, &[id])] {
+        let has_all = shown.contains("acknowledged by ada at ") && shown.contains(": rolling back");
+        assert!(has_all, "{shown}");
+    }
+    assert!(ack(&daemon, &[id, "--by", "bob"]).ends_with("acknowledged by bob\n"));
+    assert_eq!(ack(&daemon, &[id, "--undo"]), format!("incident {id} is not acknowledged\n"));
+    assert!(acknowledgement(&daemon).is_null() && is_critical(&daemon));
+    assert!(ack(&daemon, &["none"]).contains("unknown incident \"none\""));
+}
+
+#[cfg(feature = "live")]
+#[test]
+fn an_acknowledgement_holds_for_a_whole_cluster() {
+    let (mut etcd, web) = (crate::support::etcd::Etcd::start(1), Web::start());
+    let (folder, endpoint) = (tempfile::tempdir().unwrap(), etcd.endpoints().remove(0));
+    let start = |node: &str| {
+        let own = if node == "a" { service("web", &web, "") } else { "  []\n".to_owned() };
+        let text = format!(
+            "node_name: {node}\nservices:\n{own}\
+             cluster: {{ etcd: {{ endpoints: ['{endpoint}'] }}, lease: 30s }}\n"
+        );
+        let folder = folder.path().join(node);
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("rollcall.yml"), text).unwrap();
+        Daemon::start(&folder, Some(&folder.join("rollcall.yml")))
+    };
+    let by = |daemon: &Daemon| acknowledgement(daemon)["by"].clone();
+    web.answers(503);
+    let (a, b) = (start("a"), start("b"));
+    let id = &outage_of_web(&b);
+    assert!(ack(&b, &[id]).ends_with("acknowledged by ada\n"));
+    wait_for("the other has it", || by(&a) == "ada");
+    let late = start("c");
+    wait_for("one that joins has it", || by(&late) == "ada");
+    assert!(ack(&late, &[&outage_of_web(&late), "--undo"]).ends_with("is not acknowledged\n"));
+    wait_for("it is withdrawn", || by(&a).is_null() && by(&b).is_null());
+    ack(&b, &[id, "--by", "bob"]);
+    wait_for("it is given again", || by(&a) == "bob");
+
+    etcd.kill(0);
+    let refused = ack(&b, &[id]);
+    assert!(refused.contains("503") && refused.contains("etcd"), "{refused}");
+    for daemon in [a, b, late] {
+        daemon.stop();
+    }
+    let a = start("a");
+    wait_for("it has its copy", || by(&a) == "bob");
+    etcd.restart(0);
+    let new = start("d");
+    wait_for("etcd has kept it", || by(&new) == "bob");
+}
+
 /// Whether a file with `web` and `redis` is valid, and what is said about it.
 fn validated(folder: &Path, web: &str, redis: &str) -> (bool, String) {
     let check = "checks: [{ http: 'http://127.0.0.1:1/' }]";

@@ -47,6 +47,16 @@ impl Caller {
         self.reads(resource, name)
     }
 
+    /// Requires write on a service of an incident, or on the node if it stands for the node's checks.
+    pub(in crate::api) fn require_owning(
+        &self,
+        view: &DaemonView,
+        service: &str,
+    ) -> Result<(), Denied> {
+        let (resource, name) = observed(view, service, service);
+        self.require(Level::Write, resource, name)
+    }
+
     /// Requires read on an instance of the check table.
     pub(in crate::api) fn require_observed(
         &self,

@@ -9,6 +9,7 @@ use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
+use super::acknowledgement::{self, Acknowledgement};
 use crate::{
     api::{
         auth::Resource,
@@ -17,6 +18,7 @@ use crate::{
     },
     judge::incident::{self, Member, Millis},
     model::clock::{self, Timestamp},
+    monitor::incidents::IncidentState,
 };
 
 pub(crate) const PATH: &str = "/v1/rollcall/incidents";
@@ -49,6 +51,9 @@ pub(crate) struct Incident {
     pub(crate) ended: Option<String>,
     pub(crate) duration_seconds: f64,
     pub(crate) relapses: u32,
+    /// Until it gets worse or is closed. Older daemons leave it out.
+    #[serde(default)]
+    pub(crate) acknowledgement: Option<Acknowledgement>,
     pub(crate) cause: Vec<Statement>,
     /// Those that follow no dependency first.
     pub(crate) services: Vec<Service>,
@@ -99,13 +104,13 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
     let present = asked.app.view.incidents.present();
     let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
     all.sort_by_key(|it| (it.ended.is_some(), Reverse(it.began), it.id.as_str()));
-    let shown = all.iter().take(limit).filter_map(|incident| incident.restricted(reads));
+    let incidents = all.iter().take(limit).filter_map(|it| shown(&asked, &present, it, MAX_LISTED));
     let problems =
         present.problems.iter().filter(|it| it.services().iter().all(|name| reads(name)));
     let problems =
         problems.map(|it| Statement { kind: it.kind().to_owned(), text: it.to_string() });
     Ok(Json(Report {
-        incidents: shown.map(|incident| Incident::of(&incident, MAX_LISTED)).collect(),
+        incidents: incidents.collect(),
         more: all.len().saturating_sub(limit),
         dependency_problems: problems.collect(),
         stale: present.is_stale,
@@ -115,10 +120,20 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
 pub(super) async fn show(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Incident>> {
     let present = asked.app.view.incidents.present();
     let found = present.history.incidents().find(|incident| incident.is_known_as(&id));
-    let shown =
-        found.and_then(|it| it.restricted(|name| asked.caller.reads(Resource::Services, name)));
-    let shown = shown.ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))?;
-    Ok(Json(Incident::of(&shown, usize::MAX)))
+    let found = found.and_then(|it| shown(&asked, &present, it, usize::MAX));
+    found.map(Json).ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))
+}
+
+/// As much of an incident as the caller may read.
+fn shown(
+    asked: &ApiRequest,
+    present: &IncidentState,
+    whole: &incident::Incident,
+    most_services: usize,
+) -> Option<Incident> {
+    let part = whole.restricted(|name| asked.caller.reads(Resource::Services, name))?;
+    let given = acknowledgement::visible(&asked.app.view, &asked.caller, present, whole);
+    Some(Incident::of(&part, given.map(Acknowledgement::of), most_services))
 }
 
 fn moment(at: Millis) -> String {
@@ -126,7 +141,11 @@ fn moment(at: Millis) -> String {
 }
 
 impl Incident {
-    fn of(incident: &incident::Incident, most_services: usize) -> Self {
+    fn of(
+        incident: &incident::Incident,
+        acknowledgement: Option<Acknowledgement>,
+        most_services: usize,
+    ) -> Self {
         let mut services: Vec<_> = incident.services.iter().collect();
         services.sort_by_key(|(_, member)| member.dependency.is_some());
         let status = match incident.ended {
@@ -149,6 +168,7 @@ impl Incident {
             ended: incident.ended.map(moment),
             duration_seconds: end.since(Timestamp::from_millis(incident.began)).as_secs_f64(),
             relapses: incident.relapses,
+            acknowledgement,
             cause: cause
                 .map(|it| Statement { kind: it.kind.as_str().to_owned(), text: it.text })
                 .collect(),

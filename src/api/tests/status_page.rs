@@ -328,3 +328,18 @@ fn bad_settings_are_named() {
         has(&found, &[problem]);
     }
 }
+
+#[tokio::test]
+async fn the_public_learns_nothing_of_an_acknowledgement() {
+    let rig = shop(json!({"services": ["db", "shop"]})).await;
+    rig.fail("db-1");
+    rig.sample();
+    let present = rig.view.incidents.present();
+    let incident = present.history.incidents().next().unwrap();
+    rig.view.incidents.acknowledge(incident, "lovelace", "hush").await.unwrap();
+    rig.sample();
+    for uri in ["/ui/status/", "/ui/status/feed.atom"] {
+        let Answered { status, body, .. } = rig.get(uri).await;
+        assert!(status == 200 && !body.contains("lovelace") && !body.contains("hush"), "{body}");
+    }
+}

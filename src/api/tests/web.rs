@@ -155,7 +155,7 @@ async fn buttons_work_only_from_our_own_pages() {
         &[host, own, ("sec-fetch-site", "same-site")],
         &[host, own, ("sec-fetch-site", "cross-site")],
     ] {
-        for path in ["/ui/maintenance", "/ui/recheck"] {
+        for path in ["/ui/maintenance", "/ui/recheck", "/ui/acknowledgement"] {
             assert_eq!(post(path, headers).await.status, 403, "{path} {headers:?}");
         }
     }

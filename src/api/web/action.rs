@@ -10,7 +10,15 @@ use url::form_urlencoded;
 use super::{directory::Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{auth::Resource, error::ApiError, native::maintenance::set_if_shared, params::Params},
+    api::{
+        auth::Resource,
+        error::ApiError,
+        native::{
+            acknowledgement::{self, Draft},
+            maintenance::set_if_shared,
+        },
+        params::Params,
+    },
     model::Status,
     monitor::checks::InstanceView,
 };
@@ -26,6 +34,8 @@ pub(super) fn notice(query: &Filter) -> Option<&'static str> {
         "rechecking" => Some("The probe is under way."),
         "maintenance" => Some("Maintenance has begun."),
         "in-service" => Some("Maintenance has ended."),
+        "acknowledged" => Some("The incident is acknowledged."),
+        "withdrawn" => Some("The acknowledgement is withdrawn."),
         _ => None,
     }
 }
@@ -80,6 +90,27 @@ pub(in crate::api) async fn maintain(
     Ok(back(&form, &listed, if begins { "maintenance" } else { "in-service" }))
 }
 
+/// Acknowledges an incident, or withdraws that.
+pub(super) async fn acknowledge(
+    directory: Directory,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Redirect, Problem> {
+    let (form, view, caller) = (fields(&headers, &body)?, directory.view(), &directory.caller);
+    let id = form.get("id").unwrap_or_default();
+    let done = if form.flag("withdraw")? {
+        acknowledgement::withdraw(view, caller, id).await?;
+        "withdrawn"
+    } else {
+        let [by, note] = ["by", "note"].map(|name| form.get(name).map(str::to_owned));
+        acknowledgement::acknowledge(view, caller, id, Draft { by, note }).await?;
+        "acknowledged"
+    };
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    let query = query.append_pair("id", id).append_pair("done", done).finish();
+    Ok(Redirect::to(&format!("incident?{query}")))
+}
+
 /// The fields of a form, and the instance that it names, if the caller may act on that.
 fn submitted(
     directory: &Directory,
@@ -87,13 +118,18 @@ fn submitted(
     headers: &HeaderMap,
     body: &str,
 ) -> Result<(Params, InstanceView), Problem> {
+    let form = fields(headers, body)?;
+    let listed = directory.instance_to_operate(resource, form.get("id").unwrap_or_default())?;
+    Ok((form, listed))
+}
+
+/// The fields of a form of our own.
+fn fields(headers: &HeaderMap, body: &str) -> Result<Params, Problem> {
     if !is_same_origin(headers) {
         let text = "The buttons work only from rollcall's own pages.";
         return Err(Problem::new(StatusCode::FORBIDDEN, text));
     }
-    let form = Params::parse(Some(body));
-    let listed = directory.instance_to_operate(resource, form.get("id").unwrap_or_default())?;
-    Ok((form, listed))
+    Ok(Params::parse(Some(body)))
 }
 
 /// Whether the browser says that the form is one of ours. It sends `Sec-Fetch-Site` only over HTTPS

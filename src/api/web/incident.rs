@@ -4,19 +4,22 @@ use askama::Template;
 use axum::response::Response;
 
 use super::{
+    action,
     directory::Directory,
     filter::{Filter, Pager},
     format::{self, Moment},
     page::{self, Frame, Problem},
 };
 use crate::{
+    api::native::acknowledgement,
     judge::incident::{Entry, Incident, Step},
     model::clock::{self, Timestamp},
+    monitor::incidents::acknowledgements::{MAX_BY, MAX_NOTE},
 };
 
 pub(super) mod row;
 
-use row::{IncidentRow, ServicePart};
+use row::{Acknowledged, IncidentRow, ServicePart};
 
 #[derive(Template)]
 #[template(path = "incidents.html", config = "src/api/web/askama.toml")]
@@ -35,6 +38,8 @@ struct ListPage<'a> {
 struct IncidentPage {
     frame: Frame,
     row: IncidentRow,
+    /// `None` if the caller cannot acknowledge it.
+    form: Option<Form>,
     is_stale: bool,
     relapses: Option<String>,
     services: Vec<ServicePart>,
@@ -42,6 +47,13 @@ struct IncidentPage {
     omitted: Option<String>,
     pager: Option<Pager>,
     timeline: Vec<TimelineRow>,
+}
+
+/// The lengths of the fields for an acknowledgement.
+struct Form {
+    /// `None` if access control tells the name.
+    by: Option<usize>,
+    note: usize,
 }
 
 struct TimelineRow {
@@ -94,17 +106,25 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let frame = Frame::new(view, "Incident");
     let (present, now) = (view.incidents.present(), clock::now());
     let found = present.history.incidents().find(|incident| incident.is_known_as(id));
-    let incident = found.and_then(|incident| directory.part_of(incident)).ok_or_else(|| {
+    let found = found.and_then(|whole| Some((whole, directory.part_of(whole)?)));
+    let (whole, incident) = found.ok_or_else(|| {
         Problem::not_found(format!("There is no incident “{id}”. They are kept for 30 days."))
     })?;
-    let row = IncidentRow::new(&incident, &present, now);
+    let acknowledged = Acknowledged::of(directory, &present, whole, now);
+    let row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
+    let form = Form { by: (!directory.caller.is_checked()).then_some(MAX_BY), note: MAX_NOTE };
     let members = row::members(&incident);
     let (shown, pager) = filter.page(&members);
     let part = |member: &row::Named<'_>| ServicePart::new(directory, *member, usize::MAX, now);
     let timeline = incident.timeline.iter().map(|entry| TimelineRow::new(&incident, entry, now));
     Ok(page::html(&IncidentPage {
-        frame: Frame { title: format!("{} · rollcall", row.title), ..frame },
+        frame: Frame {
+            title: format!("{} · rollcall", row.title),
+            notice: action::notice(filter),
+            ..frame
+        },
         row,
+        form: acknowledgement::is_offered(view, &directory.caller, whole).then_some(form),
         is_stale: present.is_stale,
         relapses: (incident.relapses > 0).then(|| format::many(incident.relapses, "relapse")),
         services: shown.iter().map(part).collect(),

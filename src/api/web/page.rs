@@ -115,6 +115,13 @@ impl From<Denied> for Problem {
     }
 }
 
+impl From<ApiError> for Problem {
+    fn from(error: ApiError) -> Self {
+        let (status, text, denied) = error.into_parts();
+        Self { status, text, denied }
+    }
+}
+
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let frame = Frame::public(self.status.canonical_reason().unwrap_or_default());

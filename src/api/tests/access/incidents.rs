@@ -32,3 +32,37 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
     let asked = guarded.get("web", &format!("{path}?service=vault")).await.json();
     assert_eq!(asked["incidents"], json!([]));
 }
+
+#[tokio::test]
+async fn an_acknowledgement_has_the_callers_name_and_belongs_to_the_services_that_page() {
+    let guarded = Guarded::new().await;
+    let list = native::incidents::PATH;
+    let id_of = async |service: &str| {
+        let report = guarded.get("admin", &format!("{list}?service={service}")).await.json();
+        report["incidents"][0]["id"].as_str().unwrap().to_owned()
+    };
+    let path = |id: &str| format!("{list}/{id}/acknowledgement");
+    let (own, body) = (path(&id_of("web").await), json!({"by": "ada", "note": "hush"}));
+    assert_eq!(guarded.put("reader", &own, &body).await.status, 403);
+    assert_eq!(guarded.must("web", &own, &json!({"by": "admin"})).await.json()["by"], "web");
+    assert_eq!(guarded.put("web", &path(&id_of("vault").await), &body).await.status, 404);
+
+    let web = ("web web-2 http http://10.0.0.1/", "vault");
+    guarded.rig.register_depending(&[web, ("vault vault-2 http http://10.0.0.2/", "")]).await;
+    guarded.rig.view.check_table.remove(&"vault-1".parse().unwrap());
+    guarded.rig.sample();
+    let id = id_of("vault").await;
+    guarded.must_not(&path(&id), &body).await;
+    guarded.must("admin", &path(&id), &body).await;
+    assert_eq!(guarded.send(request("web", "DELETE", &path(&id), &Value::Null)).await.status, 403);
+    let page = format!("/ui/incident?id={id}");
+    for uri in [list, &format!("{list}/{id}"), &page] {
+        assert!(guarded.get("reader", uri).await.body.contains("hush"), "{uri}");
+        let part = guarded.get("web", uri).await;
+        assert!(part.status == 200 && !part.body.contains("hush"), "{uri}: {}", part.body);
+    }
+    for (who, has_form) in [("admin", true), ("reader", false), ("web", false)] {
+        let shown = guarded.get(who, &page).await.body;
+        assert_eq!(shown.contains("action=\"acknowledgement\""), has_form, "{who}");
+    }
+}

@@ -44,7 +44,9 @@ fn body(route: &str) -> Value {
         native::gate::PATH => {
             json!({"name": "vault", "metadata": {"canary": "a", "baseline": "b", "last": "1m"}})
         }
-        "/ui/recheck" | "/ui/maintenance" => json!("id=vault-2&enable=true"),
+        "/ui/recheck" | "/ui/maintenance" | "/ui/acknowledgement" => {
+            json!("id=vault-2&enable=true")
+        }
         _ => Value::Null,
     }
 }
@@ -57,6 +59,9 @@ impl Guarded {
         let names = names.into_iter().chain(["node-1", "any", "vaul", "VAULT", &*self.session]);
         let case = |(route, method, rule): (&str, &Method, _)| {
             let paths: Vec<_> = match route.split_once('{') {
+                Some((_, "id}/acknowledgement")) => {
+                    names.clone().map(|it| route.replace("{id}", &it.replace('/', "%2F"))).collect()
+                }
                 Some((start, _)) => names.clone().map(|name| format!("{start}{name}")).collect(),
                 None => vec![route.to_owned()],
             };

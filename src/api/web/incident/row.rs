@@ -6,10 +6,13 @@ use arcstr::ArcStr;
 use url::form_urlencoded;
 
 use crate::{
-    api::web::{
-        directory::Directory,
-        format::{self, Moment},
-        row::InstanceRow,
+    api::{
+        native::acknowledgement,
+        web::{
+            directory::Directory,
+            format::{self, Moment},
+            row::InstanceRow,
+        },
     },
     judge::incident::{Incident, Member},
     model::{Status, clock::Timestamp},
@@ -37,6 +40,7 @@ pub(in crate::api::web) struct IncidentRow {
     pub(in crate::api::web) began: Moment,
     pub(in crate::api::web) ended: Option<Moment>,
     pub(in crate::api::web) lasted: String,
+    pub(in crate::api::web) acknowledged: Option<Acknowledged>,
     /// The statements that explain most, and the others.
     pub(in crate::api::web) cause: Vec<String>,
     pub(in crate::api::web) more_cause: Vec<String>,
@@ -44,6 +48,13 @@ pub(in crate::api::web) struct IncidentRow {
     pub(in crate::api::web) extent: String,
     pub(in crate::api::web) services: Vec<ServicePart>,
     pub(in crate::api::web) more_services: Option<String>,
+}
+
+#[derive(Debug)]
+pub(in crate::api::web) struct Acknowledged {
+    pub(in crate::api::web) by: String,
+    pub(in crate::api::web) note: String,
+    pub(in crate::api::web) at: Moment,
 }
 
 #[derive(Debug)]
@@ -89,8 +100,10 @@ impl IncidentRow {
         now: Timestamp,
     ) -> Vec<Self> {
         let mut rows = Vec::new();
-        for incident in incidents.iter().filter_map(|incident| directory.part_of(incident)) {
+        for whole in incidents {
+            let Some(incident) = directory.part_of(whole) else { continue };
             let mut row = Self::new(&incident, present, now);
+            row.acknowledged = Acknowledged::of(directory, present, whole, now);
             let first = members(&incident).into_iter().take(MAX_SERVICES);
             row.services =
                 first.map(|it| ServicePart::new(directory, it, MAX_INSTANCES, now)).collect();
@@ -101,7 +114,7 @@ impl IncidentRow {
         rows
     }
 
-    /// Without its services.
+    /// Without its services and its acknowledgement.
     pub(super) fn new(incident: &Incident, present: &IncidentState, now: Timestamp) -> Self {
         let (began, ended) =
             (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
@@ -119,12 +132,27 @@ impl IncidentRow {
             began: Moment::new(began, now),
             ended: ended.map(|at| Moment::new(at, now)),
             lasted: format::span(ended.unwrap_or(now).since(began).as_secs()),
+            acknowledged: None,
             cause,
             more_cause,
             extent: format!("{least}{instances} of {services}"),
             services: Vec::new(),
             more_services: None,
         }
+    }
+}
+
+impl Acknowledged {
+    /// That of a whole incident, if the caller may see it.
+    pub(super) fn of(
+        directory: &Directory,
+        present: &IncidentState,
+        whole: &Incident,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let given = acknowledgement::visible(directory.view(), &directory.caller, present, whole)?;
+        let at = Moment::new(Timestamp::from_millis(given.at), now);
+        Some(Self { by: given.by.clone(), note: given.note.clone(), at })
     }
 }
 
