@@ -1,6 +1,6 @@
 //! Worlds of pages: a daemon with default settings watches a fleet on paused time. A seed makes a `script` of
 //! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
-//! pages were due.
+//! pages were due, as `reminders` does for the reminders of a chat.
 //!
 //! ```text
 //! WORLD_SEEDS=1000 cargo test --all-features --lib sink::tests
@@ -9,13 +9,14 @@
 
 mod oracle;
 mod play;
+mod reminders;
 mod script;
 
 use std::{ops::Range, thread};
 
 use self::{
     play::{Heard, Receiver, play},
-    script::{Dice, MINUTE, Ms, Script},
+    script::{Act, Dice, Fault, MINUTE, Ms, Script},
 };
 
 /// The seeds of a test that takes so many by default.
@@ -36,7 +37,8 @@ fn find<T: Send>(seeds: Range<u64>, work: impl Fn(u64) -> Option<T> + Sync) -> V
 
 fn fault_of(script: &Script) -> Option<String> {
     let heard = play(script);
-    let fault = oracle::check(script, &heard).err()?;
+    let fault =
+        oracle::check(script, &heard).and_then(|()| reminders::check(script, &heard)).err()?;
     Some(format!(
         "WORLD_SEED={}: {fault}\n{}\n{}",
         script.seed,
@@ -49,6 +51,17 @@ fn fault_of(script: &Script) -> Option<String> {
 fn no_world_has_a_false_lost_or_double_page() {
     let faults = find(seeds(60), |seed| fault_of(&Script::of(seed)));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
+}
+
+#[test]
+fn an_acknowledgement_outlasts_a_restart_and_ends_when_more_fails() {
+    let mut script = Script::only("assets", 1, 20 * MINUTE);
+    script.fail(&[0, 1], MINUTE..script.length, Fault::Refuses);
+    script.fail(&[2], 15 * MINUTE..script.length, Fault::Refuses);
+    script.acts = vec![(5 * MINUTE, Act::Acknowledge("assets")), (6 * MINUTE, Act::Restart(3000))];
+    let heard = play(&script);
+    let reminders = heard.chat.iter().filter(|it| it.event == "reminder");
+    assert_eq!(reminders.map(|it| it.at / MINUTE).collect::<Vec<_>>(), [2, 4, 15, 16, 18, 19]);
 }
 
 /// How long after `since` the first page rings at a receiver.

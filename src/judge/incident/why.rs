@@ -34,7 +34,7 @@ impl Why {
         }
         let most_reported = components.values().rev().max_by_key(|(count, _)| *count);
         let finding = match most_reported {
-            Some((_, report)) => of_component(report),
+            Some((_, report)) => shorten(of_component(report)),
             None => of_probe(*reason, detail),
         };
         (!finding.is_empty()).then_some(Self::Finding(finding))
@@ -171,13 +171,16 @@ fn of_probe(reason: Option<Reason>, detail: &str) -> String {
         Some(Reason::Status | Reason::Body | Reason::Header | Reason::Protocol) | None
             if !detail.is_empty() =>
         {
-            let finding = of_detail(detail);
-            match finding.char_indices().nth(MAX_SAID) {
-                Some((end, _)) => format!("{}…", &finding[..end]),
-                None => finding,
-            }
+            shorten(of_detail(detail))
         }
         _ => reason.map(words).unwrap_or_default().to_owned(),
+    }
+}
+
+fn shorten(said: String) -> String {
+    match said.char_indices().nth(MAX_SAID) {
+        Some((end, _)) => format!("{}…", &said[..end]),
+        None => said,
     }
 }
 

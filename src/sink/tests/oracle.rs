@@ -16,7 +16,7 @@ const START: Ms = 5 * MINUTE;
 const PAUSE: Ms = MINUTE;
 
 /// So long an outage may take to page: detection, the wait for its cause, and a restart of the daemon.
-const NOTICED: Ms = 50 * SECOND;
+pub(super) const NOTICED: Ms = 50 * SECOND;
 const ERRORS_NOTICED: Ms = 8 * MINUTE;
 
 /// So long after its end it may still ring.
@@ -41,7 +41,7 @@ struct Outage {
 }
 
 /// Whether a service is out of order, and if so whether only by intermittent errors.
-fn is_out(script: &Script, service: &str, at: Ms) -> Option<bool> {
+pub(super) fn is_out(script: &Script, service: &str, at: Ms) -> Option<bool> {
     let (mut failing, mut erring, mut serving, mut starting) = (0, 0, 0, 0);
     for index in script.instances_of(service) {
         let instance = &script.instances[index];

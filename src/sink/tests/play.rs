@@ -15,7 +15,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::script::{Act, Dice, Fault, Ms, Script};
+use super::script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script};
 use crate::{
     judge::{Thresholds, Verdict},
     model::{
@@ -63,8 +63,21 @@ pub(super) struct Page {
     pub(super) cause: String,
 }
 
+/// A message to the chat.
+#[derive(Debug)]
+pub(super) struct Said {
+    pub(super) at: Ms,
+    pub(super) key: String,
+    pub(super) event: String,
+    pub(super) is_critical: bool,
+    pub(super) services: Vec<String>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Heard {
+    pub(super) chat: Vec<Said>,
+    /// When the daemon has accepted an acknowledgement, and for which service.
+    pub(super) acknowledged: Vec<(Ms, &'static str)>,
     pub(super) pages: Vec<Page>,
     /// When the chat has called a service resolved.
     pub(super) resolved: Vec<(Ms, String)>,
@@ -113,6 +126,9 @@ impl Heard {
 
     fn message_to_chat(&mut self, message: &Value, at: Ms) {
         self.log.push(format!("{at} chat: {}", message["title"]));
+        let [key, event] = ["key", "event"].map(|it| message[it].as_str().unwrap().to_owned());
+        let is_critical = message["severity"] == "critical";
+        self.chat.push(Said { at, key, event, is_critical, services: services(message) });
         if message["title"].as_str().unwrap().starts_with("Resolved") {
             self.resolved.extend(services(message).into_iter().map(|it| (at, it)));
         }
@@ -281,13 +297,14 @@ impl World {
         let heard = || self.heard.lock().unwrap();
         let pager =
             Audience { min_severity: Severity::Critical, is_pager: true, ..Audience::default() };
+        let chat = Audience { remind_every: Some(duration(REMIND_EVERY)), ..Audience::default() };
         let observed = (Observed::new(Arc::clone(&table), None), events.follow(u64::MAX).1);
         let (away, ..) = tokio::join!(biased;
             operating,
             incidents.save(folder, &stop),
             stop.run_until_cancelled(judging),
             run_messages((incidents.clone(), pager), folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
-            run_messages((incidents.clone(), Audience::default()), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
+            run_messages((incidents.clone(), chat), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
             run_alone(observed, (incidents.clone(), folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
         );
         away
@@ -305,11 +322,25 @@ impl World {
                 Act::Restart(away) => return Some(away),
                 Act::RenameChecks => operator.renames += 1,
                 Act::Reload => {}
+                Act::Acknowledge(service) => self.acknowledge(incidents, service).await,
             }
             self.configure(table, incidents, operator.renames).await;
         }
         sleep_until(self.began + duration(self.script.length)).await;
         None
+    }
+
+    async fn acknowledge(&self, incidents: &Incidents, service: &'static str) {
+        let present = incidents.present();
+        let found = present.history.incidents().find(|incident| {
+            let member = incident.services.get(service);
+            member.is_some_and(|it| it.ended.is_none() && it.dependency.is_none())
+        });
+        let Some(incident) = found else { return };
+        incidents.acknowledge(incident, "ada", "").await.unwrap();
+        let mut heard = self.heard.lock().unwrap();
+        heard.acknowledged.push((self.now(), service));
+        heard.log.push(format!("{} {service} is acknowledged", self.now()));
     }
 
     async fn configure(&self, table: &CheckTable, incidents: &Incidents, renames: usize) {

@@ -9,6 +9,9 @@ pub(super) type Span = Range<Ms>;
 pub(super) const SECOND: Ms = 1000;
 pub(super) const MINUTE: Ms = 60 * SECOND;
 
+/// How often the chat is reminded.
+pub(super) const REMIND_EVERY: Ms = 90 * SECOND;
+
 const ALWAYS: Span = Ms::MIN..Ms::MAX;
 
 /// The services that share one host.
@@ -77,6 +80,8 @@ pub(super) enum Act {
     RenameChecks,
     /// It is away for so long.
     Restart(Ms),
+    /// Somebody acknowledges the incident in which this service fails by itself, if there is one.
+    Acknowledge(&'static str),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -153,6 +158,10 @@ impl Script {
             let (at, away) = (part * 200 * SECOND + dice.seconds(30..200), dice.seconds(1..6));
             let act = dice.pick(&[Act::Reload, Act::RenameChecks, Act::Restart(away)]);
             script.acts.extend(dice.one_in(2).then_some((at, act)));
+        }
+        for service in ["db", "api", "site", "assets", "mail"] {
+            let act = (dice.seconds(100..300), Act::Acknowledge(service));
+            script.acts.extend(dice.one_in(2).then_some(act));
         }
         script.tell(format!("{:?}", script.acts));
         script
@@ -237,7 +246,7 @@ impl Script {
         self.fail(&self.instances_of(service), span, Fault::Errs(of_1000));
     }
 
-    fn fail(&mut self, instances: &[usize], span: Span, fault: Fault) {
+    pub(super) fn fail(&mut self, instances: &[usize], span: Span, fault: Fault) {
         let names: Vec<_> = instances.iter().map(|it| self.id(*it)).collect();
         self.tell(format!("{} {fault:?} {span:?}", names.join(" ")));
         for index in instances {

@@ -1,5 +1,7 @@
 //! What a daemon of a cluster tells a chat or a pager when the leader changes.
 
+use std::path::Path;
+
 use std::pin::Pin;
 
 use tokio::time::timeout;
