@@ -37,6 +37,7 @@ pub mod policy;
 pub(crate) mod quorum;
 pub mod self_health;
 pub(crate) mod service;
+pub(crate) mod tally;
 #[cfg(test)]
 mod tests;
 #[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]

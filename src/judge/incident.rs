@@ -105,6 +105,9 @@ pub(crate) struct Member {
     /// When it last began to page, or lost more instances than before.
     #[serde(default)]
     worsened: Millis,
+    /// Whether it has paged for intermittent errors, and not been down for long since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    was_intermittent: bool,
     /// How long it must fail before people are told.
     #[serde(default)]
     delay: Millis,

@@ -38,6 +38,11 @@ impl Mutes {
         self.0.load().iter().any(|selector| selector.has_service(service))
     }
 
+    /// Whether all instances of a service are muted, whatever their tags.
+    pub(crate) fn cover(&self, service: &str) -> bool {
+        self.0.load().iter().any(|selector| selector.covers(service, Vec::new))
+    }
+
     /// `announced` has names and patterns.
     pub(crate) fn open(&self, announced: &[String]) -> Windows {
         let all = self.0.load_full();

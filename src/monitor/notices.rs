@@ -44,7 +44,7 @@ pub(crate) struct Notice {
     /// Whether it is that of an authority, and not the target's own.
     pub(crate) is_of_issuer: bool,
     /// An address that presents it, or what a probe without a result has said.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) example: String,
 }
 

@@ -156,6 +156,11 @@ impl super::Probe {
         }
     }
 
+    /// Whether it warns of an expiry by itself.
+    pub(crate) fn judges_expiry(&self) -> bool {
+        self.certificate().is_some()
+    }
+
     /// Whether consumers are not told of its forecasts.
     pub(crate) fn withholds_forecasts(&self) -> bool {
         self.certificate().is_some_and(|spec| is_unset(&spec.warning_before))

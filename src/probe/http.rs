@@ -498,6 +498,11 @@ impl Probe {
         if self.spec.method.is_head() { Body::Forbidden } else { Body::Allowed }
     }
 
+    /// Whether it verifies certificates, be that only after a redirect.
+    pub(super) fn verifies(&self) -> bool {
+        self.tls.as_ref().is_some_and(tls::Client::verifies)
+    }
+
     /// The TLS client for the configured origin, if that uses TLS.
     pub(super) fn tls(&self) -> Option<&tls::Client> {
         self.tls.as_ref().filter(|_| self.scheme == Scheme::Https)

@@ -81,8 +81,15 @@ impl Probe {
     }
 
     /// Whether it would fail if a certificate that it has seen expired.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "in doubt, an expiry is told")]
     pub(crate) fn minds_expiry(&self) -> bool {
-        self.tls_client().map_or(matches!(self.0, Kind::Certificate(_)), tls::Client::verifies)
+        match &self.0 {
+            Kind::Http(probe) => probe.verifies(),
+            Kind::Tcp(_) | Kind::Grpc(_) | Kind::H2ping(_) | Kind::Websocket(_) => {
+                self.tls_client().is_some_and(tls::Client::verifies)
+            }
+            _ => true,
+        }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "a full handshake is right for any type")]

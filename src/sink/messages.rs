@@ -145,12 +145,12 @@ impl Announcer {
             notices,
             audience: &self.audience,
             leaders: self.standby.as_ref().and_then(Standby::leaders_notices).as_ref(),
-            is_muted: &|service| self.incidents.mutes.concern(service),
+            is_muted: &|service| self.incidents.mutes.cover(service),
             is_shared: &|service| self.observed.as_ref().is_some_and(|it| it.is_shared(service)),
             now: clock::now().millis(),
         });
         if let Some(standby) = &mut self.standby {
-            standby.notices = plan.topics();
+            standby.notices = plan.topics(notices);
         }
         due
     }

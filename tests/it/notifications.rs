@@ -103,14 +103,15 @@ fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
     assert!(inbox.at("/a").is_empty() && inbox.page().is_none());
 
     reload(&receivers(&["/a"]));
-    wait_for("both are told", || inbox.titles("/a") == ["db is down"] && inbox.page().is_some());
+    let told = ["db is down: connection refused"];
+    wait_for("both are told", || inbox.titles("/a") == told && inbox.page().is_some());
     assert_eq!(daemon.metric(muted), None);
 
     reload(&format!(
         "{}alerting: {{ external_url: 'https://r.example' }}",
         receivers(&["/b", "/a"])
     ));
-    wait_for("the new one is told", || inbox.titles("/b") == ["db is down"]);
+    wait_for("the new one is told", || inbox.titles("/b") == told);
     let link = "https://r.example/ui/service?name=db";
     wait_for("the page has a link", || inbox.page().unwrap()["annotations"]["link"] == link);
     let cause = "the only instance of db fails with connection_refused";

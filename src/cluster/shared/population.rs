@@ -285,7 +285,7 @@ impl Subject for Listed<'_> {
                 // Too late by the time that detection took, which errs on the side of a page.
                 last_passed: (!remarks.held).then_some(stamp),
                 reason: self.reason(row),
-                components: reported_components(&row.kind, subject::without_tally(&detail)),
+                components: reported_components(&row.kind, judge::tally::without_tally(&detail)),
                 detail,
                 ..Failure::default()
             }

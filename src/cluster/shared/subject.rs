@@ -21,8 +21,6 @@ use crate::{
 /// The node of the catalog that has the configured shared services.
 pub(super) const NODE: &str = "rollcall-shared";
 
-const TALLY_END: &str = " daemons see it fail)";
-
 /// A shared instance, or an external node with the checks of its own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Subject {
@@ -112,17 +110,6 @@ pub(super) fn is_maintenance(row: CheckRef<'_>) -> bool {
 /// The status that counts for alerts and incidents. A failure from within maintenance is not `judged`.
 pub(super) fn observed(tables: &Tables, row: CheckRef<'_>) -> Status {
     if row.judged && !tables.is_saved_copy() { status(agreed(row)) } else { Status::Unknown }
-}
-
-/// An output that says how many daemons see the check fail.
-pub(super) fn with_tally(output: &str, (critical, of): (usize, usize)) -> String {
-    format!("{output} ({critical} of {of}{TALLY_END}").trim_start().to_owned()
-}
-
-/// The reverse of [`with_tally`]; any other output stays as it is.
-pub(super) fn without_tally(output: &str) -> &str {
-    let cut = output.strip_suffix(TALLY_END).and_then(|rest| rest.rsplit_once('('));
-    cut.map_or(output, |(own, _)| own.trim_end())
 }
 
 /// The verdict of the daemons according to a row: not the status that a client has registered, and
@@ -237,18 +224,5 @@ impl Definitions<'_> {
             }
         };
         Some(Instance { id: subject.id.clone(), ..instance })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_tally_can_be_taken_off_an_output() {
-        for output in ["", "503: redis: DOWN", "503: redis: DOWN (timeout)"] {
-            assert_eq!(without_tally(&with_tally(output, (2, 3))), output);
-            assert_eq!(without_tally(output), output);
-        }
     }
 }

@@ -6,6 +6,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Incident, Member, Millis, sample::Failing};
+use crate::judge::service::Counts;
 
 /// Most services by which its incident is recognised.
 const MAX_SERVICES: usize = 16;
@@ -49,16 +50,22 @@ impl Incident {
 }
 
 impl Member {
-    /// Notes whether a service whose verdict pages has got worse: it did not page just before, or more of its
-    /// instances fail than ever. Call it before the sample is applied.
-    pub(super) fn follow_worsening(&mut self, failing: &Failing, now: Millis) {
+    /// Notes whether a service whose verdict pages has got worse: it did not page just before, more of its instances
+    /// fail than ever, or its errors have become an outage. Call it before the sample is applied.
+    pub(super) fn follow_worsening(&mut self, failing: &Failing, counts: Counts, now: Millis) {
         let has_further = failing.count > self.failing;
         let has_spread = has_further && failing.count > self.peak && failing.errors.is_none();
         if has_spread || !self.downtime.has_just_been_down(now) {
             // The time of the failure is the same for a daemon that only learns of it later.
-            let is_dated = failing.judged.is_none() && (has_further || self.worsened == 0);
+            let is_new = self.description.facts.is_empty();
+            let is_dated = failing.judged.is_none() && (has_further || is_new);
             let dated = failing.errors.as_ref().map_or(failing.latest, |it| it.since);
             self.worsened = if is_dated && dated > self.worsened { dated } else { now };
+        }
+        self.was_intermittent |= counts.errors().is_some();
+        // Errors themselves make instances critical for a moment.
+        if self.was_intermittent && counts.serving() == 0 && failing.has_lasted(now) {
+            (self.was_intermittent, self.worsened) = (false, self.worsened.max(failing.latest));
         }
     }
 }

@@ -43,7 +43,7 @@ impl Member {
         let present = if is_fading { counts.with_errors(0) } else { counts };
         let pages = present.pages_without(failing.recovering);
         if pages {
-            self.follow_worsening(failing, now);
+            self.follow_worsening(failing, counts, now);
         }
         let is_delayed = self.downtime.follow(pages, now) < self.delay;
         let page = match self.page {

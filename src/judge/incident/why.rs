@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Millis, sample::Failing};
-use crate::model::{Reason, clock::Timestamp};
+use crate::{judge::tally::without_tally, model::Reason};
 
 /// Most characters of what a target has said.
 const MAX_SAID: usize = 100;
@@ -28,6 +28,7 @@ impl Why {
     /// `None` if nothing is known.
     pub(super) fn of(failing: &Failing) -> Option<Self> {
         let Failing { detail, reason, components, .. } = failing;
+        let detail = without_tally(detail);
         let predicate = of_heartbeat(detail, failing.last_report).or_else(|| of_forecast(detail));
         if let Some(predicate) = predicate {
             return Some(Self::Predicate(predicate));
@@ -46,10 +47,12 @@ impl Why {
         Self::Finding(words.unwrap_or_else(|| format!("status {reason}")))
     }
 
-    /// For the cause that a hub has found, without the count of pods at its beginning.
+    /// For the cause that a hub has found, without the count of pods or the loss of a node at its beginning.
     pub(super) fn of_verdict(cause: &str) -> Self {
         let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
         let rest = cause.split_once("; ").filter(|(first, _)| is_count(first));
+        let rest =
+            rest.or_else(|| cause.split_once(" is lost: ").filter(|it| it.0.starts_with("node ")));
         Self::Finding(in_words(rest.map_or(cause, |(_, rest)| rest)))
     }
 }
@@ -88,6 +91,10 @@ const fn words(reason: Reason) -> &'static str {
 }
 
 /// Why a probe has said nothing about its target.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "whatever else gives no result is a local fault"
+)]
 pub(crate) const fn of_own_fault(reason: Reason) -> &'static str {
     match reason {
         Reason::Unreachable => "rollcall's host has no route there",
@@ -99,11 +106,8 @@ pub(crate) const fn of_own_fault(reason: Reason) -> &'static str {
 
 /// Such as `02:00 UTC on 2026-12-30`.
 pub(crate) fn moment(at: Millis) -> String {
-    let text = Timestamp::from_millis(at).to_string();
-    match (text.get(..10), text.get(11..16)) {
-        (Some(day), Some(time)) => format!("{time} UTC on {day}"),
-        _ => text,
-    }
+    let at = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
+    at.strftime("%H:%M UTC on %Y-%m-%d").to_string()
 }
 
 /// What a detail has besides that which its [`Why::Predicate`] says.
@@ -195,13 +199,18 @@ fn of_detail(detail: &str) -> String {
     let quotes =
         ["; body: ", "; page: ", " Output: "].iter().filter_map(|it| finding.split_once(it));
     let (own, said) = quotes.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+    // An error speaks for itself, but `200 OK` does not.
+    let is_error = own.starts_with(['4', '5']);
     let is_noise = |part: &str| {
-        ["expected ", "trace "].iter().any(|it| part.starts_with(it)) || part == "no body"
+        (is_error && part.starts_with("expected "))
+            || part.starts_with("trace ")
+            || part == "no body"
     };
     let mut parts: Vec<_> = own.split("; ").filter(|it| !is_noise(it)).collect();
     // A status that is in order only distracts from the expectation that is not met.
     let has_more = parts.len() > 1;
-    parts.retain(|it| !(has_more && it.starts_with("200 OK")));
+    let is_in_order = has_more && !parts[1].starts_with("expected ");
+    parts.retain(|it| !(is_in_order && it.starts_with("200 OK")));
     let own = parts.join("; ");
     let own = own.split(" (os error ").next().unwrap_or_default().trim();
     let said = said.split("\"; trace ").next().unwrap_or_default().trim().trim_matches('"');
@@ -252,6 +261,7 @@ mod tests {
                 "TCP 10.0.0.1:1: Connection refused (os error 111)".into(),
                 "Connection refused",
             ),
+            (status, "GET http://a/: 200 OK; expected 401; no body".into(), "200 OK; expected 401"),
             (None, "disk full: /var".into(), "disk full: /var"),
             (Some(Reason::TimeoutConnect), "TCP a:1: timed out".into(), "connection timed out"),
             (

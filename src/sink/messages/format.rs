@@ -9,7 +9,7 @@ use url::Url;
 
 use super::{
     Template, Urgency,
-    message::{Event, Message, Severity},
+    message::{Event, Kind, Message, Severity},
 };
 
 /// Most bytes of a title, of one line, and of all lines. Discord's title and Slack's section, which take 256 and
@@ -276,6 +276,11 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
     if message.event.is_last() {
         return json!({ "routing_key": routing_key, "dedup_key": key, "event_action": "resolve" });
     }
+    // Such as that only the new version fails.
+    let statement = message.lines().into_iter().next().filter(|it| message.cause.contains(it));
+    let statement = statement.filter(|_| message.kind == Kind::Incident && !message.is_test);
+    let summary =
+        [message.title.clone()].into_iter().chain(statement).collect::<Vec<_>>().join("; ");
     let link = |href| json!({ "href": href, "text": "Details" });
     json!({
         "routing_key": routing_key,
@@ -284,7 +289,7 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         "client": "rollcall",
         "links": Vec::from_iter(message.short_link().map(link)),
         "payload": {
-            "summary": fit(&message.title, MAX_SUMMARY, PLAIN),
+            "summary": fit(&summary, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),
             "severity": if message.is_test { json!("info") } else { json!(message.severity) },
             "timestamp": message.began,

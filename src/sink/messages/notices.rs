@@ -29,7 +29,7 @@ const SETTLING: Millis = 15_000;
 /// only be here while their owner restarts.
 const DEFERENCE: Millis = 5 * 60_000;
 
-/// The shortest time between a message and one about further services without a result.
+/// The shortest time between a message and one about further services.
 const GROWTH_PAUSE: Millis = 10 * 60_000;
 
 /// How long a notice must have been over before that is told.
@@ -70,8 +70,9 @@ impl NoticePlan {
         Self { told: each.collect(), ..Self::default() }
     }
 
-    pub(super) fn topics(&self) -> BTreeSet<Topic> {
-        self.told.keys().cloned().collect()
+    /// Those that it has told and still sees. Of a check that has moved, its new owner has to tell.
+    pub(super) fn topics(&self, notices: &Notices) -> BTreeSet<Topic> {
+        self.told.keys().filter(|it| notices.due.contains_key(it)).cloned().collect()
     }
 
     /// Whether no message can fall due by time alone.
@@ -136,19 +137,23 @@ impl Outlook<'_> {
 
     fn may_last(&self, topic: &Topic, last: &Message) -> bool {
         let services = || last.services.iter().map(|it| &it.name);
-        // Its check may have moved to another daemon, which goes on under the same key.
-        let has_moved = |it: &ArcStr| !self.notices.certified.contains(it) && (self.is_shared)(it);
         let is_valid = matches!(topic, Topic::Certificate(expiry) if *expiry > self.now);
         self.notices.may_last(topic, services())
-            || services().any(|it| (self.is_muted)(it) || (is_valid && has_moved(it)))
+            || services().any(|it| (self.is_muted)(it))
+            || (is_valid && self.may_have_moved(last))
+    }
+
+    /// Whether another daemon may have the checks of a certificate now. That goes on under the same key.
+    fn may_have_moved(&self, last: &Message) -> bool {
+        let is_elsewhere =
+            |it: &ArcStr| !self.notices.certified.contains(it) && (self.is_shared)(it);
+        last.kind == Kind::Certificate && last.services.iter().any(|it| is_elsewhere(&it.name))
     }
 
     fn update(&self, notice: &Notice, last: &Message) -> Option<Message> {
         let is_new = |it: &ArcStr| !last.memory.troubles.contains(&FailureKey::of(it, false));
         let has_grown = || {
-            last.kind == Kind::NoResult
-                && has_passed(last.memory.at, GROWTH_PAUSE, self.now)
-                && notice.services.iter().any(is_new)
+            has_passed(last.memory.at, GROWTH_PAUSE, self.now) && notice.services.iter().any(is_new)
         };
         let is_news = last.memory.is_untold || severity(notice) > last.severity || has_grown();
         let event = is_news.then_some(if last.memory.is_untold {
@@ -244,7 +249,13 @@ impl Outlook<'_> {
             Topic::NoResult(_) => format!("Resolved: no check of {who} lacks a result any more"),
         };
         let (title, cause, lines) = (inert(&title), Vec::new(), Some(Vec::new()));
-        Message { event: Event::Ended, title, cause, lines, ..last.clone() }
+        let end = Message { event: Event::Ended, title, cause, lines, ..last.clone() };
+        if !self.may_have_moved(last) {
+            return end;
+        }
+        // Whether it has been renewed is not known here, so only those who keep a list hear of it.
+        let title = inert(&format!("Followed by another daemon: the certificate of {who}"));
+        Message { event: Event::Merged, title, is_unresolved: true, ..end }
     }
 }
 

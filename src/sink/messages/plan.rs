@@ -97,7 +97,7 @@ impl Plan {
             }
             // Without etcd, what other daemons have found may be all that is left of it.
             let is_blind = present.is_stale && !gravest.last.memory.is_alone;
-            let is_bad_news = |message: &Message| message.event == Event::Updated;
+            let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
             // Just after a start, an acknowledgement or a recovery may not be known yet.
             let may_remind = !present.is_starting && present.acknowledgement_of(incident).is_none();
             let next = gravest.follow_up(&view, &present.unsteady);

@@ -139,7 +139,9 @@ pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> V
         FactKind::Failure | FactKind::Component | FactKind::Place => None,
         FactKind::Dependency => text.contains(" although ").then(|| text.clone()),
         FactKind::Widespread => Some(format!("Nodes: {}", text.split_once(" are lost: ")?.1)),
-        FactKind::Attribute => Some(text.clone()),
+        FactKind::Attribute => {
+            (!cause.iter().any(|it| it.kind == FactKind::Place)).then(|| text.clone())
+        }
         FactKind::Kubernetes => {
             let text = why::in_words(text);
             let mut told =
@@ -187,7 +189,8 @@ pub(super) fn evidence(services: &[Service], more: usize, title: &str) -> Vec<St
 pub(super) fn epilogue(view: &View<'_>, services: &[Service]) -> Vec<String> {
     let (_, affected) = what(services, true, view.incident.is_widespread);
     let why = why(view.incident, &services[..services.len() - affected.len()]);
-    why.map(|it| format!("Cause: {it}")).into_iter().chain(unrecovered(view)).collect()
+    let capitalised = unrecovered(view).into_iter().map(|it| it[..1].to_uppercase() + &it[1..]);
+    why.map(|it| format!("Cause: {it}")).into_iter().chain(capitalised).collect()
 }
 
 /// Says which services of an incident that has ended are not well.

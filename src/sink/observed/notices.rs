@@ -10,7 +10,6 @@ use crate::{
         notices::{Notice, Notices, Topic},
         state::Stats,
     },
-    probe::ProbeType,
 };
 
 /// `is_overdue` is `None` if the check has a result, and otherwise whether it has long been without.
@@ -76,7 +75,7 @@ fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
     };
     let (urgent, overdue) = (within(Validity::urgent_within), within(Validity::overdue_within));
     // A `certificate` check may have a bound of its own.
-    let (expiry, _) = if check.definition.probe.probe_type() == ProbeType::Certificate {
+    let (expiry, _) = if check.definition.probe.judges_expiry() {
         let warns = stats.last_outcome == Some(Outcome::Warning(Reason::TlsExpired));
         warns.then(|| urgent.or(overdue).unwrap_or(first))?
     } else {

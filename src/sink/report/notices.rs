@@ -93,7 +93,10 @@ fn text(listed: &Listed) -> String {
     let (mut shown, mut size) = (Vec::new(), "[]".len());
     for (notice, _) in listed.values() {
         let services = notice.services.iter().take(MAX_SERVICES).cloned().collect();
-        let short = json!(Notice { services, ..notice.clone() });
+        // Many operators may read Leases, so they get an address, but no output of a probe.
+        let is_address = matches!(notice.topic, Topic::Certificate(_));
+        let example = if is_address { notice.example.clone() } else { String::new() };
+        let short = json!(Notice { services, example, ..notice.clone() });
         size += short.to_string().len() + ",".len();
         if size > MAX_SIZE {
             break;

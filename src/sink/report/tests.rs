@@ -267,7 +267,7 @@ fn a_report_that_is_too_large_keeps_its_first_failures() {
 #[tokio::test(start_paused = true)]
 async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move() {
     use crate::monitor::notices::{ANNOTATION, Notice, Notices, Topic};
-    let (topic, services) = (Topic::Certificate(5), ["web".into()].into());
+    let (topic, services) = (Topic::NoResult("internal".into()), ["web".into()].into());
     let example = "secret.example".to_owned();
     let notice = Notice { topic, services, is_urgent: false, is_of_issuer: false, example };
     let unheard = Notices { unheard: notice.services.clone(), ..Notices::default() };

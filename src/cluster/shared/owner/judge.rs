@@ -258,7 +258,7 @@ impl Case {
             self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
         let own = own.filter(|_| stats.verdict == self.agreement.agreed).unwrap_or_default();
         match self.call.as_ref().map(|call| call.tally).filter(|(_, of)| *of > 1) {
-            Some(tally) => subject::with_tally(&own, tally),
+            Some(tally) => crate::judge::tally::with_tally(&own, tally),
             None => own,
         }
     }

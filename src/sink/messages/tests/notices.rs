@@ -162,3 +162,22 @@ fn checks_without_a_result_share_a_message() {
         ["Resolved: no check of a, b, c and 2 more lacks a result any more"]
     );
 }
+
+#[test]
+fn a_certificate_whose_check_has_moved_is_left_to_its_new_owner() {
+    let mut rig = Rig::expiring("web");
+    rig.within(60);
+    assert_eq!(rig.plan.topics(&rig.notices).len(), 1);
+    (rig.notices, rig.is_shared) = (Notices::default(), true);
+    assert_eq!(rig.plan.topics(&rig.notices).len(), 0);
+    assert_eq!(rig.within(6 * 86_400), ["Followed by another daemon: the certificate of web"]);
+    assert!(!Format::Slack.takes(&rig.all[1]) && rig.all[1].is_end());
+}
+
+#[test]
+fn a_further_service_with_the_same_certificate_is_named() {
+    let mut rig = Rig::expiring("web");
+    rig.within(60);
+    rig.find(Topic::Certificate(EXPIRY), "api", false);
+    assert_eq!(rig.within(3600), ["Update: the certificate of api and web expires in 5 days"]);
+}

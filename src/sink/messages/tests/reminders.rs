@@ -92,13 +92,32 @@ fn a_dependent_and_a_crash_loop_are_not_worse_but_a_later_outage_is_another() {
 
 #[test]
 fn an_acknowledged_warning_does_not_silence_the_outage_that_it_becomes() {
+    let ways: [fn(&mut World); 2] =
+        [|world| _ = world.fail("web-2"), |world| world.instances.retain(|id, _| id == "web-1")];
+    for way in ways {
+        let mut rig = Rig::reminded(World::of(&["web-1", "web-2", "web-3"]));
+        rig.world.fail("web-1");
+        rig.within(10);
+        rig.acknowledge();
+        rig.within(10);
+        way(&mut rig.world);
+        assert_eq!(rig.reminders_within(HOUR + 5), 1);
+    }
+}
+
+#[test]
+fn acknowledged_errors_are_worse_once_nothing_passes_for_a_minute() {
     let mut rig = Rig::reminded(World::of(&["web-1", "web-2", "web-3"]));
-    rig.world.fail("web-1");
+    rig.world.err("web");
     rig.within(10);
     rig.acknowledge();
     rig.within(10);
-    rig.world.fail("web-2");
-    assert_eq!(rig.reminders_within(HOUR + 5), 1);
+    rig.world.fail("web");
+    rig.within(10);
+    rig.world.heal("web");
+    rig.is_silent_for(HOUR);
+    rig.world.fail("web");
+    assert_eq!(rig.reminders_within(90), 1);
 }
 
 #[test]

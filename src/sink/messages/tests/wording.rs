@@ -34,6 +34,21 @@ fn the_title_says_why_and_no_line_repeats_it() {
 }
 
 #[test]
+fn the_title_has_no_tally_and_a_pager_hears_of_a_bad_version() {
+    let lines = ["web-1 version=2", "web-2 version=2", "web-3 version=1"];
+    let mut rig = Rig::new(World::of(&lines));
+    let detail =
+        "GET http://web/: 502 Bad Gateway; expected 200; no body (2 of 3 daemons see it fail)";
+    rig.world.fail_as("web-1 web-2", &with(Some(Reason::Status), detail));
+    let said = said(&mut rig);
+    assert_eq!(said[0], "2 of 3 instances of web fail: 502 Bad Gateway");
+    assert!(said[1].contains("have version=2"), "{said:?}");
+    let pager = Format::PagerDuty { routing_key: String::new() };
+    let body = body(&pager, rig.last(), &Urgency::default());
+    assert_eq!(body["payload"]["summary"], said[..2].join("; "));
+}
+
+#[test]
 fn a_job_and_a_valid_certificate_are_not_called_down() {
     let expiring =
         "certificate a:443: the certificate expires at 2027-01-04T10:00:00.000Z, in 5 days";

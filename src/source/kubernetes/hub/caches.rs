@@ -1,5 +1,7 @@
 //! The watches of a hub, and what they know.
 
+use std::collections::HashSet;
+
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, join_all},
@@ -139,9 +141,17 @@ impl Caches {
         })
     }
 
+    /// Those of the agents that run: nobody would end the others.
     pub(super) fn notices(&self) -> Notices {
-        let leases = self.reports.as_ref().and_then(|it| it.leases.borrow().list());
-        leases.iter().flatten().flat_map(|it| &it.notices).collect()
+        let Some(OfReports { leases, agents, .. }) = &self.reports else {
+            return Notices::default();
+        };
+        let mut leases = leases.borrow().list().unwrap_or_default();
+        leases.retain(|it| !it.notices.is_empty());
+        let agents = (!leases.is_empty()).then(|| agents.borrow().list()).flatten();
+        let ready = agents.iter().flatten().filter(|it| it.is_ready);
+        let nodes: HashSet<_> = ready.map(|it| &it.node).collect();
+        leases.iter().filter(|it| nodes.contains(&it.node)).flat_map(|it| &it.notices).collect()
     }
 
     pub(super) fn objects(&self) -> Objects {
