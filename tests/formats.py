@@ -47,6 +47,19 @@ PATIENCE = 210
 MENTIONS = "<!channel> <@U1> <@&2> @everyone <at>all</at>"
 MARKUP = """[x](http://e.vil) `*_~ "a" \\ {{ 1 }} &amp;"""
 
+# The settings that get attention, and whom each format then mentions.
+URGENCY: dict[str, Json] = {
+    "slack": {"mention": "@here <@U024BE7LH> <!subteam^SAZ94GDB8>"},
+    "teams": {"mention": "ada@example.org 87d349ed-44d7-43e1-9a83-5f2406dee5bd"},
+    "discord": {"mention": "@here <@80351110224678912> <@&165511591545143296>"},
+    "ntfy": {"priority": 5},
+}
+MENTIONED = {
+    "slack": ["<!here>", "<@U024BE7LH>", "<!subteam^SAZ94GDB8>"],
+    "teams": ["ada@example.org", "87d349ed-44d7-43e1-9a83-5f2406dee5bd"],
+    "discord": ["@here", "<@80351110224678912>", "<@&165511591545143296>"],
+}
+
 TEMPLATE = """{"title": {{ title }}, "text": {{ text }}, "link": {{ link }}}"""
 
 
@@ -95,6 +108,9 @@ class Outage:
     shows: tuple[str, ...]
     # A link with the longest of names is too long for some.
     has_link: bool = True
+    external_url: str = EXTERNAL_URL
+    # Whether the receivers have the settings of URGENCY.
+    is_urgent: bool = False
 
 
 def reporting(*components: str) -> bytes:
@@ -113,12 +129,21 @@ OUTAGES = [
         ["redis", "api", "web"],
         SPRING,
         (
-            "redis is down, and with it api and web",
-            "redis went down; api and web depend on it",
+            "redis is down: redis: Unable to connect to Redis (affects api and web)",
+            "api, which needs redis: GET ",
+            "web, which needs redis: GET ",
             "redis: DOWN (Unable to connect to Redis)",
         ),
     ),
     Outage("mentions", [MENTIONS], reporting(MENTIONS), ("@everyone", f"DOWN ({MENTIONS[:30]}")),
+    Outage("urgent", [MENTIONS], reporting(MENTIONS), ("@everyone",), is_urgent=True),
+    Outage(
+        "a link to a host without a dot",
+        ["web"],
+        b"too busy",
+        ("web is down: 503 Service Unavailable: too busy",),
+        external_url="http://rollcall:8500",
+    ),
     Outage("markup", [MARKUP], reporting(MARKUP), ("[x](http://e.vil)", '"a" \\ {{ 1 }}')),
     Outage(
         "lines",
@@ -195,6 +220,9 @@ class Stage:
         self.binary, self.number, self.folder = binary, number, folder / str(number)
         self.folder.mkdir()
         self.inbox = Inbox()
+        self.serve()
+
+    def serve(self) -> None:
         routes = {
             "/slack": (slack, 200, {}),
             "/teams": (teams, 202, {}),
@@ -203,13 +231,13 @@ class Stage:
             "/v2/enqueue": (pagerduty, 202, {}),
             "/own": (template, 200, {"X-Team": "shop"}),
         }
-        self.inbox.serve(RECEIVERS + number, routes)
+        self.inbox.serve(RECEIVERS + self.number, routes)
 
     def file(self, name: str, text: str) -> str:
         (self.folder / name).write_text(f"{text}\n")
         return str(self.folder / name)
 
-    def webhooks(self, key: str = ROUTING_KEY) -> list[Json]:
+    def webhooks(self, key: str = ROUTING_KEY, is_urgent: bool = False) -> list[Json]:
         base = f"http://127.0.0.1:{RECEIVERS + self.number}"
         token = {"Authorization": {"file": self.file("token", TOKEN)}}
         own = {"template_file": self.file("template", TEMPLATE), "headers": {"X-Team": "shop"}}
@@ -221,9 +249,11 @@ class Stage:
             {"url": f"{base}/v2/enqueue", "routing_key_file": self.file("key", key)},
             {"url": f"{base}/own", **own},
         ]
-        return [it | {"format": name} for name, it in zip(FORMATS, webhooks, strict=True)]
+        more = URGENCY if is_urgent else {}
+        named = zip(FORMATS, webhooks, strict=True)
+        return [it | {"format": name} | more.get(name, {}) for name, it in named]
 
-    def configure(self, services: list[Json], webhooks: list[Json]) -> str:
+    def configure(self, services: list[Json], webhooks: list[Json], **more: object) -> str:
         listen = {"http": f"127.0.0.1:{DAEMONS + self.number}", "grpc": "127.0.0.1:0", "dns": "off"}
         config = {
             "data_dir": str(self.folder / "data"),
@@ -232,7 +262,7 @@ class Stage:
             "webhooks": webhooks,
             "services": services,
         }
-        return self.file("rollcall.json", json.dumps(config, ensure_ascii=False))
+        return self.file("rollcall.json", json.dumps(config | more, ensure_ascii=False))
 
     def received(self, count: int) -> dict[str, Message]:
         """Waits until every receiver has exactly so many messages, and returns the last of each."""
@@ -273,7 +303,10 @@ def services_of(number: int) -> list[Json]:
 
 def play(stage: Stage) -> None:
     outage, services = OUTAGES[stage.number], services_of(stage.number)
-    config = stage.configure(services, [])
+    alerting = {"external_url": outage.external_url}
+    mentioned = MENTIONED if outage.is_urgent else {}
+    stage.inbox.meant = {it for some in mentioned.values() for it in some}
+    config = stage.configure(services, [], alerting=alerting)
     with running(stage.folder / "log", stage.binary, "run", "--config", config) as daemon:
         count = len(outage.services)
         wait("the start", lambda: daemon.poll() is not None or stage.passing() == count)
@@ -284,21 +317,26 @@ def play(stage: Stage) -> None:
             wait("the whole incident", lambda: stage.incident_sizes() == [count])
         except AssertionError as error:
             raise AssertionError(f"{error}: their sizes are {stage.incident_sizes()}") from error
-        stage.configure(services, stage.webhooks())
+        stage.configure(services, stage.webhooks(is_urgent=outage.is_urgent), alerting=alerting)
         status, answer = call(DAEMONS + stage.number, "POST", "/-/reload")
         require(status == 200, f"the reload: {status} {answer!r}")
         openings = stage.received(1)
         for message in openings.values():
             for text in outage.shows:
                 require(text in f"{message.title}\n{message.text}", f"no {text!r} in {message}")
-            has_link = any(it.startswith(f"{EXTERNAL_URL}/") for it in message.links)
+            has_link = any(it.startswith(f"{outage.external_url}/") for it in message.links)
             require(has_link or not outage.has_link, f"no link in {message}")
+            require(message.mentions == mentioned.get(message.service, []), f"mentions in {message}")
         going_on.remove(stage.number)
         ends = stage.received(2)
     trigger, end = openings["pagerduty"], ends.pop("pagerduty")
     require(trigger.level == "critical", f"no page: {trigger}")
     require((end.level, end.key) == ("resolve", trigger.key), f"{end} does not end {trigger}")
+    require(trigger.title.startswith(openings["ntfy"].title.rstrip("…")), f"the summary of {trigger}")
+    priorities = openings["ntfy"].level, ends["ntfy"].level
+    require(priorities == ("5" if outage.is_urgent else "4", "2"), f"the priorities {priorities}")
     for message in ends.values():
+        require(not message.mentions, f"an end with mentions: {message}")
         require(re.match(r"\W*Resolved after \d", message.title), f"no end: {message}")
 
 

@@ -10,10 +10,11 @@ import json
 import re
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+from urllib.parse import urlsplit
 
 ROUTING_KEY = "0123456789abcdef" * 2
 
@@ -31,6 +32,8 @@ class Message:
     level: str = ""
     # What ties an end to its beginning, where the service has that.
     key: str = ""
+    # Who is notified, as the service writes them.
+    mentions: list[str] = field(default_factory=list)
 
 
 def require(condition: object, complaint: str) -> None:
@@ -123,6 +126,16 @@ def slack_block(block: Json) -> list[tuple[str, list[str]]]:
     raise AssertionError(f"a block of the type {block['type']}")
 
 
+def slack_mentions(block: Json) -> list[str]:
+    """Those of a section that has nothing else. Anywhere else, a mention is refused as markup."""
+    if block["type"] != "section" or block["text"]["type"] != "mrkdwn":
+        return []
+    text = fields(fields(block, "type text")["text"], "type text", "verbatim")["text"]
+    words = bounded(text, 3000).split()
+    mention = r"<(!here|!channel|!everyone|@[UW][A-Z0-9]+|!subteam\^[A-Z0-9]+)>"
+    return words if all(re.fullmatch(mention, it) for it in words) else []
+
+
 def slack(body: bytes) -> Message:
     """An incoming webhook with Block Kit. The first block is a sign and the title."""
     post = fields(json.loads(body), "text blocks", "unfurl_links unfurl_media mrkdwn parse")
@@ -130,11 +143,13 @@ def slack(body: bytes) -> Message:
     require(post.get("parse", "none") == "none", "parse")
     markup = re.search(r"[<>]|&(?!amp;|lt;|gt;)", bounded(post["text"], 4000))
     require(not markup, f"markup {markup} in {post['text']!r}")
-    parts = [part for block in bounded(post["blocks"], 50, list) for part in slack_block(block)]
+    blocks = bounded(post["blocks"], 50, list)
+    mentions = [it for block in blocks for it in slack_mentions(block)]
+    parts = [part for block in blocks if not slack_mentions(block) for part in slack_block(block)]
     header, *lines = (text for text, _ in parts)
     sign, title = header.split(" ", 1)
     links = [link for _, links in parts for link in links]
-    return Message("slack", title, "\n".join(lines), links, sign)
+    return Message("slack", title, "\n".join(lines), links, sign, mentions=mentions)
 
 
 # --- Teams and Discord ------------------------------------------------------------------------
@@ -149,20 +164,35 @@ def markdown(text: str) -> str:
     return re.sub(token, lambda found: found[1] or found[3], text)
 
 
-def card_element(element: Json) -> str:
+def card_element(element: Json, people: dict[str, str]) -> str:
+    """`people` has the id of whom each tag mentions."""
     style = "size weight color isSubtle fontType"
     if element["type"] == "TextBlock":
         fields(element, "type text", f"{style} wrap spacing separator style")
         require(element.get("wrap"), "a text that does not wrap is cut")
-        return markdown(bounded(element["text"], 28_000))
+        text = bounded(element["text"], 28_000)
+        return markdown(re.sub("<at>.*?</at>", lambda tag: people.get(tag[0], tag[0]), text))
     require(element["type"] == "RichTextBlock", f"an element of the type {element['type']}")
     runs = fields(element, "type inlines", "spacing separator")["inlines"]
     require(all(fields(it, "type text", style)["type"] == "TextRun" for it in runs), "inlines")
     return "".join(it["text"] for it in runs)
 
 
+def card_mentions(card: Json) -> dict[str, str]:
+    """The id for each tag. A mention needs both an entity and its tag in a `TextBlock`."""
+    texts = [it["text"] for it in card["body"] if it["type"] == "TextBlock"]
+    people = {}
+    for entity in fields(card.get("msteams", {}), "", "width entities").get("entities", []):
+        require(fields(entity, "type text mentioned")["type"] == "mention", "an entity's type")
+        tag = entity["text"]
+        require(re.fullmatch("<at>[^<>]+</at>", tag), f"{tag!r} is no tag")
+        require(any(tag in it for it in texts), f"no text has {tag}")
+        people[tag] = fields(entity["mentioned"], "id name")["id"]
+    return people
+
+
 def teams(body: bytes) -> Message:
-    """A webhook of Workflows, with an Adaptive Card. Mentions would need `msteams.entities`."""
+    """A webhook of Workflows, with an Adaptive Card."""
     require(len(body) <= 28_000, f"a message of {len(body)} bytes")
     post = fields(json.loads(body), "type attachments", "summary")
     (attachment,) = post["attachments"]
@@ -171,30 +201,50 @@ def teams(body: bytes) -> Message:
     card = fields(attachment["content"], "type version body", "$schema actions msteams fallbackText")
     require(card["type"] == "AdaptiveCard", "the card's type")
     require(card["version"] in ("1.2", "1.3", "1.4", "1.5"), "a version that Teams does not show")
-    fields(card.get("msteams", {}), "", "width")
+    people = card_mentions(card)
     actions = [fields(it, "type title url") for it in card.get("actions", [])]
     require(len(actions) <= 6 and all(it["type"] == "Action.OpenUrl" for it in actions), "actions")
-    title, *lines = map(card_element, card["body"])
-    return Message("teams", title, "\n".join(lines), [url(it["url"], 28_000) for it in actions])
+    title, *lines = (card_element(it, people) for it in card["body"])
+    links = [url(it["url"], 28_000) for it in actions]
+    return Message("teams", title, "\n".join(lines), links, mentions=list(people.values()))
+
+
+def discord_mentions(post: Json) -> list[str]:
+    """Only `content` mentions anybody, and only of the kinds that are allowed."""
+    kinds = {"users": r"<@!?\d+>", "roles": r"<@&\d+>", "everyone": "@everyone|@here"}
+    allowed = fields(post["allowed_mentions"], "parse")["parse"]
+    if "content" not in post:
+        require(allowed == [], "mentions are allowed")
+        return []
+    pattern = "|".join(kinds[it] for it in allowed)
+    content = bounded(post["content"], 2000)
+    return re.findall(pattern, content) if pattern else []
 
 
 def discord(body: bytes) -> Message:
     """A webhook with one embed."""
-    post = fields(json.loads(body), "embeds allowed_mentions", "username")
-    require(post["allowed_mentions"] == {"parse": []}, "mentions are allowed")
+    post = fields(json.loads(body), "embeds allowed_mentions", "username content")
+    mentions = discord_mentions(post)
     bounded(post.get("username", "-"), 80)
     (embed,) = post["embeds"]
-    fields(embed, "title", "description url color timestamp footer")
+    fields(embed, "title", "description url color timestamp footer fields")
     title = bounded(embed["title"], 256)
     text = bounded(embed["description"], 4096) if "description" in embed else ""
     footer = bounded(fields(embed["footer"], "text")["text"], 2048) if "footer" in embed else ""
-    require(len(title + text + footer) <= 6000, "an embed of over 6,000 characters")
+    listed = bounded(embed["fields"], 25, list) if "fields" in embed else []
+    names = [bounded(fields(it, "name value", "inline")["name"], 256) for it in listed]
+    values = [bounded(it["value"], 1024) for it in listed]
+    size = len("".join([title, text, footer, *names, *values]))
+    require(size <= 6000, "an embed of over 6,000 characters")
     require(embed.get("color", 0) in range(1 << 24), "color")
     if "timestamp" in embed:
         timestamp(embed["timestamp"])
     links = [url(embed["url"], 2048)] if "url" in embed else []
+    require(all("." in urlsplit(it).hostname for it in links), f"a host without a dot in {links}")
+    links += [url(it) for it in values if re.match("https?://", it)]
+    shown = "\n".join(map(markdown, [text, *map("{}: {}".format, names, values)]))
     # A title has neither links nor mentions.
-    return Message("discord", title, markdown(text), links, str(embed.get("color", "")))
+    return Message("discord", title, shown, links, str(embed.get("color", "")), mentions=mentions)
 
 
 # --- PagerDuty and mail -----------------------------------------------------------------------
@@ -242,6 +292,9 @@ def mail(data: bytes) -> Message:
 
 Receiver = Callable[[bytes], Message]
 
+# A status with its headers.
+Answer = tuple[int, dict[str, str]]
+
 
 class Inbox:
     """What some receivers have accepted and refused."""
@@ -249,12 +302,17 @@ class Inbox:
     def __init__(self) -> None:
         self.messages: list[Message] = []
         self.refusals: list[str] = []
+        # The mentions that the sender means. Any other is refused.
+        self.meant: set[str] = set()
+        # Gets the path and the body of each request, and may answer in place of the receiver.
+        self.intercept: Callable[[str, bytes], Answer | None] = lambda *_: None
 
     def accept(self, receiver: Receiver, body: bytes) -> bool:
         try:
             message = receiver(body)
             stray = re.search("<no value>|%!|[\r\u202e]", message.title + message.text)
             require(not stray and "\n" not in message.title, f"stray characters in {message}")
+            require(set(message.mentions) <= self.meant, f"mentions in {message}")
         except (AssertionError, AttributeError, LookupError, TypeError, ValueError) as error:
             self.refusals.append(f"{receiver.__name__} refuses: {error!r}")
             return False
@@ -272,12 +330,17 @@ class Inbox:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 receiver, status, headers = routes[self.path]
                 needed = {"Content-Type": "application/json"} | headers
+                more: dict[str, str] = {}
                 if any(self.headers.get(name, "").split(";")[0] != it for name, it in needed.items()):
                     inbox.refusals.append(f"{self.path} needs {needed}, not {dict(self.headers)}")
                     status = 403
+                elif answer := inbox.intercept(self.path, body):
+                    status, more = answer
                 elif not inbox.accept(receiver, body):
                     status = 400
                 self.send_response(status)
+                for name, value in more.items():
+                    self.send_header(name, value)
                 self.end_headers()
                 self.wfile.write({204: b"", 400: b"invalid_payload"}.get(status, b"ok"))
 

@@ -39,7 +39,7 @@ consul      default  60    Consul's clients, and a real Consul
 live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
 catalog     default  100   the tests of Consul's API again, with the catalog in etcd
 browser     default  80    the web page in Chromium
-messages    default  40    messages for people: Alertmanager's templates, and the daemon's formats
+messages    default  40    messages for people: Alertmanager's templates, the daemon's formats, and what a chat hears
 manual      default  50    the examples, first commands and links of the manual
 demo        default  20    deploy/demo
 hub         default  100   the Kubernetes hub: the notifications for workloads that fail in the usual ways
@@ -153,8 +153,12 @@ stage_verdicts() { tests/verdicts/run.sh "$binary"; }
 
 stage_messages() {
     needs_namespace
+    # Its scenes mostly wait, so it runs beside the others.
+    tests/netns.sh --strict tests/chats.py "$binary" &
+    local chats=$!
     step tests/netns.sh --strict tests/messages.py
     step tests/netns.sh --strict tests/formats.py "$binary"
+    step wait "$chats"
 }
 
 stage_manual() {

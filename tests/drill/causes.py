@@ -4,6 +4,7 @@ A message to the chat reads `chat: TITLE`. As in scenes.py, any that is not list
 The steps are methods of Shop.
 """
 
+import re
 from dataclasses import replace
 from signal import SIGCONT, SIGSTOP
 
@@ -56,16 +57,26 @@ PLACES = ("host", "zone")
 NO_PATTERN = (*PLACES, "version", "common cause")
 COMPONENTS = ("db", "diskSpace", "ping")
 
-REDIS_REFUSES = "the only instance of redis fails with connection_refused"
-NO_REDIS = "redis: DOWN (Unable to connect to Redis)"
+REFUSED = "Connection refused (os error 111)"
+REDIS_REFUSES = f"redis (redis-9): TCP 10.0.1.9:6379: {REFUSED}"
+REPORTS = "503 Service Unavailable; expected 200-299; reports:"
+NO_REDIS = f"{REPORTS} redis: DOWN (Unable to connect to Redis)"
+
+
+def all_three(service, finding, needs=None):
+    """The line about a service whose three instances fail."""
+    who = f"{service} ({service}-1, {service}-2 and {service}-3)"
+    return f"{who}{f', which needs {needs}' if needs else ''}: GET http://*/actuator/health: {finding}"
+
+
+def in_a_cluster(line):
+    """The same line about shared instances, which may end in the votes of the daemons."""
+    return re.sub(r"\b[a-z]+-\d", r"rollcall-shared/\g<0>", line) + "*"
+
+
 REDIS_AND_DEPENDENTS = Opening(
-    "redis is down, and with it api and web",
-    true=(
-        "redis went down; api and web depend on it",
-        f"all 3 failing instances of api report {NO_REDIS}",
-        f"all 3 failing instances of web report {NO_REDIS}",
-        REDIS_REFUSES,
-    ),
+    "redis is down: connection refused (affects api and web)",
+    true=(REDIS_REFUSES, all_three("api", NO_REDIS, "redis"), all_three("web", NO_REDIS, "redis")),
     wrong=("assets", *COMPONENTS, *NO_PATTERN),
 )
 REDIS_WAS_DOWN = "redis was down, and with it api and web"
@@ -83,12 +94,16 @@ CAUSES = [
         [
             *REDIS_OUTAGE,
             opens(
-                Opening("redis is down", (REDIS_REFUSES,), ("api", "web", "assets", *NO_PATTERN)),
+                Opening(
+                    "redis is down: connection refused",
+                    true=(REDIS_REFUSES,),
+                    wrong=("api", "web", "assets", *NO_PATTERN),
+                ),
                 *(
                     Opening(
-                        f"{name} is down",
-                        true=(f"all 3 failing instances of {name} report {NO_REDIS}",),
-                        wrong=(other, "assets", "depends", *COMPONENTS, *NO_PATTERN),
+                        f"{name} is down: redis: Unable to connect to Redis",
+                        true=(all_three(name, NO_REDIS),),
+                        wrong=(other, "assets", "depends", "needs", "affects", *COMPONENTS, *NO_PATTERN),
                     )
                     for name, other in (("api", "web"), ("web", "api"))
                 ),
@@ -106,9 +121,9 @@ CAUSES = [
             opens(
                 Opening(
                     # The applications take three times their own timeout to be found down.
-                    "redis is down*",
-                    true=("the only instance of redis fails with timeout_response",),
-                    wrong=("connection_refused", "assets", *COMPONENTS, *NO_PATTERN),
+                    "redis is down: no answer in time*",
+                    true=("redis (redis-9): TCP 10.0.1.9:6379: no response within 2s",),
+                    wrong=("connection_refused", "refused", "assets", *COMPONENTS, *NO_PATTERN),
                 )
             ),
             NO_UPDATE,
@@ -124,8 +139,8 @@ CAUSES = [
             opens(
                 REDIS_AND_DEPENDENTS,
                 Opening(
-                    "assets is down",
-                    true=("all 3 instances of assets fail with connection_refused",),
+                    "assets is down: connection refused",
+                    true=(all_three("assets", REFUSED),),
                     wrong=("redis", "api", "web", *NO_PATTERN),
                 ),
             ),
@@ -147,12 +162,12 @@ CAUSES = [
             start("redis"),
             opens(
                 Opening(
-                    "web is down",
+                    "web is down: diskSpace: DOWN",
                     true=(
                         "web still fails although redis has recovered",
-                        "all 3 failing instances of web report diskSpace: DOWN",
+                        all_three("web", f"{REPORTS} diskSpace: DOWN"),
                     ),
-                    wrong=("redis: DOWN", "went down", "api", "db", *NO_PATTERN),
+                    wrong=("redis: DOWN", "went down", "needs", "api", "db", *NO_PATTERN),
                 ),
                 f"Closed after * without full recovery: {REDIS_WAS_DOWN}",
             ),
@@ -167,10 +182,10 @@ CAUSES = [
             *REDIS_OUTAGE,
             opens(
                 Opening(
-                    "redis is down, and with it api and front",
+                    "redis is down: connection refused (affects api and front)",
                     true=(
-                        "redis went down; api depends on it",
-                        "api went down; front depends on it",
+                        all_three("api", NO_REDIS, "redis"),
+                        all_three("front", NO_REDIS, "api"),
                         REDIS_REFUSES,
                     ),
                     wrong=("assets", *COMPONENTS, *NO_PATTERN),
@@ -188,8 +203,8 @@ CAUSES = [
             fault("web", "db-down"),
             opens(
                 Opening(
-                    "web is down",
-                    true=("all 3 failing instances of web report db: DOWN (*JDBC Connection)",),
+                    "web is down: db: Failed to obtain JDBC Connection",
+                    true=(all_three("web", f"{REPORTS} db: DOWN (Failed to obtain JDBC Connection)"),),
                     wrong=("redis", "api", "assets", "diskSpace", *NO_PATTERN),
                 )
             ),
@@ -206,10 +221,10 @@ CAUSES = [
             kill("api"),
             opens(
                 Opening(
-                    "api is down, and with it front",
+                    "api is down: connection refused (affects front)",
                     true=(
-                        "api went down; front depends on it",
-                        "all 3 instances of api fail with connection_refused",
+                        all_three("api", REFUSED),
+                        all_three("front", '502 Bad Gateway; expected 200-299; page: "502 Bad Gateway"', "api"),
                     ),
                     wrong=("redis", "web", "assets", *NO_PATTERN),
                 )
@@ -226,8 +241,8 @@ CAUSES = [
             kill("front"),
             opens(
                 Opening(
-                    "front is down",
-                    true=("all 3 instances of front fail with connection_refused",),
+                    "front is down: connection refused",
+                    true=(all_three("front", REFUSED),),
                     wrong=("redis", "api", "web", "assets", *NO_PATTERN),
                 )
             ),
@@ -243,9 +258,10 @@ CAUSES = [
             kill("web-2", "web-5"),
             opens(
                 Opening(
-                    "2 of 6 instances of web fail",
+                    "2 of 6 instances of web fail: connection refused",
                     true=(
                         "all 2 failing instances of web have version=2; the 4 with version=1 pass",
+                        f"web (web-2 and web-5): GET http://*/actuator/health: {REFUSED}",
                     ),
                     wrong=("redis", "api", *PLACES),
                 )
@@ -257,15 +273,18 @@ CAUSES = [
     ),
     *(
         scene(
-            f"cause-lost-{place.partition('=')[0]}",
+            f"cause-lost-{place.split()[0]}",
             tuple(replace(service, hosts=SIX) for service in (assets, images, sessions)),
             [
                 lose_hosts(*hosts),
                 opens(
                     Opening(
-                        f"{count} instances of assets, images and sessions fail",
-                        (f"{count} instances of 3 services fail at {place}; none passes there",),
-                        wrong=(other, "version", "common cause", "is down"),
+                        f"{count} instances of assets, images and sessions fail: nothing answers at {place}",
+                        true=tuple(
+                            f"{it} ({instances.format(it)}): * no connection to * within 2s"
+                            for it in ("assets", "images", "sessions")
+                        ),
+                        wrong=(other, "version", "common cause", "is down", "failing instances"),
                     )
                 ),
                 NO_UPDATE,
@@ -273,9 +292,9 @@ CAUSES = [
                 *resolved(f"{count} instances of assets, images and sessions failed"),
             ],
         )
-        for hosts, count, place, other in (
-            ((2,), 3, "host=10.0.1.2", "zone"),
-            ((4, 5, 6), 9, "zone=b", "host"),
+        for hosts, count, instances, place, other in (
+            ((2,), 3, "{0}-2", "host 10.0.1.2", "zone"),
+            ((4, 5, 6), 9, "{0}-4, {0}-5 and {0}-6", "zone b", "host"),
         )
     ),
 ]
@@ -289,8 +308,8 @@ REDIS_PAGE = [
 ASSETS_PAGE = "page: RollcallCheckDown assets from {sender}"
 FLAPPING = "ticket: RollcallTargetFlapping assets-1 from the rule"
 ASSETS_ERR = Opening(
-    "about [234]0 % of the requests to assets fail",
-    true=("about [234]0 % of the requests to assets fail with 500",),
+    "about [234]0 % of the requests to assets fail: status 500",
+    true=('assets: GET http://*: 500 Internal Server Error; expected 200-299; page: "500 Internal Server Error"',),
     wrong=("is down", *NO_PATTERN),
 )
 ON_ONE_HOST = tuple(Service(name, NGINX, 8090 + n, hosts=(8,)) for n, name in enumerate(("git", "mail", "wiki")))
@@ -330,7 +349,8 @@ TELLING = [
     scene(
         "intermittent-errors-in-a-cluster",
         (replace(assets, hosts=SIX),),
-        [errors("assets", True), opens(ASSETS_ERR), silence_for(30)],
+        # The catalog does not have the output of a probe whose check passes.
+        [errors("assets", True), opens(replace(ASSETS_ERR, true=())), silence_for(30)],
         daemons={"d1": {}, "d2": {}, "d3": {}},
         shared=True,
     ),
@@ -381,7 +401,7 @@ TELLING = [
             modes,
         )
         for line, modes in (
-            ("chat: %s is down", (CHAT,)),
+            ("chat: %s is down: connection refused", (CHAT,)),
             ("page: RollcallCheckDown %s from {sender}", (DIRECT, RULES)),
         )
     ),
@@ -403,7 +423,7 @@ TELLING = [
             modes,
         )
         for seconds, line, modes in (
-            (110, "chat: assets is down", (CHAT,)),
+            (110, "chat: assets is down: connection refused", (CHAT,)),
             # By then the rule would have paged.
             (140, "page: RollcallCheckDown assets from {sender}", (DIRECT, RULES)),
         )
@@ -413,8 +433,14 @@ TELLING = [
         SHOP,
         [
             kill("redis"),
-            # The catalog does not have the reason of a failure.
-            opens(replace(REDIS_AND_DEPENDENTS, true=REDIS_AND_DEPENDENTS.true[:-1])),
+            opens(
+                replace(
+                    REDIS_AND_DEPENDENTS,
+                    # The catalog has the output of a failure, but not its reason.
+                    title="redis is down: [Cc]onnection refused (affects api and web)",
+                    true=tuple(map(in_a_cluster, REDIS_AND_DEPENDENTS.true)),
+                )
+            ),
             NO_UPDATE,
             start("redis"),
             *resolved(REDIS_WAS_DOWN),

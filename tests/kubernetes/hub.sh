@@ -40,5 +40,5 @@ if [[ " $* " == *" --all "* || " $* " == *" upgrade "* ]]; then
     export PREVIOUS_BINARY
 fi
 
-export PROMETHEUS_OPERATOR_CRDS=
+export PROMETHEUS_OPERATOR_CRDS='' PYTHONPATH=$PYTHONPATH:$PWD/tests
 in_cluster 3 "$binary" "$PWD/target/kubernetes/hub" tests/kubernetes/hub_stage.py "$@"

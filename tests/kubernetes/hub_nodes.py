@@ -114,7 +114,7 @@ def lose(node, scene):
         ]
         incidents = {each["annotations"]["incident"] for each in found}
         expect("incidents", len(incidents), 1)
-        title = f"{node}.node is down, and with it {db}.shop"
+        title = f"{node}.node is down: its kubelet has stopped reporting (affects {db}.shop"
         told.message(scene, title, events=("opened", "updated", "ended"))
     await_node(node)
     ready_pods("shop", db)

@@ -5,9 +5,13 @@ import gzip
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+from functools import cache
 
+import lab
 import monitoring
 import told
+from certificates import Authority, Site
 from hub_workloads import (
     RECREATE,
     change,
@@ -49,6 +53,7 @@ from workloads import (
 )
 
 REPORT, WORK = "rollcall.dev/report", "rollcall.dev/work"
+NOTICES = "rollcall.dev/notices"
 PROBED = {"probe": "true"}
 DEEP = {"probe.http.deep": ":http/deep"}
 PASSWORD = "hunter2"
@@ -57,11 +62,11 @@ PASSWORD = "hunter2"
 CHATS = "named-redis", "named-cart", "named-search"
 
 
-def reports():
+def reports(key=REPORT):
     """By the name of the Lease."""
     leases = items("leases", DIRECT, "rollcall.dev/hub")
     found = {it["metadata"]["name"]: it["metadata"].get("annotations") for it in leases}
-    return {name: it[REPORT] for name, it in found.items() if it and REPORT in it}
+    return {name: it[key] for name, it in found.items() if it and key in it}
 
 
 def await_probes(*services):
@@ -124,9 +129,9 @@ def service_alone():
         api("PATCH", path("services", "shop", name), {"spec": {"ports": ports}})
 
     lead_to(9)
-    words = "connection_refused", "pods behind it serve"
-    told.alert(PAGE, f"{name}.shop.svc", *words)
-    told.message(name, f"{name}.shop.svc is down", *words)
+    told.alert(PAGE, f"{name}.shop.svc", "connection_refused", "pods behind it serve")
+    why = "the check http fails (connection refused); pods behind it serve"
+    told.message(name, f"{name}.shop.svc is down: {why}")
     time.sleep(40)
     lead_to("http")
 
@@ -233,6 +238,55 @@ def declared():
     mend(pod)
 
 
+@cache
+def authority():
+    """The one that all agents trust."""
+    return Authority(lab.WORK)
+
+
+def expose_site(name, host, port):
+    """An Ingress with TLS, whose host is a Service that leads to a port of the lab."""
+    spec = {"ports": [{"name": "https", "port": 443}]}
+    api("POST", path("services", "shop"), {"metadata": {"name": name}, "spec": spec})
+    endpoints = {
+        "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
+        "addressType": "IPv4",
+        "endpoints": [{"addresses": [lab.ADDRESS], "conditions": {"ready": True}}],
+        "ports": [{"name": "https", "port": port}],
+    }
+    api("POST", path("endpointslices", "shop"), endpoints)
+    metadata = {"name": name, "annotations": annotated(PROBED)}
+    spec = {"rules": [{"host": host}], "tls": [{"hosts": [host]}]}
+    api("POST", path("ingresses", "shop"), {"metadata": metadata, "spec": spec})
+    await_probes((f"{name}.shop.ing", 2))
+
+
+def certificate():
+    """two agents see a certificate with five days left: one message from the hub, and one after its renewal"""
+    name, host = "certificate", "certificate.shop.svc.cluster.local"
+    service = f"{name}.shop.ing"
+    with Site(authority(), timedelta(days=5), f"DNS:{host}", lab.ADDRESS) as site:
+        expose_site(name, host, site.server_port)
+        until("Leases with a notice", lambda: len(reports(NOTICES)), 2)
+        first = told.message(
+            name,
+            f"the certificate of {service} expires in 5 days",
+            f"It is valid until {site.expiry:%H:%M UTC on %Y-%m-%d}",
+        )
+        throughout("messages", lambda: len(told.chat(name)), 1, 30)
+        site.renew()
+        # Agents keep a notice for five minutes, in case its target has only moved.
+        until("its end", lambda: len(told.chat(name)), 2, 480)
+        end = told.chat(name)[1]
+        title = f"Resolved: no check sees the old certificate of {service} any more"
+        expect("its end", (end["title"], end["key"]), (title, first["key"]))
+        for each in first, end:
+            told.says("the sender", each["node"], ["rollcall-hub-"])
+        expect("notices", reports(NOTICES), {})
+        for kind in "ingresses", "services":
+            remove(name, kind)
+
+
 def rejected():
     """The counts of a hub, by reason."""
     hub_pod, *_ = items("pods", DIRECT, "app.kubernetes.io/name=rollcall-hub")
@@ -253,21 +307,16 @@ def forged():
     def report(text):
         return {"metadata": {"annotations": {REPORT: text}}}
 
+    only_two = f"only the annotations {REPORT} and {NOTICES}"
+    notice = {"metadata": {"annotations": {NOTICES: "[]"}}}
     for lease, body, why in [
+        ("node-node2", notice, "only the Lease of its own node"),
         ("node-node2", report("{}"), "only the Lease of its own node"),
         ("rollcall-hub", report("{}"), "only the Lease of its own node"),
-        ("node-node1", {"spec": {"holderIdentity": "me"}}, "only the annotation"),
-        ("node-node1", {"metadata": {"labels": None}}, "only the annotation"),
-        (
-            "node-node1",
-            {"metadata": {"annotations": {WORK: ""}}},
-            "only the annotation",
-        ),
-        (
-            "node-node1",
-            {"metadata": {"annotations": {"a": "b"}}},
-            "only the annotation",
-        ),
+        ("node-node1", {"spec": {"holderIdentity": "me"}}, only_two),
+        ("node-node1", {"metadata": {"labels": None}}, only_two),
+        ("node-node1", {"metadata": {"annotations": {WORK: ""}}}, only_two),
+        ("node-node1", {"metadata": {"annotations": {"a": "b"}}}, only_two),
     ]:
         status, text = patch("node1", lease, body)
         expect(f"{lease} {body} is refused: {text}", status == 403 and why in text)
@@ -430,7 +479,8 @@ def no_hub():
         restart_agents()
         await_probes((f"{name}.shop", 1), (f"{other}.shop.svc", 2))
         fail(pod)
-        told.message(name, f"{name}.shop", "status")
+        node = pod["spec"]["nodeName"]
+        told.message(name, f"{name}.shop is down on {node}: 503 Service Unavailable")
         alert = told.alert(PAGE, f"{name}.shop")
         expect("the check", alert["labels"]["check"], "web")
         direct = {"alertname": "RollcallTargetDown", "service_name": f"{name}.shop"}
@@ -446,5 +496,5 @@ def no_hub():
 
 
 SHORT = behind_service, named
-LONG = service_alone, rollout, new_image, declared
+LONG = service_alone, rollout, new_image, declared, certificate
 ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden, no_hub

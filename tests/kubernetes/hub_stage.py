@@ -58,9 +58,14 @@ def values_of(release):
     config = {"kubernetes": {"namespaces": ["shop"]}}
     # Three nodes share this machine's CPUs, and an agent that is starved abstains.
     values = {"config": config, "resources": {"requests": {"cpu": "200m"}}}
+    # The variable stands for the system's authorities.
+    trusted = hub_reports.authority().cert.read_text()
+    create_secret(release, "authority", {"ca.crt": trusted})
+    variable = {"name": "SSL_CERT_FILE", "value": "/secrets/authority/ca.crt"}
+    values |= {"secrets": ["authority"], "extraEnv": [variable]}
     if release == DIRECT:
         config |= {"alertmanagers": [f"http://{ADDRESS}:9093"], "webhooks": chats()}
-        values |= {"secrets": ["chat"], "dashboards": {"enabled": True}}
+        values |= {"secrets": ["authority", "chat"], "dashboards": {"enabled": True}}
     return values
 
 
@@ -171,7 +176,9 @@ def scenes(chosen):
             chosen = [it for it in chosen if it != "forged"]
         step(told.all_ends)
         clear_away()
-    if together and RULES in told.releases:
+    # Not every choice of scenes has a workload that is down.
+    has_pages = hub_workloads.delays or len(together) == len(SIDE_BY_SIDE)
+    if has_pages and RULES in told.releases:
         step(hub_workloads.within_five_seconds)
     alone = [it for it in ALONE if it.__name__ in chosen]
     if alone:

@@ -69,7 +69,7 @@ def paged(name, *words, chat=None):
     page = told.alert(PAGE, f"{name}.shop", *words)
     expect("the check", page["labels"]["check"], "available")
     delays[name] = told.delays(
-        page, told.message(chat or name, f"{name}.shop is down", *words)
+        page, told.message(chat or name, f"{name}.shop is down: ", *words)
     )
 
 

@@ -15,7 +15,8 @@ from monitoring import messages
 PAGE, TICKET, NODE = "RollcallCheckDown", "RollcallWorkloadDegraded", "RollcallNodeLost"
 CHAT_PORT = 9100
 TEMPLATE = (
-    '{"event": {{ event }}, "title": {{ title }}, "text": {{ text }}, "key": {{ key }}}'
+    '{"event": {{ event }}, "title": {{ title }}, "text": {{ text }}, "key": {{ key }},'
+    ' "node": {{ node }}}'
 )
 
 # The namespaces of the releases. The first sends its alerts directly, and the second leaves them to the rules.

@@ -2,7 +2,7 @@
 # Tests the manual: its examples, its first commands and its links. The files of tests run side by
 # side, each in a network namespace of its own, as their daemons listen on the default ports.
 #
-#   tests/manual/run.sh BINARY [examples | links | quick_start | readme]...
+#   tests/manual/run.sh BINARY [certificate | examples | links | quick_start | readme]...
 #
 # `tests/run.sh --install manual` installs what it needs.
 set -euo pipefail
@@ -20,7 +20,7 @@ trap 'rm -r "$programs"' EXIT
 ln -s "$binary" "$programs/rollcall"
 conda=$PWD/target/conda
 export PATH=$programs:$conda/kubernetes-helm/bin:$conda/consul/bin:$conda/prometheus/bin:$PATH:/usr/sbin
-export PYTHONDONTWRITEBYTECODE=1
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$PWD/tests
 
 python=target/manual-venv/bin/python
 for program in "$python" "$conda/prometheus/bin/prometheus" helm consul promtool amtool nginx openssl dig curl git; do

@@ -25,7 +25,7 @@ class Readme(Walk):
 
             self.broken = ["shop"]
             self.await_statuses("passing", "critical", "passing")
-            self.await_message(2, "shop is down")
+            self.await_message(2, "shop is down: 503 Service Unavailable: down")
             self.assertIn("503", self.type("rollcall explain"))
             self.broken = []
             self.rollcall("recheck", self.instance_of("shop"))
@@ -41,7 +41,7 @@ class Readme(Walk):
             self.assertEqual(len(self.chat), 3, self.chat)
             self.move_window(timedelta(hours=12))
             self.rollcall("reload")
-            self.await_message(4, "api is down")
+            self.await_message(4, "api is down: 503 Service Unavailable: down")
             self.type_the_rest()
             self.assertEqual(daemon.interrupt(), 0)
         self.assertEqual(len(self.chat), 4, self.chat)

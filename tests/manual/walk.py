@@ -51,8 +51,8 @@ class Walk(unittest.TestCase):
     def type(self, start):
         return run(self.folder, *self.take(start))
 
-    def start(self, start):
-        return Background(self.folder, *self.take(start))
+    def start(self, start, **variables):
+        return Background(self.folder, *self.take(start), **variables)
 
     def type_the_rest(self):
         """So that no command of the page goes untried."""

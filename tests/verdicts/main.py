@@ -92,6 +92,7 @@ class Play:
         self.agree("after the recovery", listed, is_bounded, patience=0)
         time.sleep(max(0, returned + AFTERMATH - time.monotonic()))
         self.agree("after the restart", later, lambda look, row: look.everything(row, must_fire=True))
+        self.agree("without a result", rows, Look.notices)
         self.agree("over all", rows, lambda look, row: look.past(row, before[row.name]), patience=0)
 
         if lab.kind != SINGLE:

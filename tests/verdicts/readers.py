@@ -19,6 +19,10 @@ def found(pattern, text):
     return match and match[1]
 
 
+def is_notice(message):
+    return " cannot be checked" in message.title
+
+
 def are_the_checks(row, checks):
     wanted = [it.split("|") for it in row.pages.split()]
     return len(checks) == len(wanted) and all(it in some for it, some in zip(checks, wanted))
@@ -83,9 +87,18 @@ class Look:
             yield f"incident at {daemon}", f"failing {failing}", failing == expected
 
     def chat_levels(self, row):
-        """Without the notes that an incident goes on as a part of another."""
-        messages = self.lab.inboxes["slack", row.name].messages
+        """Without notices, and the notes that an incident goes on as a part of another."""
+        messages = [it for it in self.lab.inboxes["slack", row.name].messages if not is_notice(it)]
         return [LEVELS[it.level] for it in messages if not it.title.startswith("Part of another")]
+
+    def notices(self, row):
+        """A daemon that does not lead its cluster waits five minutes, which is longer than the play."""
+        messages = self.lab.inboxes["slack", row.name].messages
+        told = [(LEVELS[it.level], it.title) for it in messages if is_notice(it)]
+        title = f"{row.name} cannot be checked: rollcall's host has no route there"
+        due = [("warning", title)] if row.unchecked else []
+        may_wait = len(self.lab.ports) > 1
+        yield "notices", told, told == due or (may_wait and not told)
 
     def rings(self, row):
         """The keys that are open in PagerDuty, and what has happened there."""

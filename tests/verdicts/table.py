@@ -41,7 +41,7 @@ class Row:
     instances: list[Instance]
     # On the status page and the badge.
     reads: str
-    # The level of the chat's last message.
+    # The level of the chat's last message about an outage.
     chat: str | None = None
     # The checks for which RollcallCheckDown fires; `a|b` is exactly one of the two. PagerDuty rings
     # if there are any.
@@ -50,6 +50,8 @@ class Row:
     window: str | None = None
     # The outage ends while a daemon is stopped.
     recovers: bool = False
+    # The chat also hears that the service cannot be checked.
+    unchecked: bool = False
 
     @property
     def critical(self):
@@ -79,10 +81,10 @@ TABLE = [
     # Instances that neither pass nor fail.
     Row("two-warn", [WARNS, FAILS, WARNS], "degraded", "warning"),
     Row("two-pending", [PENDING, FAILS, PENDING], "unknown", "warning"),
-    Row("two-stale", [STALE, FAILS, STALE], "unknown", "warning"),
-    Row("stale-and-failing", [STALE, FAILS, FAILS], "down", "critical", "a"),
-    Row("stale-and-passing", [PASSES, PASSES, STALE], "degraded"),
-    Row("two-inconclusive", [INCONCLUSIVE, FAILS, INCONCLUSIVE], "down", "critical", "a"),
+    Row("two-stale", [STALE, FAILS, STALE], "unknown", "warning", unchecked=True),
+    Row("stale-and-failing", [STALE, FAILS, FAILS], "down", "critical", "a", unchecked=True),
+    Row("stale-and-passing", [PASSES, PASSES, STALE], "degraded", unchecked=True),
+    Row("two-inconclusive", [INCONCLUSIVE, FAILS, INCONCLUSIVE], "down", "critical", "a", unchecked=True),
     # Maintenance.
     Row("all-in-maintenance", [IN_MAINTENANCE] * 3, "maintenance"),
     Row("last-in-service", [IN_MAINTENANCE, IN_MAINTENANCE, FAILS], "down", "critical", "a"),
