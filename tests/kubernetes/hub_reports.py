@@ -272,6 +272,7 @@ def certificate():
             name,
             f"the certificate of {service} expires in 5 days",
             f"It is valid until {site.expiry:%H:%M UTC on %Y-%m-%d}",
+            f"It is served at {host}:443",
         )
         throughout("messages", lambda: len(told.chat(name)), 1, 30)
         site.renew()

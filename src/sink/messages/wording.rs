@@ -165,8 +165,7 @@ pub(super) fn evidence(services: &[Service], more: usize, title: &str) -> Vec<St
             0 => format!("{name} ({})", list(named, MAX_NAMED)),
             more => format!("{name} ({} and {more} more)", named.join(", ")),
         };
-        let adds =
-            follows.is_some() || !title.contains(name.as_str()) || (*total > 1 && who != **name);
+        let adds = !title.contains(name.as_str()) || (*total > 1 && who != **name);
         who.extend(follows.iter().map(|it| format!(", which needs {it}")));
         let (predicate, detail) = match &service.why {
             Some(Why::Predicate(it)) if service.detail != why::further_detail(&service.detail) => (

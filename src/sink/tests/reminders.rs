@@ -10,6 +10,9 @@ use super::{
 /// So much later a reminder may come: a daemon that restarts sends none for a minute.
 const SLACK: Ms = 70 * SECOND;
 
+/// For so long a recovery may go unnoticed: a check that has long been critical is probed less often.
+const UNNOTICED: Ms = MINUTE;
+
 /// An outage after such a pause is worse than what was acknowledged.
 const PAUSE: Ms = 130 * SECOND;
 
@@ -35,7 +38,7 @@ fn check_reminder(
 ) -> Result<(), &'static str> {
     let (at, lead) = (said.at, &said.services[0]);
     let is_true = |service: &String| {
-        seconds(at - 30 * SECOND..at + 1).any(|it| is_out(script, service, it).is_some())
+        seconds(at - UNNOTICED..at + 1).any(|it| is_out(script, service, it).is_some())
             || seconds(at - 8 * MINUTE..at).any(|it| is_out(script, service, it) == Some(true))
     };
     let holds = |(given, service): &(Ms, &str)| {
