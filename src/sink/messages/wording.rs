@@ -159,10 +159,12 @@ pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> V
 pub(super) fn evidence(services: &[Service], more: usize, title: &str) -> Vec<String> {
     let line = |service: &Service| {
         let Service { name, failing, total, instances, follows, .. } = service;
-        let named = &instances[..instances.len().min(MAX_NAMED).min(*failing)];
+        // The catalog of a cluster has them in no particular order.
+        let mut named: Vec<_> = instances.iter().take(MAX_NAMED.min(*failing)).cloned().collect();
+        named.sort_unstable();
         let mut who = match failing - named.len() {
             _ if named.is_empty() || named == [name.clone()] => name.to_string(),
-            0 => format!("{name} ({})", list(named, MAX_NAMED)),
+            0 => format!("{name} ({})", list(&named, MAX_NAMED)),
             more => format!("{name} ({} and {more} more)", named.join(", ")),
         };
         let adds = !title.contains(name.as_str()) || (*total > 1 && who != **name);
