@@ -33,7 +33,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Format {
-    /// Convert the endpoints, suites, alerting and maintenance of Gatus.
+    /// Convert the endpoints, suites, alerting, maintenance and status page of Gatus.
     Gatus {
         /// Its configuration file, or a directory of them.
         file: PathBuf,
@@ -47,6 +47,8 @@ struct Import {
     entries: Vec<Entry>,
     /// Further keys of the configuration.
     sections: Map<String, Value>,
+    /// Further keys that are written as comments, for the user to switch on.
+    commented: Map<String, Value>,
     /// What could not be converted and belongs to no entry.
     notes: Vec<String>,
     /// What works differently for all entries.
@@ -102,13 +104,15 @@ struct Check {
 /// Writes the configuration, and the report to standard error.
 pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let Format::Gatus { file: source } = args.format;
-    let mut import = match gatus::read(&source) {
-        Ok(import) => import,
+    let (mut import, page) = match gatus::read(&source) {
+        Ok(converted) => converted,
         Err(error) => return Ok(usage(&error)),
     };
     if let Err(error) = import.set_aside_invalid() {
         eprintln!("rollcall: {error:#}; check the result with `rollcall validate`");
     }
+    // A service that has been set aside would read "unknown" on the page for ever.
+    page.finish(&mut import, &source);
     let (text, _) = import.render(|_| true)?;
     match args.output.filter(|path| !file::is_standard(path)) {
         // Headers may hold secrets.
@@ -141,6 +145,10 @@ impl Import {
         }
         if !self.sections.is_empty() {
             text.extend(Some(yaml(&self.sections)? + "\n").filter(|yaml| wanted(yaml)));
+        }
+        if !self.commented.is_empty() {
+            text.extend(yaml(&self.commented)?.lines().flat_map(|line| ["# ", line, "\n"]));
+            text.push('\n');
         }
         text.push_str("services:\n");
         let (mut spans, mut has_jobs) = (Vec::new(), false);

@@ -1,7 +1,7 @@
 //! Reads the configuration of Gatus (<https://github.com/TwiN/gatus#configuration>).
 //!
 //! `endpoint` and `suite` make services, `external` makes heartbeats, and `condition` the settings of
-//! checks. `alerting` and `maintenance` gather what the endpoints share.
+//! checks. `alerting`, `maintenance` and `status_page` gather what the endpoints share.
 //!
 //! - A service that rollcall would reject, or that is not enabled, is written as a comment. A
 //!   variable as `enabled` is taken as true.
@@ -30,6 +30,7 @@ use self::{
     alerting::{Alert, Alerting},
     external::External,
     maintenance::{Maintenance, Windows},
+    status_page::{Page, Ui},
     suite::Suite,
     variable::{Switch, variables},
 };
@@ -41,6 +42,7 @@ mod endpoint;
 mod external;
 mod maintenance;
 mod provider;
+mod status_page;
 mod suite;
 #[cfg(test)]
 mod tests;
@@ -68,6 +70,7 @@ struct File {
     suites: Option<Vec<Suite>>,
     alerting: Option<Settings>,
     maintenance: Option<Maintenance>,
+    ui: Option<Ui>,
     #[serde(flatten)]
     others: Others,
 }
@@ -91,6 +94,7 @@ struct Endpoint {
     alerts: Option<Vec<Alert>>,
     maintenance_windows: Option<Vec<Maintenance>>,
     extra_labels: Option<Texts>,
+    ui: Option<Settings>,
     /// What a step of a suite passes on to later ones.
     store: Option<Texts>,
     #[serde(flatten)]
@@ -153,18 +157,18 @@ struct Names {
     numbers: HashMap<String, usize>,
 }
 
-/// Converts a file, or all files in a directory.
-pub(super) fn read(path: &Path) -> anyhow::Result<Import> {
+/// Converts a file, or all files in a directory. The status page is yet to be added.
+pub(super) fn read(path: &Path) -> anyhow::Result<(Import, Page)> {
     let mut files = Vec::new();
     for path in paths(path)? {
         let parsed = fs::read_to_string(&path).map_err(Into::into).and_then(|text| parse(&text));
         files.extend(parsed.with_context(|| format!("cannot read {}", path.display()))?);
     }
-    let import = convert(&files);
+    let (import, page) = convert(&files);
     if import.entries.is_empty() {
         bail!("{} has no `endpoints`; is it a configuration of Gatus?", path.display());
     }
-    Ok(import)
+    Ok((import, page))
 }
 
 fn paths(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
@@ -192,10 +196,11 @@ fn parse(text: &str) -> anyhow::Result<Vec<File>> {
     read(text).or_else(|error| read(&variable::without_braces(text)).or(Err(error)))
 }
 
-fn convert(files: &[File]) -> Import {
+fn convert(files: &[File]) -> (Import, Page) {
     let (mut import, mut names) = (Import::default(), Names::default());
     let mut alerting = Alerting::new(files.iter().filter_map(|file| file.alerting.as_ref()));
     let mut windows = Windows::new(files.iter().filter_map(|file| file.maintenance.as_ref()));
+    let mut page = Page::new(files);
     for endpoint in files.iter().flat_map(|file| file.endpoints.iter().flatten()) {
         let (group, alerts) = (endpoint.group.as_deref(), endpoint.alerts.iter().flatten());
         let alerts = alerting.resolve(alerts, group);
@@ -204,6 +209,7 @@ fn convert(files: &[File]) -> Import {
         enable(&mut entry, endpoint.enabled.as_ref());
         alerting.subscribe(&mut entry, &alerts);
         windows.cover(&mut entry, endpoint.maintenance_windows.iter().flatten());
+        page.add(&entry, endpoint.name.as_deref(), group);
         import.entries.push(entry);
     }
     for suite in files.iter().flat_map(|file| file.suites.iter().flatten()) {
@@ -215,6 +221,7 @@ fn convert(files: &[File]) -> Import {
         alerting.subscribe(&mut entry, &alerts);
         let own = suite.steps().flat_map(|step| step.maintenance_windows.iter().flatten());
         windows.cover(&mut entry, own);
+        page.add(&entry, suite.name.as_deref(), suite.group.as_deref());
         import.entries.push(entry);
     }
     for external in files.iter().flat_map(|file| file.external_endpoints.iter().flatten()) {
@@ -224,6 +231,7 @@ fn convert(files: &[File]) -> Import {
         enable(&mut entry, external.enabled.as_ref());
         alerting.subscribe(&mut entry, &alerts);
         windows.cover(&mut entry, external.maintenance_windows.iter().flatten());
+        page.add(&entry, external.name.as_deref(), external.group.as_deref());
         import.entries.push(entry);
     }
     let others: BTreeSet<_> = files.iter().flat_map(|file| file.others.keys()).collect();
@@ -235,7 +243,7 @@ fn convert(files: &[File]) -> Import {
     }
     alerting.finish(&mut import);
     windows.finish(&mut import);
-    import
+    (import, page)
 }
 
 /// Makes an entry a comment if it is switched off.
@@ -311,7 +319,7 @@ fn top_level(key: &str) -> Option<String> {
         "storage" => "data is kept in `data_dir`, and history is not carried over",
         "web" => "see `listen`",
         "security" => "see `auth`",
-        "ui" | "announcements" => "the page has no such settings",
+        "announcements" => "post them with `rollcall status-page post`",
         "connectivity" => "see `self_health.anchors`",
         _ => "it has no equivalent; anchors in it have been applied",
     };

@@ -1,4 +1,7 @@
 metrics: true
+ui:
+  header: Example status
+  dark-mode: false
 alerting:
   slack:
     webhook-url: "https://hooks.example.org/secret"

@@ -33,6 +33,7 @@ fn the_result_is_valid_and_the_rest_is_listed() {
         "site: the condition `[DOMAIN_EXPIRATION] > 720h`",
         "old: left out: it is not enabled",
         "no-port: left out: ",
+        "`ui.dark-mode`: the page has no such setting",
         "backup: it reports to /heartbeat/backup/TOKEN",
     ] {
         assert!(ran.err.contains(part) && written.contains(part), "{part}\n{}{written}", ran.err);
@@ -62,6 +63,35 @@ fn a_directory_is_read_once_and_other_files_are_refused() {
     fs::write(folder.join("other.yml"), "scrape_configs: []").unwrap();
     run(folder, "import gatus other.yml").says(2, "has no `endpoints`");
     run(folder, "import gatus config/README").says(2, "cannot read config/README");
+}
+
+#[test]
+fn the_status_page_shows_what_runs_unless_it_had_a_login() {
+    let gatus = "ui: { header: Shop status }
+endpoints:
+  - { name: Front End, group: Shopping, url: 'tcp://127.0.0.1:1' }
+  - { name: '404', url: 'tcp://127.0.0.1:1' }
+  - { name: 'No', url: 'tcp://127.0.0.1:1' }
+  - { name: Portless, group: Rejected, url: 'tcp://127.0.0.1' }
+external-endpoints: [{ name: Nightly Backup, token: potato }]
+";
+    let start = |folder: &Path, more: &str| {
+        fs::write(folder.join("config.yaml"), format!("{gatus}{more}")).unwrap();
+        run(folder, "import gatus config.yaml -o rollcall.yml").says(0, "needs no token");
+        Daemon::start(folder, Some(&folder.join("rollcall.yml")))
+    };
+    let (public, private) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let daemon = start(public.path(), "");
+    wait_for("the page shows the services", || {
+        let parts = ["Shop status", "Shopping", "Front End", "Nightly Backup"];
+        parts.into_iter().all(|part| daemon.get("/ui/status/").text().contains(part))
+    });
+    assert!(!daemon.get("/ui/status/").text().contains("Rejected"));
+
+    let daemon = start(private.path(), "security: { basic: { username: u } }");
+    assert_eq!(daemon.get("/ui/status/").status, 404);
+    let written = fs::read_to_string(private.path().join("rollcall.yml")).unwrap();
+    assert!(written.contains("\n# status_page:\n"), "{written}");
 }
 
 #[test]

@@ -7,8 +7,8 @@ use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Client, Endpoint, Kind, Settings, Switch, alerting::Alerts, condition::Conditions, set, tags,
-    texts, variable, variables,
+    Client, Endpoint, Kind, Settings, Switch, alerting::Alerts, condition::Conditions, set,
+    status_page, tags, texts, variable, variables,
 };
 use crate::{
     cli::import::{Check, Entry, Service},
@@ -452,6 +452,9 @@ impl<'a> Converter<'a> {
     }
 
     fn note_others(&mut self) {
+        if let Some(ui) = &self.endpoint.ui {
+            status_page::report(ui, &mut self.notes, &mut self.changes);
+        }
         if self.client.oauth2.is_some() && !matches!(self.kind, Kind::Http | Kind::Https) {
             self.notes.push("`client.oauth2`".to_owned());
         }

@@ -6,7 +6,7 @@ use super::*;
 
 /// The service made of an endpoint with these keys, and the notes.
 fn converted(keys: &str) -> (Value, Vec<String>) {
-    let mut import = convert(&parse(&format!("endpoints: [{{ name: a, {keys} }}]")).unwrap());
+    let mut import = file(&format!("endpoints: [{{ name: a, {keys} }}]"));
     let entry = import.entries.remove(0);
     (serde_json::to_value(entry.service).unwrap(), entry.notes)
 }
@@ -60,8 +60,8 @@ fn what_has_no_equivalent_is_named() {
     assert_eq!(service["checks"][0]["http"].get("expected_status"), None, "not any status");
     let (_, notes) = with_conditions(&["[BODY] == pat(*a*)"; 3]);
     assert_eq!(notes, ["the condition `[BODY] == pat(*a*)`"], "there is room for two");
-    let (_, notes) = converted("url: 'tcp://a:1', ui: {}, client: { oauth2: { client-id: x } }");
-    assert_eq!(notes, ["`client.oauth2`", "`ui`"]);
+    let (_, notes) = converted("url: 'tcp://a:1', novel: {}, client: { oauth2: { client-id: x } }");
+    assert_eq!(notes, ["`client.oauth2`", "`novel`"]);
     for (keys, why) in [
         ("url: 'sctp://a:1'", "there is no check for sctp://"),
         ("url: 'tcp://$DB', body: x", "a variable stands for its host and port; give each its own"),
@@ -168,7 +168,7 @@ fn each_scheme_has_its_check() {
 fn names_are_made_unique_and_one_anchor_may_serve_many() {
     let mut text = "defaults: &all { url: 'tcp://a:1', interval: 5s }\nendpoints:\n".to_owned();
     text.push_str("  - { <<: *all, name: Front End (EU), group: web }\n".repeat(300).as_str());
-    let import = convert(&parse(&text).unwrap());
+    let import = file(&text);
     let names: Vec<_> = import.entries.iter().map(|entry| entry.name.as_str()).collect();
     assert_eq!(names[..3], ["front-end-eu", "web-front-end-eu", "web-front-end-eu-2"]);
     let last = &import.entries[299].service.as_ref().unwrap().checks[0];
@@ -176,7 +176,7 @@ fn names_are_made_unique_and_one_anchor_may_serve_many() {
 }
 
 fn file(text: &str) -> Import {
-    convert(&parse(text).unwrap())
+    convert(&parse(text).unwrap()).0
 }
 
 fn check(entry: &Entry) -> Value {
