@@ -33,6 +33,7 @@ mod owner;
 mod params;
 mod peer;
 mod places;
+mod public;
 mod reflection;
 mod reload;
 mod request;

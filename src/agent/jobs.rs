@@ -110,6 +110,10 @@ impl Jobs {
         self.table().get(name).filter(|watched| watched.job.digest == digest).cloned()
     }
 
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.table.borrow().contains_key(name)
+    }
+
     /// The schedule of a job, if it has one.
     pub(crate) fn timetable(&self, name: &str) -> Option<Timetable> {
         self.table().get(name)?.job.timetable.clone()

@@ -27,6 +27,7 @@ use super::{
     idempotency::idempotent,
     native,
     overload::Permit,
+    public,
     state::App,
     traced,
     view::Readiness,
@@ -108,6 +109,9 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     }
     let rest = has_body.then(|| Rest::of(&mut request));
     let method = method_label(request.method());
+    if public::has_path(request.uri().path()) {
+        Box::pin(app.public_queue.pass()).await;
+    }
     app.gate.identify(&mut request);
     let (mut response, is_admitted) = match admit(&app, &handler, &request) {
         Ok(_permit) => {

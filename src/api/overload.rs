@@ -1,6 +1,6 @@
 //! Limits each client's requests by kind: a burst, a sustained rate, and how many run at once.
 //!
-//! Heartbeats, health endpoints and scrapes each have an allowance of their own. All programs on a
+//! Heartbeats, health endpoints, scrapes and the status page each have an allowance of their own. All programs on a
 //! machine may share one address, and all instances of a service one token: a program that reads too
 //! much must not cause the checks and locks of the others to expire.
 
@@ -129,7 +129,7 @@ impl Limiter {
         request: &Request<B>,
     ) -> Result<Permit, Overloaded> {
         let Some(client) = Client::of(request.extensions()) else { return Ok(Permit::default()) };
-        let kind = Kind::of(handler, request.method());
+        let kind = Kind::of(handler, request);
         let allowance = self.allowance(&client, kind);
         let can_block = handler.starts_with("/v1/") && !handler.starts_with("/v1/rollcall/");
         // Blocking queries count towards `max_waiters`, not towards the running requests.
@@ -156,9 +156,13 @@ impl Limiter {
 
 /// The rate of a kind, unless it shares `requests_per_second`.
 fn own_rate(kind: Kind, limit: Limit, limits: &Limits) -> Option<Rate> {
+    let is_unset = limit.per_second.or(limit.burst).is_none();
     let default = match kind {
-        Kind::Read | Kind::Write if limit.per_second.or(limit.burst).is_none() => return None,
-        Kind::Read | Kind::Write => limits.requests_per_second,
+        Kind::Read | Kind::Write if is_unset => return None,
+        Kind::Public if is_unset => {
+            return Some(Rate::new(limits.requests_per_second, limits.request_burst));
+        }
+        Kind::Read | Kind::Write | Kind::Public => limits.requests_per_second,
         Kind::Heartbeat | Kind::Health | Kind::Scrape => {
             limits.requests_per_second.max(RESERVED_RATE)
         }
@@ -169,7 +173,7 @@ fn own_rate(kind: Kind, limit: Limit, limits: &Limits) -> Option<Rate> {
 
 const fn default_concurrency(kind: Kind) -> Option<NonZeroU32> {
     match kind {
-        Kind::Read | Kind::Write => Some(nonzero(4096)),
+        Kind::Read | Kind::Write | Kind::Public => Some(nonzero(4096)),
         Kind::Scrape => Some(nonzero(64)),
         Kind::Heartbeat | Kind::Health => None,
     }

@@ -64,10 +64,12 @@ mod metrics;
 mod mistyped;
 mod page;
 mod probing;
+mod public;
 mod register;
 mod routes;
 mod serve;
 mod session;
+mod status_outages;
 mod status_page;
 mod strange;
 mod txn;
@@ -256,7 +258,7 @@ impl Rig {
     fn sample_into(&self, incidents: &Incidents) {
         let DaemonView { services, check_table, metrics, .. } = &self.view;
         services.sample(&Local::new(Arc::clone(check_table)), incidents, false, &metrics.incidents);
-        services.record(crate::model::clock::now());
+        services.record(incidents, crate::model::clock::now());
     }
 
     fn pass(&self, instance: &str) {

@@ -6,7 +6,8 @@
 //! a path prefix and with any name.
 //!
 //! The Content-Security-Policy allows no inline script or style. `tests/browser/run.sh` tests the
-//! page and takes screenshots, and `benches/web.py` measures its time and memory.
+//! page and takes screenshots, and `benches/web.py` measures its time and memory. `benches/crowd.py` measures the
+//! status page.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,9 +32,11 @@ pub(super) mod directory;
 mod evidence;
 pub(super) mod filter;
 mod format;
+mod headline;
 pub(super) mod incident;
 pub(super) mod instance;
 mod latency;
+mod markup;
 pub(super) mod overview;
 mod page;
 mod prose;
@@ -41,7 +44,6 @@ mod row;
 pub(super) mod service;
 mod status;
 mod tally;
-mod xml;
 
 /// The longest wait for a change. Latencies and ages change without one.
 const REFRESH: Duration = Duration::from_secs(4);

@@ -15,6 +15,7 @@ pub(crate) mod dependencies;
 mod downtime;
 mod grouping;
 mod history;
+mod impact;
 mod outages;
 mod page;
 mod place;
@@ -177,9 +178,15 @@ impl Incident {
     /// The incident as far as it concerns the services that are `shown`; `None` if it concerns none.
     pub(crate) fn restricted(&self, shown: impl Fn(&str) -> bool) -> Option<Self> {
         self.services.keys().find(|name| shown(name))?;
-        let mut part = self.clone();
-        part.services.retain(|name, _| shown(name));
-        part.timeline.retain(|entry| shown(&entry.service));
+        let services = self.services.iter().filter(|(name, _)| shown(name));
+        let mut part = Self {
+            services: services.map(|(name, member)| (name.clone(), member.clone())).collect(),
+            timeline: self.timeline.iter().filter(|it| shown(&it.service)).cloned().collect(),
+            id: self.id.clone(),
+            merged: self.merged.clone(),
+            place: self.place.clone(),
+            ..*self
+        };
         for member in part.services.values_mut() {
             member.dependency.take_if(|name| !shown(name));
             member.outlasted.take_if(|name| !shown(name));

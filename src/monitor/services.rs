@@ -35,7 +35,10 @@ use super::{
     status_page::{self, StatusPage},
 };
 use crate::{
-    judge::service::{Counts, Verdict},
+    judge::{
+        incident::FailingServices,
+        service::{Counts, Verdict},
+    },
     model::{
         ServiceName,
         clock::{self, Timestamp},
@@ -102,7 +105,12 @@ impl Services {
     }
 
     pub(crate) fn configure(&self, status_page: StatusPage) {
-        self.status_page.update(Some(Arc::new(status_page)), self, clock::now());
+        self.status_page.update(
+            Some(Arc::new(status_page)),
+            self,
+            &FailingServices::new(),
+            clock::now(),
+        );
     }
 
     /// Sets how long an outage must last before people are told, unless its service says otherwise.
@@ -146,9 +154,9 @@ impl Services {
             })
             .await;
             // The histories are written during the pause, so they delay no notification.
-            let (own, now) = (Arc::clone(self), clock::now());
+            let (own, found, now) = (Arc::clone(self), incidents.clone(), clock::now());
             let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
-            tokio::join!(pause, blocking(move || own.record(now)));
+            tokio::join!(pause, blocking(move || own.record(&found, now)));
             let present = incidents.present();
             // Another daemon's finding may make a page wait for this daemon's probes.
             let tick = if present.standings.is_empty() { TICK } else { MIN_PAUSE };
@@ -185,14 +193,14 @@ impl Services {
     }
 
     /// Adds the last sample to the availability and to the status page. Blocks.
-    pub(crate) fn record(&self, now: Timestamp) {
+    pub(crate) fn record(&self, incidents: &Incidents, now: Timestamp) {
         let sampled = self.sampled();
         let conditions = sampled.iter().filter_map(|(name, service)| {
             Some((ServiceName::try_from(name.clone()).ok()?, service.public_verdict().condition))
         });
         self.availability.advance(now);
         self.availability.record(now, conditions.collect());
-        self.status_page.update(None, self, now);
+        self.status_page.update(None, self, &incidents.present().standings, now);
     }
 
     fn windows(&self, incidents: &Incidents) -> Windows {

@@ -11,12 +11,12 @@ pub(crate) mod history;
 mod logo;
 pub(crate) mod messages;
 
-pub(crate) use self::config::Detail;
 pub use self::config::StatusPage;
+pub(crate) use self::config::{Detail, MAX_GROUPS};
 use self::{history::OutageHistory, messages::Messages};
 use super::services::Services;
 use crate::{
-    judge::service::Condition,
+    judge::{incident::FailingServices, service::Condition},
     model::{ServiceName, clock::Timestamp},
     runtime::files::StateFile,
 };
@@ -27,7 +27,7 @@ pub(crate) struct State {
     pub(crate) messages: Messages,
 }
 
-/// The page after a sample or a reload. It is the same for all who ask until the next.
+/// The page after a sample or a reload. It is only replaced by one that differs.
 #[derive(Debug, Default)]
 pub(crate) struct Page {
     pub(crate) config: Arc<StatusPage>,
@@ -36,7 +36,7 @@ pub(crate) struct Page {
     pub(crate) history: Arc<OutageHistory>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Service {
     pub(crate) name: ServiceName,
     /// The index of its group.
@@ -60,9 +60,15 @@ impl State {
     }
 
     /// Takes in the present verdicts, and new settings if there are any.
-    pub(super) fn update(&self, config: Option<Arc<StatusPage>>, all: &Services, now: Timestamp) {
+    pub(super) fn update(
+        &self,
+        config: Option<Arc<StatusPage>>,
+        all: &Services,
+        failing: &FailingServices,
+        now: Timestamp,
+    ) {
         let availability = &all.availability;
-        self.page.send_modify(|page| {
+        self.page.send_if_modified(|page| {
             let config = config.unwrap_or_else(|| Arc::clone(&page.config));
             let service = |(group, name): (_, ServiceName)| {
                 let condition =
@@ -73,10 +79,17 @@ impl State {
             let mut history = OutageHistory::clone(&page.history);
             let conditions = services.iter().map(|it| (it.name.shared(), it.condition));
             history.observe(now.millis(), conditions, |name| availability.observed(name));
+            history.note_incidents(failing);
             // Only a history that has been replaced is saved.
             let history =
                 if history == *page.history { Arc::clone(&page.history) } else { history.into() };
-            *page = Arc::new(Page { config, services, history });
+            let is_same = Arc::ptr_eq(&config, &page.config)
+                && Arc::ptr_eq(&history, &page.history)
+                && services == page.services;
+            if !is_same {
+                *page = Arc::new(Page { config, services, history });
+            }
+            !is_same
         });
     }
 

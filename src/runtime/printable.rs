@@ -47,7 +47,7 @@ pub(crate) fn strings<T: Serialize + DeserializeOwned>(value: &T) -> serde_json:
 }
 
 /// Whether a character controls a terminal, or the direction of the text around it.
-fn is_control(character: char) -> bool {
+pub(crate) fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -167,9 +167,8 @@ impl Alerter {
         let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
         // After a reload, the rules must not stand down for alerts that nobody repeats.
-        for gauges in
-            [&self.metrics.alert_delivered, &self.metrics.alerts_direct, &self.metrics.alerts]
-        {
+        let own = &self.metrics;
+        for gauges in [&own.alert_delivered, &own.alert_start, &own.alerts_direct, &own.alerts] {
             gauges.reset();
         }
     }

@@ -31,7 +31,7 @@ mod wording;
 
 pub(crate) use self::{
     format::Format,
-    message::{Message, Severity, title, whole_seconds},
+    message::{Message, Severity, Summary, whole_seconds},
     standby::Standby,
     template::Template,
     urgency::Urgency,

@@ -105,6 +105,11 @@ class Either:
         self.assertEqual(checks["_service_maintenance:web-1"]["Notes"], "new disk & fan")
         self.button("End maintenance").click()
         expect(self.page.get_by_role("status")).to_have_text("Maintenance has ended.")
+        self.page.get_by_label("Duration of maintenance").select_option("for 1 hour")
+        self.button("Start maintenance").click()
+        expect(self.page.locator(".callout.paused")).to_contain_text("until")
+        self.button("End maintenance").click()
+        expect(self.page.get_by_role("status")).to_have_text("Maintenance has ended.")
         self.assertEqual(len(json.loads(self.daemon.call("/v1/health/service/web?passing"))), 1)
 
     def test_recheck_by_button(self):

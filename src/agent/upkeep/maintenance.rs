@@ -160,9 +160,8 @@ impl Planner {
     pub(crate) async fn set_instance(
         &self,
         id: &str,
-        reason: Option<ArcStr>,
+        request: Option<Request>,
     ) -> Result<(), maintain::Unmaintained> {
-        let request = reason.map(Request::without_end);
         if id.is_empty() || self.set(&[id.into()], request).await?.is_empty() {
             return Err(UnknownInstance(id.to_owned()).into());
         }

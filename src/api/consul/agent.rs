@@ -81,11 +81,11 @@ async fn services(asked: ApiRequest) -> ApiResult {
 
 async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     asked.caller.require_own_instance(&asked.app.view, &id)?;
-    let reason = asked.params.maintenance_reason(NO_SERVICE_REASON)?;
-    if set_if_shared(&asked.app.view, &asked.caller, &id, reason.as_ref()).await? {
+    let request = asked.params.maintenance_reason(NO_SERVICE_REASON)?.map(Request::without_end);
+    if set_if_shared(&asked.app.view, &asked.caller, &id, request.as_ref()).await? {
         return Ok(());
     }
-    asked.app.view.maintenance.set_instance(&id, reason).await.map_err(|error| match error {
+    asked.app.view.maintenance.set_instance(&id, request).await.map_err(|error| match error {
         Unmaintained::Unwritten(write_error) => write_error.into(),
         Unmaintained::Unknown(_) => {
             let hint = "Ensure that the service ID is passed, not the service name.";

@@ -64,7 +64,7 @@ impl Failures {
         };
         Self {
             targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
-            incidents: open(present.history.incidents().filter(is_own)),
+            incidents: open(present.history.incidents().filter(is_own), &present.standings),
             services: Arc::clone(&present.standings),
             // The rules take a hub's crash loops from its verdicts.
             unsteady: if is_hub { Arc::default() } else { Arc::clone(&present.unsteady) },
@@ -162,14 +162,14 @@ fn labels(check: &Check) -> String {
     labels
 }
 
-/// The open incidents, those with the most failing instances first.
-fn open<'a>(incidents: impl Iterator<Item = &'a Incident>) -> Vec<Line> {
-    let mut open: Vec<_> = incidents.filter(|it| it.ended.is_none()).collect();
-    open.sort_by_cached_key(|it| Reverse(it.services.values().map(|it| it.failing).sum::<usize>()));
-    open.into_iter().take(MAX_INCIDENTS).map(summary).collect()
+/// The open incidents, the worst first.
+fn open<'a>(all: impl Iterator<Item = &'a Incident>, standings: &FailingServices) -> Vec<Line> {
+    let mut open: Vec<_> = all.filter(|it| it.ended.is_none()).collect();
+    open.sort_by_cached_key(|it| Reverse(it.impact(standings)));
+    open.into_iter().take(MAX_INCIDENTS).map(|it| summary(it, standings)).collect()
 }
 
-fn summary(incident: &Incident) -> Line {
+fn summary(incident: &Incident, standings: &FailingServices) -> Line {
     let mut members: Vec<_> =
         incident.services.iter().filter(|(_, member)| member.ended.is_none()).collect();
     members.sort_by_key(|(_, member)| member.dependency.is_some());
@@ -181,6 +181,7 @@ fn summary(incident: &Incident) -> Line {
     push_label(&mut labels, "incident", &incident.id);
     push_label(&mut labels, "services", &fitting.unwrap_or_else(|| list(&names, 1)));
     push_label(&mut labels, "cause", &cause);
+    push_label(&mut labels, "severity", incident.impact(standings).severity());
     (labels, Timestamp::from_millis(incident.began))
 }
 
@@ -199,7 +200,7 @@ mod tests {
                 member.ended = (*name == "recovered").then_some(1);
                 incident.services.insert((*name).into(), member);
             }
-            summary(&incident).0.split('"').nth(3).unwrap().to_owned()
+            summary(&incident, &FailingServices::new()).0.split('"').nth(3).unwrap().to_owned()
         };
         assert_eq!(named(&["api", "recovered", "redis", "web"]), "redis, api and web");
         assert_eq!(named(&["api", "cart", "redis", "web"]), "redis, api, cart and 1 more");
@@ -218,7 +219,7 @@ mod tests {
             incident
         };
         let all: Vec<_> = (1..=150).map(incident).collect();
-        let ids: Vec<usize> = open(all.iter())
+        let ids: Vec<usize> = open(all.iter(), &FailingServices::new())
             .iter()
             .map(|(labels, _)| labels.split('"').nth(1).unwrap().parse().unwrap())
             .collect();

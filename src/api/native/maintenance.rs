@@ -98,7 +98,8 @@ async fn list(asked: ApiRequest) -> Json<Report> {
 }
 
 async fn set_node(asked: ApiRequest) -> ApiResult<Json<Vec<Entry>>> {
-    let (view, request) = (&asked.app.view, request(&asked.params, NO_NODE_REASON)?);
+    let (view, request) =
+        (&asked.app.view, request(&asked.params, asked.params.get("for"), NO_NODE_REASON)?);
     Ok(Json(entries(view, view.maintenance.set(&[ArcStr::new()], request).await?)))
 }
 
@@ -106,7 +107,7 @@ async fn set(Path(name): Path<String>, asked: ApiRequest) -> ApiResult<Json<Vec<
     let view = &asked.app.view;
     let caught_up = view.catalog().catch_up().await;
     let (own, shared) = instances(&asked, &name)?;
-    let request = request(&asked.params, NO_SERVICE_REASON)?;
+    let request = request(&asked.params, asked.params.get("for"), NO_SERVICE_REASON)?;
     // These first, so that nothing changes if etcd is away.
     let shared = set_shared(view, &shared, request.as_ref()).await?;
     let mut all = entries(view, view.maintenance.set(&own, request).await?);
@@ -121,13 +122,13 @@ async fn set(Path(name): Path<String>, asked: ApiRequest) -> ApiResult<Json<Vec<
     Ok(Json(all))
 }
 
-/// Begins maintenance without an end, or ends it, if `id` names a shared instance and none of the
+/// Begins maintenance or ends it, if `id` names a shared instance and none of the
 /// daemon's own. Returns whether it does.
 pub(in crate::api) async fn set_if_shared(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
-    reason: Option<&ArcStr>,
+    request: Option<&Request>,
 ) -> ApiResult<bool> {
     let is_own = || view.store.read().instance(view.agent.node(), id).is_some();
     let Some(shared) = view.shared.as_ref().filter(|_| !is_own()) else { return Ok(false) };
@@ -135,8 +136,7 @@ pub(in crate::api) async fn set_if_shared(
     drop(view.catalog().catch_up().await);
     let Some(instance) = shared.instance_named(id) else { return Ok(false) };
     caller.require(Level::Write, Resource::Services, &instance.service)?;
-    let request = reason.cloned().map(Request::without_end);
-    Ok(!set_shared(view, &[instance], request.as_ref()).await?.is_empty())
+    Ok(!set_shared(view, &[instance], request).await?.is_empty())
 }
 
 async fn set_shared(
@@ -176,9 +176,13 @@ fn instances(asked: &ApiRequest, name: &str) -> ApiResult<(Vec<ArcStr>, Vec<Shar
     Ok((ids, shared))
 }
 
-/// `None` if maintenance is to end.
-fn request(params: &Params, default_reason: &str) -> ApiResult<Option<Request>> {
-    let time = params.get("for").map(duration).transpose()?;
+/// `None` if maintenance is to end. `time` is how long it is to last.
+pub(in crate::api) fn request(
+    params: &Params,
+    time: Option<&str>,
+    default_reason: &str,
+) -> ApiResult<Option<Request>> {
+    let time = time.map(duration).transpose()?;
     match params.maintenance_reason(default_reason)? {
         None if time.is_some() => Err(ApiError::bad("`for` needs enable=true")),
         None => Ok(None),

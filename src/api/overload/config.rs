@@ -14,7 +14,8 @@ use super::kind::Kind;
 #[schemars(rename = "RequestKinds")]
 pub struct Kinds {
     /// GET requests and gRPC calls that are of no other kind. Default: a share of
-    /// `requests_per_second`, and 4096 at once.
+    /// `requests_per_second`, and 4096 at once. Requests for the status page have the same limits, but are
+    /// counted apart.
     pub reads: Limit,
     /// Other requests that are of no other kind. Default: a share of `requests_per_second`, and
     /// 4096 at once.
@@ -48,7 +49,7 @@ pub struct Limit {
 impl Kinds {
     pub(super) const fn of(&self, kind: Kind) -> Limit {
         match kind {
-            Kind::Read => self.reads,
+            Kind::Read | Kind::Public => self.reads,
             Kind::Write => self.writes,
             Kind::Heartbeat => self.heartbeats,
             Kind::Health => self.health,

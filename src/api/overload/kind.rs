@@ -1,7 +1,8 @@
 //! The kinds of request that are limited apart from each other.
 
-use crate::model::closed_set;
-use http::Method;
+use http::Request;
+
+use crate::{api::public, model::closed_set};
 
 closed_set! {
     /// What a request counts as.
@@ -13,12 +14,14 @@ closed_set! {
         /// Asks for the daemon's own health.
         Health = "health",
         Scrape = "scrapes",
+        /// For the status page.
+        Public = "public",
     }
 }
 
 impl Kind {
     /// The kind of an HTTP request, by its route as named in metrics.
-    pub(super) fn of(handler: &str, method: &Method) -> Self {
+    pub(super) fn of<B>(handler: &str, request: &Request<B>) -> Self {
         match handler {
             "/-/healthy" | "/-/ready" => Self::Health,
             "/metrics" | "/v1/agent/metrics" => Self::Scrape,
@@ -29,7 +32,8 @@ impl Kind {
             | "/heartbeat/{name}/{token}"
             | "/heartbeat/{name}/{token}/{result}"
             | "/v1/session/renew/{id}" => Self::Heartbeat,
-            _ if method.is_safe() => Self::Read,
+            _ if public::has_path(request.uri().path()) => Self::Public,
+            _ if request.method().is_safe() => Self::Read,
             _ => Self::Write,
         }
     }

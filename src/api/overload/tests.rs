@@ -50,6 +50,20 @@ async fn a_burst_is_followed_by_the_sustained_rate() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn visitors_behind_a_proxy_take_nothing_from_the_programs_at_its_address() {
+    let limiter = limiter(json!({ "requests_per_second": 10, "request_burst": 30 }));
+    let visit = |path: &&str| {
+        let request = Request::get(*path).extension(Peer("10.0.0.1".parse().unwrap()));
+        limiter.admit_http("unmatched", &request.body(()).unwrap()).is_ok()
+    };
+    assert_eq!(
+        ["/ui/status/", "/ui/status/none"].repeat(500).into_iter().filter(visit).count(),
+        30
+    );
+    assert_eq!(limiter.flood(&READ), 30);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_flood_of_one_kind_leaves_the_others_their_room() {
     let limiter = limiter(json!({
         "requests_per_second": 5, "request_burst": 5, "kinds": { "reads": { "per_second": 10 } },

@@ -309,10 +309,10 @@ async fn a_failure_has_its_start_reason_and_cause_while_it_lasts() {
         ["{check=http,service_name=web,protocol=http,target=web-2,reason=connection_refused}"]
     );
     let id = rig.view.incidents.present().history.incidents().next().unwrap().id.clone();
-    let cause = "1 of 2 instances of web fails with connection_refused";
+    let cause = "1 of 2 instances of web fails (connection refused)";
     assert_eq!(
         shown(&catalogue::INCIDENT_START).await,
-        [format!("{{incident={id},services=web,cause={cause}}}")]
+        [format!("{{incident={id},services=web,cause={cause},severity=warning}}")]
     );
 
     rig.pass("web-2");

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{incidents::outage, *};
 use crate::{
-    model::{Cause, Publication, Status, Transition, Turn, clock},
+    model::{Cause, Certificate, Publication, Status, Transition, Turn, clock},
     monitor::latency,
 };
 
@@ -39,18 +39,101 @@ async fn incidents_come_first_and_take_the_place_of_their_instances() {
         &page,
         &[
             "redis is down, and with it web",
-            "redis went down; web depends on it",
-            "the only instance of redis fails with connection_refused",
+            "redis: connection refused for",
             "2 instances of 2 services",
             "redis-1",
             "web 1 of 1 instance fails · depends on redis",
             "web-1",
             "Services",
+            "web 1 critical depends on redis",
         ],
     );
-    assert!(page.contains("mail is down") && !page.contains("Needs attention"), "{page}");
+    assert!(
+        page.contains("mail is down connection refused for") && !page.contains("Needs attention"),
+        "{page}"
+    );
     let found = text(&rig, "/ui/?q=web").await;
     assert!(found.contains("Matching instances critical web-1"), "{found}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_worst_incident_comes_first_and_a_warning_is_no_outage() {
+    let _clock = clock::played::begin(Timestamp::from_seconds(1_795_183_200));
+    let rig = Rig::new(&[]).await;
+    let search = [1, 2, 3].map(|n| format!("search search-{n} http http://10.0.1.{n}/"));
+    let others = [
+        ("db db-1 http http://10.0.0.1/", ""),
+        ("api api-1 http http://10.0.0.2/", "db"),
+        ("mail mail-1 http http://10.0.0.3/", ""),
+    ];
+    rig.register_depending(&[others, search.each_ref().map(|it| (it.as_str(), ""))].concat()).await;
+    for id in ["db-1", "api-1", "mail-1", "search-1", "search-2", "search-3"] {
+        rig.pass(id);
+    }
+    for id in ["db-1", "api-1", "mail-1", "search-1"] {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        rig.fail(id);
+        rig.sample();
+    }
+    let rows =
+        ["critical db is down", "critical mail is down", "warning 1 of 3 instances of search"];
+    for uri in ["/ui/", "/ui/incidents"] {
+        assert_in_order(&text(&rig, uri).await, &rows);
+    }
+    let metrics = rig.get("/metrics").await.body;
+    for series in [
+        r#"cause="the only instance of db fails (connection refused). api depends on db",severity="critical"}"#,
+        r#"cause="1 of 3 instances of search fails (connection refused)",severity="warning"}"#,
+        r#"cause="api depends on db, which went down. the only instance of api fails"#,
+    ] {
+        assert!(metrics.contains(series), "{series} in {metrics}");
+    }
+    assert_in_order(&text(&rig, "/ui/service?name=search").await, &["Instances", "Last 24 hours"]);
+    rig.pass("search-1");
+    assert_in_order(&text(&rig, "/ui/service?name=search").await, &["Last 24 hours", "Instances"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_list_has_latencies_and_certificates_that_expire_soon() {
+    let now = Timestamp::from_seconds(1_795_183_200);
+    let _clock = clock::played::begin(now);
+    let lines = ["a a-1", "a a-2", "b b-1"].map(|it| format!("{it} http https://10.0.0.1/"));
+    let rig = Rig::new(&lines.each_ref().map(String::as_str)).await;
+    for (id, days, millis) in [("a-1", 13, 10), ("a-2", 11, 30), ("b-1", 60, 5)] {
+        let expiry = now.after(Duration::from_secs(days * 86_400));
+        let certificate = Certificate {
+            start: Timestamp::from_seconds(1_790_000_000),
+            expiry,
+            chain_expiry: expiry,
+            is_for_name: true,
+            subject: "CN=a".into(),
+            issuer: "CN=ours".into(),
+        };
+        let result = Observation {
+            duration: Duration::from_millis(millis),
+            certificate: Some(Arc::new(certificate)),
+            ..observation(Outcome::Success, Answer::None)
+        };
+        rig.monitor.observe(&rig.check(id), &mut Machine::default(), result);
+    }
+    rig.publish();
+    let rows = ["a 2 passing certificate expires in 11d 20.0 ms", "b 1 passing 5.00 ms"];
+    assert_in_order(&text(&rig, "/ui/").await, &rows);
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_can_be_started_for_a_duration() {
+    let _clock = clock::played::begin(Timestamp::from_seconds(1_795_183_200));
+    let rig = Rig::new(&["api api-1 http http://10.0.0.1/"]).await;
+    let until = json!("2026-11-20T18:00:00Z");
+    for (time, status, until) in
+        [("4h", 303, &until), ("soon", 400, &until), ("", 303, &Value::Null)]
+    {
+        let form = Request::post("/ui/maintenance").header("sec-fetch-site", "same-origin");
+        let form = form.body(Body::from(format!("id=api-1&enable=true&for={time}"))).unwrap();
+        assert_eq!(answered(rig.router(), form).await.status, status);
+        assert_eq!(rig.get("/v1/rollcall/maintenance").await.json()["current"][0]["until"], *until);
+    }
 }
 
 #[tokio::test]
@@ -62,8 +145,8 @@ async fn an_incident_keeps_its_cause_and_its_timeline_after_its_end() {
     assert_in_order(
         &text(&rig, &uri).await,
         &[
-            "mail was down ended after",
-            "the only instance of mail fails with connection_refused",
+            "mail was down connection refused ended after",
+            "the only instance of mail fails (connection refused)",
             "+0s mail began to fail",
             "mail recovered",
             "mail 1 of 1 instance failed GET it: connection_refused mail-1",

@@ -11,10 +11,10 @@ use crate::{
 };
 
 /// Friday, 2026-11-20 14:00:00 UTC.
-const START: Timestamp = Timestamp::from_seconds(1_795_183_200);
+pub(super) const START: Timestamp = Timestamp::from_seconds(1_795_183_200);
 
 /// `shop` has three instances and `db` one. All pass.
-async fn shop(settings: Value) -> Rig {
+pub(super) async fn shop(settings: Value) -> Rig {
     let rig = Rig::new(&[
         "db db-1 http http://10.0.0.1/",
         "shop shop-1 http http://10.0.1.1/",
@@ -31,12 +31,12 @@ async fn shop(settings: Value) -> Rig {
 }
 
 impl Rig {
-    fn set_page(&self, settings: Value) {
+    pub(super) fn set_page(&self, settings: Value) {
         self.view.services.configure(serde_json::from_value(settings).unwrap());
     }
 
     /// The words of the page after a sample.
-    async fn words(&self) -> String {
+    pub(super) async fn words(&self) -> String {
         self.sample();
         let page = self.get("/ui/status/").await.body;
         let text = Regex::new("(?s)<title>.*?</title>|<[^>]*>").unwrap().replace_all(&page, " ");
@@ -44,19 +44,19 @@ impl Rig {
     }
 
     /// The id and the title of each entry of the feed.
-    async fn entries(&self) -> Vec<(String, String)> {
+    pub(super) async fn entries(&self) -> Vec<(String, String)> {
         let feed = self.get("/ui/status/feed.atom").await.body;
         let entry = Regex::new("<entry>\n<id>(.*)</id>\n<title>(.*)</title>").unwrap();
         entry.captures_iter(&feed).map(|it| (it[1].to_owned(), it[2].to_owned())).collect()
     }
 
-    async fn write_message(&self, id: &str, draft: Value) -> Answered {
+    pub(super) async fn write_message(&self, id: &str, draft: Value) -> Answered {
         self.put(&format!("{PATH}{id}"), draft.to_string()).await
     }
 }
 
 #[track_caller]
-fn has(text: &str, parts: &[&str]) {
+pub(super) fn has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
@@ -64,7 +64,7 @@ fn has(text: &str, parts: &[&str]) {
 
 impl Rig {
     /// Lets minutes pass in which the daemon runs.
-    async fn run_for(&self, minutes: u64) {
+    pub(super) async fn run_for(&self, minutes: u64) {
         for _ in 0..minutes * 6 {
             tokio::time::sleep(Duration::from_secs(10)).await;
             self.view.services.availability.advance(clock::now());

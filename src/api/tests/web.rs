@@ -294,7 +294,7 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
     rig.sample();
     show_publicly(&rig, &["*"]);
     let page = rig.get("/ui/status").await.body;
-    assert!(page.contains("1 service is down") && !page.contains("_node"), "{page}");
+    assert!(page.contains(">api is down<") && !page.contains("_node"), "{page}");
     let present = rig.view.incidents.present();
     let (api, node) = (&present.standings["api"], &present.standings["_node"]);
     assert!(
@@ -319,7 +319,9 @@ async fn pages_do_not_show_checks_without_results_as_up_and_the_api_marks_them_s
         assert!(badge.contains(&format!("<title>api: {condition}</title>")), "{badge}");
         for path in ["/ui/status", "/ui/"] {
             let page = rig.get(path).await.body;
-            assert!(page.contains(&format!("1 service is {headline}")), "{page}");
+            let is_named = path == "/ui/status" && matches!(headline, "down" | "degraded");
+            let subject = if is_named { "api" } else { "1 service" };
+            assert!(page.contains(&format!(">{subject} is {headline}</h")), "{page}");
         }
     };
     rig.pass("api-1");

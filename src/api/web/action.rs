@@ -15,7 +15,7 @@ use crate::{
         error::ApiError,
         native::{
             acknowledgement::{self, Draft},
-            maintenance::set_if_shared,
+            maintenance::{self, set_if_shared},
         },
         params::Params,
     },
@@ -62,21 +62,21 @@ pub(super) async fn recheck(
     Ok(back(&form, &listed, done))
 }
 
-/// Starts or ends the maintenance of an instance.
+/// Starts the maintenance of an instance, for the time in `for` if there is one, or ends it.
 pub(in crate::api) async fn maintain(
     directory: Directory,
     headers: HeaderMap,
     body: String,
 ) -> Result<Redirect, Problem> {
     let (form, listed) = submitted(&directory, Resource::Services, &headers, &body)?;
-    let reason = form.maintenance_reason(NO_SERVICE_REASON);
-    let reason = reason.map_err(|error| Problem::bad(error.text()))?;
-    let (view, begins) = (directory.view(), reason.is_some());
+    let time = form.get("for").filter(|time| !time.is_empty());
+    let request = maintenance::request(&form, time, NO_SERVICE_REASON)?;
+    let (view, begins) = (directory.view(), request.is_some());
     let id = listed.instance.id.as_str();
-    let is_shared = set_if_shared(view, &directory.caller, id, reason.as_ref()).await;
+    let is_shared = set_if_shared(view, &directory.caller, id, request.as_ref()).await;
     let is_shared =
         is_shared.map_err(|error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, error.text()))?;
-    let changed = if is_shared { Ok(()) } else { view.maintenance.set_instance(id, reason).await };
+    let changed = if is_shared { Ok(()) } else { view.maintenance.set_instance(id, request).await };
     changed.map_err(|error| match error {
         Unmaintained::Unknown(error) => Problem::not_found(error.to_string()),
         Unmaintained::Unwritten(error) => {

@@ -1,10 +1,14 @@
 //! The style sheets, the script and the icon.
 
+use std::sync::LazyLock;
+
 use axum::{
     extract::Path,
     response::{IntoResponse as _, Response},
 };
-use http::{HeaderMap, StatusCode, header};
+use http::{HeaderMap, StatusCode};
+
+use crate::api::public::document::{Document, LOADS_NOTHING};
 
 /// Name, media type and content.
 const ASSETS: &[(&str, &str, &str)] = &[
@@ -14,19 +18,14 @@ const ASSETS: &[(&str, &str, &str)] = &[
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
 
+static DOCUMENTS: LazyLock<Vec<(&str, Document)>> = LazyLock::new(|| {
+    let each = ASSETS.iter();
+    each.map(|&(name, kind, content)| (name, Document::new(kind, LOADS_NOTHING, content))).collect()
+});
+
 pub(super) async fn show(Path(name): Path<String>, request: HeaderMap) -> Response {
-    let Some(&(_, kind, content)) = ASSETS.iter().find(|(known, ..)| *known == name) else {
-        return (StatusCode::NOT_FOUND, "no such file\n").into_response();
-    };
-    let tag = format!("\"{:08x}\"", crc32fast::hash(content.as_bytes()));
-    let headers = [
-        (header::CONTENT_TYPE, kind),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::CACHE_CONTROL, "no-cache"),
-        (header::ETAG, &tag),
-    ];
-    if request.get(header::IF_NONE_MATCH).is_some_and(|known| *known == *tag) {
-        return (StatusCode::NOT_MODIFIED, headers).into_response();
+    match DOCUMENTS.iter().find(|(known, _)| *known == name) {
+        Some((_, document)) => document.answer(&request),
+        None => (StatusCode::NOT_FOUND, "no such file\n").into_response(),
     }
-    (headers, content).into_response()
 }

@@ -3,17 +3,26 @@
 use std::sync::Arc;
 
 use askama::Template;
-use axum::{
-    extract::State,
-    response::{IntoResponse as _, Response},
-};
-use http::header;
+use axum::{extract::State, response::Response};
+use http::{HeaderMap, HeaderValue, header};
 
-use super::{chart::Bar, directory::Directory, filter::Filter, format, page::Problem, xml};
+use super::{
+    chart::Bar,
+    directory::Directory,
+    filter::{Filter, WINDOWS},
+    format, markup,
+    page::Problem,
+};
 use crate::{
-    api::{state::App, view::DaemonView},
+    api::{
+        error::ApiResult,
+        public::document::{Document, LOADS_NOTHING},
+        state::App,
+        view::DaemonView,
+    },
     judge::service::Condition,
     model::{ServiceName, clock},
+    monitor::availability::Window,
 };
 
 /// Most characters of a service's name.
@@ -61,20 +70,33 @@ pub(in crate::api) async fn of_visible(
 ) -> Result<Response, Problem> {
     let (view, service) = (directory.view(), directory.service(filter.get("service"))?);
     let condition = view.services.public_verdict(service.as_str()).condition;
-    render(view, &service, service.as_str(), condition, &filter)
+    let badge = render(view, &service, service.as_str(), condition, filter.window()?)?;
+    let mut response = badge.answer(&HeaderMap::new());
+    // It is only for this caller.
+    response
+        .headers_mut()
+        .insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+    Ok(response)
 }
 
 /// The badge of a service on the status page.
 pub(super) async fn of_public(
     State(app): State<Arc<App>>,
     filter: Filter,
+    request: HeaderMap,
 ) -> Result<Response, Problem> {
     let (name, page) = (filter.get("service"), app.view.services.status_page.page());
-    let config = &page.config;
     let missing = || Problem::not_found(format!("The status page has no service “{name}”."));
-    let service = name.parse().ok().filter(|_| config.shows(name)).ok_or_else(missing)?;
-    let condition = app.view.services.public_verdict(name).condition_from(config.degraded_percent);
-    render(&app.view, &service, config.display_name(name), condition, &filter)
+    let service: ServiceName =
+        name.parse().ok().filter(|_| page.config.shows(name)).ok_or_else(missing)?;
+    let window = filter.window()?;
+    let key = format!("badge {window:?} {name}");
+    let badge = app.public_cache.document(&app.view, key, move |view, contents| {
+        let (name, config) = (service.as_str(), &contents.page.config);
+        let condition = view.services.public_verdict(name).condition_from(config.degraded_percent);
+        render(view, &service, config.display_name(name), condition, window)
+    });
+    Ok(badge.await?.answer(&request))
 }
 
 fn render(
@@ -82,11 +104,14 @@ fn render(
     service: &ServiceName,
     name: &str,
     condition: Condition,
-    filter: &Filter,
-) -> Result<Response, Problem> {
-    let bar = filter.window()?.map(|window| Bar::new(view, service, window, clock::now()));
-    let value = match bar.and_then(|bar| bar.percent) {
-        Some(percent) => format!("{}, {percent} in {}", condition.as_str(), filter.get("window")),
+    window: Option<Window>,
+) -> ApiResult<Document> {
+    let known = WINDOWS.into_iter().find(|(known, ..)| Some(*known) == window);
+    let availability = known.and_then(|(window, name, _)| {
+        Some((Bar::new(view, service, window, clock::now()).percent?, name))
+    });
+    let value = match availability {
+        Some((percent, window)) => format!("{}, {percent} in {window}", condition.as_str()),
         None => condition.as_str().to_owned(),
     };
     let colour = match condition {
@@ -98,11 +123,5 @@ fn render(
     };
     let label = Part::new(format::cut(name, MAX_LABEL));
     let badge = Badge { label, value: Part::new(value), colour };
-    let headers = [
-        (header::CONTENT_TYPE, "image/svg+xml"),
-        (header::CONTENT_SECURITY_POLICY, "default-src 'none'"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::CACHE_CONTROL, "no-cache"),
-    ];
-    Ok((headers, xml::render(&badge)).into_response())
+    Ok(Document::new("image/svg+xml", LOADS_NOTHING, markup::render(&badge)?))
 }

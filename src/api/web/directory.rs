@@ -117,8 +117,8 @@ impl Directory {
             .ok_or_else(|| Problem::not_found(format!("There is no instance “{id}”.")))
     }
 
-    /// The incidents of one service or of any: the open ones first, then the latest first. Show only
-    /// their [`Self::part_of`].
+    /// The incidents of one service or of any: the open ones first, the worst of them at the top, and then
+    /// the latest first. Show only their [`Self::part_of`].
     pub(super) fn incidents<'a>(
         &self,
         present: &'a IncidentState,
@@ -129,7 +129,9 @@ impl Directory {
             None => incident.services.keys().any(|name| self.is_visible(name)),
         };
         let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
-        all.sort_by_key(|it| (it.ended.is_some(), Reverse(it.began)));
+        all.sort_by_cached_key(|it| {
+            (it.ended.is_some(), Reverse((it.impact(&present.standings), it.began)))
+        });
         all
     }
 

@@ -150,10 +150,14 @@ impl Filter {
         BY_URGENCY.map(choice).into()
     }
 
-    /// The page that is asked for, or the last one if the list has become shorter.
+    /// The number of the page that is asked for, or of the last one if the list has become shorter.
+    pub(super) fn page_number(&self, rows: usize) -> usize {
+        self.page.clamp(1, rows.div_ceil(PAGE).max(1))
+    }
+
+    /// The rows of that page.
     pub(super) fn page<'a, T>(&self, all: &'a [T]) -> (&'a [T], Option<Pager>) {
-        let last = all.len().div_ceil(PAGE).max(1);
-        let page = self.page.clamp(1, last);
+        let (page, last) = (self.page_number(all.len()), all.len().div_ceil(PAGE));
         let (from, to) = ((page - 1) * PAGE, all.len().min(page * PAGE));
         let link = |page: usize| self.with("page", &page.to_string());
         let pager = (last > 1).then(|| {

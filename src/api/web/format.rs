@@ -21,7 +21,7 @@ pub(super) fn tone(word: impl Display) -> &'static str {
     match word.to_string().as_str() {
         "passing" | "up" | "success" | "ended" => "good",
         "warning" | "degraded" => "warn",
-        "critical" | "down" | "failure" | "open" | "failing" => "bad",
+        "critical" | "down" | "failure" | "failing" => "bad",
         "maintenance" => "paused",
         _ => "none",
     }
@@ -45,6 +45,17 @@ pub(super) fn many(n: impl Display, noun: &str) -> String {
         (_, false) => "s",
     };
     format!("{n} {noun}{ending}")
+}
+
+/// `a, b and c`, or `a, b and 1,000 more`.
+pub(super) fn list(names: &[&str], most: usize) -> String {
+    match names {
+        _ if names.len() > most => {
+            format!("{} and {} more", names[..most].join(", "), number(names.len() - most))
+        }
+        [rest @ .., last] if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
 }
 
 /// A time span in its two largest units.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::native::acknowledgement,
-    judge::incident::{Entry, Incident, Step},
+    judge::incident::{Entry, Incident, Step, why::in_words},
     model::clock::{self, Timestamp},
     monitor::incidents::acknowledgements::{MAX_BY, MAX_NOTE},
 };
@@ -38,6 +38,8 @@ struct ListPage<'a> {
 struct IncidentPage {
     frame: Frame,
     row: IncidentRow,
+    /// All statements, with what explains most first.
+    cause: Vec<String>,
     /// `None` if the caller cannot acknowledge it.
     form: Option<Form>,
     is_stale: bool,
@@ -124,6 +126,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
             ..frame
         },
         row,
+        cause: incident.cause().iter().map(|fact| in_words(&fact.text)).collect(),
         form: acknowledgement::is_offered(view, &directory.caller, whole).then_some(form),
         is_stale: present.is_stale,
         relapses: (incident.relapses > 0).then(|| format::many(incident.relapses, "relapse")),

@@ -172,7 +172,7 @@ fn headed(holding: &Holding) -> Option<(&'static str, String)> {
         "guard" => "Failure held back",
         "damping" => "Recovery held back",
         "flapping" => "Unstable",
-        "doubt" | "inconclusive" => "FailureKey at the daemon",
+        "doubt" | "inconclusive" => "Trouble at the daemon",
         "back_off" => "Fewer probes",
         "stale" => "No recent result",
         "gap" => "Counting anew",

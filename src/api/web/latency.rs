@@ -35,6 +35,17 @@ fn words(time: Duration) -> String {
     format::latency(time.as_secs_f64())
 }
 
+/// The mean over a window; `None` if no probe has passed within it.
+pub(super) fn mean(
+    view: &DaemonView,
+    service: &ServiceName,
+    window: Window,
+    now: Timestamp,
+) -> Option<String> {
+    let buckets = view.check_table.latencies().buckets(service, window, now);
+    buckets.into_iter().map(|(_, summary)| summary).reduce(Summary::with)?.mean().map(words)
+}
+
 impl Chart {
     /// `None` if no probe has passed within the window.
     pub(super) fn new(

@@ -11,9 +11,11 @@ use super::{
     directory::Directory,
     filter::{Choice, Filter, Pager},
     format::{self, BY_URGENCY},
+    headline::{Headline, is_not_due},
     incident::row::IncidentRow,
+    latency,
     page::{self, Frame, Problem},
-    row::InstanceRow,
+    row::{Expiry, InstanceRow},
     tally::Tally,
 };
 use crate::{
@@ -23,8 +25,11 @@ use crate::{
         self_health::{Confidence, Symptom},
         service::{Condition, State},
     },
-    model::{InstanceId, ServiceName, Status, clock},
-    monitor::checks::discovered,
+    model::{
+        InstanceId, ServiceName, Status,
+        clock::{self, Timestamp},
+    },
+    monitor::{availability::Window, checks::discovered},
 };
 
 /// How many incidents, and how many instances, are listed above the services.
@@ -62,35 +67,50 @@ struct ServiceRow {
     condition: &'static str,
     /// The statuses that occur, with their numbers of instances.
     counts: Vec<(Status, usize)>,
+    /// Such as `depends on redis`, while it follows that.
+    note: Option<String>,
+    /// The first of its certificates to expire, if that is soon.
+    certificate: Option<Expiry>,
+    /// The mean over the window.
+    latency: Option<String>,
     bar: Bar,
 }
 
-/// The state of several services in one sentence.
-#[derive(Debug)]
-pub(super) struct Headline {
-    pub(super) condition: &'static str,
-    pub(super) text: String,
-}
-
-impl Headline {
-    /// `None` if there are no services.
-    pub(super) fn new(conditions: &[Condition]) -> Option<Self> {
-        let worst = *conditions.iter().min()?;
-        let count = |wanted| conditions.iter().filter(|condition| **condition == wanted).count();
-        let state = match worst {
-            Condition::Unknown => "of unknown status",
-            Condition::Maintenance => "in maintenance",
-            Condition::Down | Condition::Degraded | Condition::Up => worst.as_str(),
-        };
-        let mut text = match (count(worst), worst) {
-            (1, _) => format!("1 service is {state}"),
-            (_, Condition::Up) => "All services are up".to_owned(),
-            _ => format!("{} services are {state}", format::number(count(worst))),
-        };
-        if let (Condition::Down, degraded @ 1..) = (worst, count(Condition::Degraded)) {
-            text = format!("{text}, {} degraded", format::number(degraded));
+impl ServiceRow {
+    fn new(
+        directory: &Directory,
+        Surveyed { name, counts, .. }: &Surveyed,
+        (filter, window): (&Filter, Window),
+        now: Timestamp,
+    ) -> Self {
+        let (view, mut expiring) = (directory.view(), None::<(Timestamp, Expiry)>);
+        directory.each_instance_of(name, |found| {
+            // Otherwise a new service would have no latency for a minute.
+            view.check_table.latencies().collect(found, now);
+            for check in found.checks() {
+                let Some(at) = check.slot.read_numbers().certificate_expiry else { continue };
+                if expiring.as_ref().is_none_or(|(first, _)| at < *first)
+                    && Expiry::is_soon(at, check, now)
+                {
+                    expiring = Some((at, Expiry::new(at, check, now)));
+                }
+            }
+        });
+        let (condition, present) = (counts.condition(view, name), view.incidents.present());
+        let follows = present.standings.get(name.as_str()).and_then(|it| it.follows.as_ref());
+        let follows = follows.filter(|root| directory.is_visible(root));
+        let not_due = is_not_due(view, name.as_str(), condition).then(|| "not due yet".to_owned());
+        let counts = BY_URGENCY.into_iter().map(|of| (of, counts.of(of)));
+        Self {
+            name: name.clone(),
+            href: format!("service{}", filter.with("name", name.as_str())),
+            condition: condition.as_str(),
+            counts: counts.filter(|(_, n)| *n > 0).collect(),
+            note: not_due.or_else(|| follows.map(|root| format!("depends on {root}"))),
+            certificate: expiring.map(|(_, expiry)| expiry),
+            latency: latency::mean(view, name, window, now),
+            bar: Bar::new(view, name, window, now),
         }
-        Some(Self { condition: worst.as_str(), text })
     }
 }
 
@@ -183,9 +203,10 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let (incidents, more_incidents) = listed.split_at(listed.len().min(MAX_INCIDENTS));
     let Survey { counts, mut services, instances, tags, namespaces } =
         Survey::take(directory, filter, incidents);
-    let conditions: Vec<_> =
-        services.iter().map(|it| it.counts.condition(view, &it.name)).collect();
-    let headline = headline(view, &conditions, open.len());
+    let all = services.iter().map(|it| (&it.name, it.counts.condition(view, &it.name)));
+    let due = all.filter(|(name, condition)| !is_not_due(view, name.as_str(), *condition));
+    let conditions: Vec<_> = due.map(|(_, condition)| condition).collect();
+    let headline = headline(view, &conditions, services.len() - conditions.len(), open.len());
     if let Some(headline) = &headline {
         frame.title = format!("{} · rollcall", headline.text);
     }
@@ -194,17 +215,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     services.retain(|service| service.is_admitted);
     let (shown, pager) = filter.page(&services);
     let now = clock::now();
-    let row = |Surveyed { name, counts, .. }: &Surveyed| ServiceRow {
-        name: name.clone(),
-        href: format!("service{}", filter.with("name", name.as_str())),
-        condition: counts.condition(view, name).as_str(),
-        counts: BY_URGENCY
-            .into_iter()
-            .map(|of| (of, counts.of(of)))
-            .filter(|(_, n)| *n > 0)
-            .collect(),
-        bar: Bar::new(view, name, window, now),
-    };
+    let row = |service| ServiceRow::new(directory, service, (filter, window), now);
     let (first, more) = instances.split_at(instances.len().min(MAX_INSTANCES));
     Ok(page::html(&Overview {
         frame,
@@ -227,15 +238,20 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
 }
 
 /// The state of the daemon's own services, unless only other daemons of its cluster see an outage.
-fn headline(view: &DaemonView, conditions: &[Condition], open: usize) -> Option<Headline> {
+fn headline(
+    view: &DaemonView,
+    conditions: &[Condition],
+    not_due: usize,
+    open: usize,
+) -> Option<Headline> {
     let is_calm = conditions.iter().all(|condition| *condition > Condition::Degraded);
     if view.cluster.is_some() && is_calm && open > 0 {
         let text = format!("{} in the cluster", format::many(open, "open incident"));
         let failing = view.incidents.present();
         let worst = failing.standings.values().map(|it| it.counts.verdict().condition).min();
-        return Some(Headline { condition: worst.unwrap_or_default().as_str(), text });
+        return Some(Headline { condition: worst.unwrap_or_default(), text });
     }
-    Headline::new(conditions)
+    Headline::counting(conditions, not_due)
 }
 
 /// What affects all statuses on the page.

@@ -4,7 +4,7 @@ use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
 use http::{StatusCode, header};
 
-use super::format;
+use super::{format, markup};
 use crate::{
     api::{auth::Denied, error::ApiError, view::DaemonView},
     model::clock,
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Nothing inline, nothing from elsewhere, and no frame around the buttons.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+pub(super) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// What surrounds the content of a page.
@@ -76,7 +76,7 @@ pub(super) fn html(page: &impl Template) -> Response {
         (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (headers, page.render().map(Html).map_err(|error| ApiError::failed(&error))).into_response()
+    (headers, markup::render(page).map(Html)).into_response()
 }
 
 /// Why a page cannot be shown, or a button does not work.

@@ -39,6 +39,8 @@ struct ServicePage<'a> {
     /// The open ones.
     incidents: Vec<IncidentRow>,
     ended_incidents: usize,
+    /// Whether an instance is critical or warning. The instances then stand above the charts.
+    has_failing: bool,
     windows: [(Bar, Option<Chart>); 3],
     statuses: Vec<(Choice, usize)>,
     instances: Vec<InstanceRow>,
@@ -86,6 +88,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
         incidents: IncidentRow::all(directory, &present, open, now),
         ended_incidents: ended.len(),
+        has_failing: counts.of(Status::Critical) + counts.of(Status::Warning) > 0,
         windows: Window::ALL.map(charts),
         statuses: filter.statuses(&counts),
         instances: InstanceRow::all(directory, shown, now),

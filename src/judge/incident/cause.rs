@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Description, Incident, Member,
     sample::{Failing, KEYS},
-    why::Why,
+    why::{Why, in_words},
 };
 use crate::judge::{error_rate::Errors, service::Counts, workload::Evidence};
 use crate::model::{Reason, closed_set};
@@ -283,14 +283,18 @@ impl Incident {
         Fact { kind: Kind::Widespread, text }
     }
 
-    /// The cause in one line: what explains most, and how the instances fail. It has nothing of what
-    /// targets have written about their components.
+    /// The cause in one line: what explains most, how the instances fail, and which services follow. It has
+    /// nothing of what targets have written about their components.
     pub(crate) fn brief(&self) -> String {
-        let cause = self.cause();
+        let mut cause = self.cause();
+        cause.retain(|it| it.kind != Kind::Dependency || it.text.contains(" although "));
         let first = cause.first();
         let failure = cause.iter().find(|it| it.kind == Kind::Failure);
         let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
-        both.map(Fact::brief).collect::<Vec<_>>().join(". ")
+        let followers = self.dependents().next().map(|(dependency, names)| {
+            format!("{} {} on {dependency}", list(&names, MAX_NAMED), depend(&names))
+        });
+        both.map(|it| in_words(it.brief())).chain(followers).collect::<Vec<_>>().join(". ")
     }
 
     /// The host, node or zone at which all its services have stopped responding, such as `host 10.0.0.7`.
@@ -303,21 +307,42 @@ impl Incident {
         self.place.as_ref().map(|place| Fact { kind: Kind::Place, text: place.text.clone() })
     }
 
-    /// One statement for each service that others have followed, the first of a chain first.
-    pub(super) fn dependencies(&self) -> impl Iterator<Item = (&ArcStr, Fact)> {
+    /// The services that others have followed, each with those others. The first of a chain comes first.
+    fn dependents(&self) -> impl Iterator<Item = (&ArcStr, Vec<ArcStr>)> {
         let mut dependents = BTreeMap::<(bool, &ArcStr), Vec<ArcStr>>::new();
         for (name, member) in &self.services {
             let Some(dependency) = &member.dependency else { continue };
             let follows = self.services.get(dependency).is_some_and(|it| it.dependency.is_some());
             dependents.entry((follows, dependency)).or_default().push(name.clone());
         }
-        dependents.into_iter().map(|((_, dependency), names)| {
-            let verb = if names.len() == 1 { "depends" } else { "depend" };
-            let has_errors =
-                self.services.get(dependency).is_some_and(|it| it.description.errors.is_some());
-            let fault = if has_errors { "fails intermittently" } else { "went down" };
+        dependents.into_iter().map(|((_, dependency), names)| (dependency, names))
+    }
+
+    /// One statement for each service that others have followed.
+    pub(super) fn dependencies(&self) -> impl Iterator<Item = (&ArcStr, Fact)> {
+        self.dependents().map(|(dependency, names)| {
+            let (fault, verb) = (self.fault_of(dependency), depend(&names));
             let text = format!("{dependency} {fault}; {} {verb} on it", list(&names, MAX_NAMED));
             (dependency, Fact { kind: Kind::Dependency, text })
         })
     }
+
+    /// The statement of what a service follows, if it does.
+    pub(super) fn dependency_of(&self, service: &str) -> Option<Fact> {
+        let dependency = self.services.get(service)?.dependency.as_ref()?;
+        let has_recovered = self.services.get(dependency).is_some_and(|it| it.ended.is_some());
+        let fault = if has_recovered { "has just recovered" } else { self.fault_of(dependency) };
+        let text = format!("{service} depends on {dependency}, which {fault}");
+        Some(Fact { kind: Kind::Dependency, text })
+    }
+
+    fn fault_of(&self, service: &str) -> &'static str {
+        let has_errors =
+            self.services.get(service).is_some_and(|it| it.description.errors.is_some());
+        if has_errors { "fails intermittently" } else { "went down" }
+    }
+}
+
+const fn depend(names: &[ArcStr]) -> &'static str {
+    if names.len() == 1 { "depends" } else { "depend" }
 }

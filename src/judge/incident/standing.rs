@@ -17,6 +17,9 @@ const DEPENDENCY_WAIT: Millis = 20_000;
 /// For how long other instances may turn out to fail with it: a default interval and its confirmation.
 const EVIDENCE_WAIT: Millis = 15_000;
 
+/// For how long kubelet may yet report the pods that still serve in an outage. It probes each on its own schedule.
+const KUBELET_WAIT: Millis = 3000;
+
 /// Most dependents of a service that are waited for.
 const MAX_DEPENDENTS: usize = 8;
 
@@ -76,7 +79,8 @@ pub(super) fn all(
         let awaits_place = independent > 1 && !is_explained && !incident.is_widespread;
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
-            let facts = place.clone().into_iter().chain(dependents.remove(name));
+            let followed = incident.dependency_of(name);
+            let facts = followed.into_iter().chain(place.clone()).chain(dependents.remove(name));
             let facts: Vec<_> = facts.chain(member.facts(name)).take(MAX_FACTS).collect();
             let joined =
                 |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
@@ -108,6 +112,7 @@ pub(super) fn all(
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
                 is_unsettled: member.page.is_verifying()
                     || awaited_instances.is_some()
+                    || awaits_pods(member, failing, counts, now)
                     || (is_recent
                         && (awaits_place
                             || counts.without_result() > 0
@@ -138,6 +143,11 @@ fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
 /// A clock that is set back must not prolong the wait.
 fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
     (now - member.since).abs() < wait
+}
+
+fn awaits_pods(member: &Member, failing: &Failing, counts: Counts, now: Millis) -> bool {
+    let is_partial = failing.judged.is_some() && counts.pages() && counts.serving() > 0;
+    is_partial && (now - member.worsened).abs() < KUBELET_WAIT
 }
 
 /// A warning waits for one instance to fail for the whole delay, so that a rolling restart gives none.

@@ -420,11 +420,9 @@ fn a_chain_follows_its_end_unless_that_is_muted() {
     let mut world = World::of(&["db-1", "api-1 needs=db", "web-1 needs=api"]);
     world.fail("db").report("api web", "db").wait(1);
     assert_eq!(standing(&world, "web").follows.as_deref(), Some("db"));
-    assert!(
-        standing(&world, "web")
-            .brief
-            .starts_with("the only failing instance of web reports db: DOWN. ")
-    );
+    let cause =
+        "web depends on api, which went down. the only failing instance of web reports db: DOWN. ";
+    assert!(standing(&world, "web").brief.starts_with(cause));
     world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).wait(1);
     assert!(standing(&world, "db").is_muted);
     assert_eq!(standing(&world, "api").follows, None);

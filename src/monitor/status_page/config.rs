@@ -17,7 +17,7 @@ use crate::{
     monitor::availability::Availability,
 };
 
-const MAX_GROUPS: usize = 100;
+pub(crate) const MAX_GROUPS: usize = 100;
 
 /// Most sites that may frame the page. They are all in one header.
 const MAX_FRAME_ANCESTORS: usize = 16;

@@ -1,7 +1,7 @@
 //! Since when each service of the status page has read as it does, and its outages.
 //!
 //! These follow what the page has shown. The daemon's own incidents also have failures that the page's
-//! threshold hides, and join services for reasons that the public is not told.
+//! threshold hides, so they only say which outages belong together.
 //!
 //! - A failure within five minutes of an outage's end continues it. A service that is unknown for
 //!   five minutes, as after its removal, ends its outage.
@@ -18,18 +18,22 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::judge::{
-    incident::{Millis, RELAPSE},
+    incident::{FailingServices, Millis, RELAPSE},
     service::Condition,
 };
 
 /// For how long what has ended is shown.
 pub(crate) const SHOWN_FOR: Millis = 30 * 86_400_000;
 
-/// Most outages that are kept after their end.
-const MAX_ENDED: usize = 1000;
+/// Most outages of single services that are kept after their end.
+const MAX_ENDED: usize = 10_000;
 
 /// For how long a service may be unknown, as it is after a restart, and then go on as before.
 const MAX_UNKNOWN: Millis = 300_000;
+
+/// A service that joins an incident after a longer pause has an entry of its own. Otherwise one that is degraded
+/// for weeks would keep later outages from being listed as past.
+const MAX_PAUSE: Millis = 30 * 60_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OutageHistory {
@@ -66,6 +70,9 @@ pub(crate) struct Outage {
     /// did not store that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     observed: Option<u32>,
+    /// The id of the last incident that it was part of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    incident: Option<ArcStr>,
 }
 
 impl Outage {
@@ -113,6 +120,17 @@ impl OutageHistory {
         self.ended.retain(|outage| now.saturating_sub(outage.changed) < SHOWN_FOR);
     }
 
+    /// Notes which incident each outage that goes on is part of. That changes when incidents merge or part.
+    pub(super) fn note_incidents(&mut self, failing: &FailingServices) {
+        for outage in self.services.values_mut().filter_map(|record| record.outage.as_mut()) {
+            if let Some(standing) = failing.get(&outage.service)
+                && outage.incident.as_deref() != Some(&standing.incident)
+            {
+                outage.incident = Some(standing.incident.as_str().into());
+            }
+        }
+    }
+
     fn enter(
         &mut self,
         now: Millis,
@@ -128,8 +146,8 @@ impl OutageHistory {
                 now.saturating_sub(outage.changed) < RELAPSE && outage.service == *service
             });
             let earlier = recent.and_then(|at| self.ended.remove(at));
-            let (began, down, degraded) =
-                earlier.map_or((now, 0, 0), |it| (it.began, it.down, it.degraded));
+            let (began, down, degraded, incident) = earlier
+                .map_or((now, 0, 0, None), |it| (it.began, it.down, it.degraded, it.incident));
             let (service, observed) = (service.clone(), Some(observed));
             Outage {
                 service,
@@ -140,6 +158,7 @@ impl OutageHistory {
                 down,
                 degraded,
                 observed,
+                incident,
             }
         });
         Record { condition, since, outage, unknown_since: None }
@@ -165,13 +184,16 @@ impl OutageHistory {
         self.services.get(service)?.outage.as_ref()
     }
 
-    pub(crate) fn open(&self) -> impl Iterator<Item = &Outage> {
-        self.services.values().filter_map(|record| record.outage.as_ref())
-    }
-
-    /// The latest first.
-    pub(crate) fn ended(&self) -> impl Iterator<Item = &Outage> {
-        self.ended.iter().rev()
+    /// The outages of the services that are `shown`, in groups that are one outage for the public. Each group
+    /// begins with its earliest.
+    pub(crate) fn entries(&self, shown: impl Fn(&str) -> bool) -> Vec<Vec<&Outage>> {
+        let open = self.services.values().filter_map(|record| record.outage.as_ref());
+        let mut all: Vec<_> = open.chain(&self.ended).filter(|it| shown(&it.service)).collect();
+        all.sort_unstable_by_key(|it| (&it.incident, it.began, &it.service));
+        let is_one = |a: &&Outage, b: &&Outage| {
+            a.incident.is_some() && a.incident == b.incident && b.began - a.began <= MAX_PAUSE
+        };
+        all.chunk_by(is_one).map(<[_]>::to_vec).collect()
     }
 }
 
@@ -181,6 +203,7 @@ mod tests {
         Condition::{Degraded, Down, Maintenance, Unknown, Up},
         *,
     };
+    use crate::judge::incident::FailingService;
 
     /// The conditions of `web`, each from a minute on.
     fn play(steps: &[(i64, Condition)]) -> OutageHistory {
@@ -195,7 +218,12 @@ mod tests {
     /// Begin, end, time down and time degraded, in minutes.
     fn ended(history: &OutageHistory) -> Vec<[i64; 4]> {
         let minutes = |it: &Outage| [it.began, it.ended.unwrap(), it.down, it.degraded];
-        history.ended().map(|outage| minutes(outage).map(|millis| millis / 60_000)).collect()
+        history
+            .ended
+            .iter()
+            .rev()
+            .map(|outage| minutes(outage).map(|millis| millis / 60_000))
+            .collect()
     }
 
     #[test]
@@ -214,7 +242,7 @@ mod tests {
         let steps = [(0, Down), (10, Unknown), (14, Unknown)];
         assert_eq!(play(&steps).since("web"), None);
         let back = play(&[&steps[..], &[(14, Down)]].concat());
-        assert_eq!((back.since("web"), back.ended().count()), (Some(0), 0));
+        assert_eq!((back.since("web"), back.ended.len()), (Some(0), 0));
         let gone = play(&[&steps[..], &[(15, Unknown)]].concat());
         assert_eq!((ended(&gone), gone.services.len()), (vec![[0, 10, 10, 0]], 0));
     }
@@ -238,10 +266,32 @@ mod tests {
     #[test]
     fn outages_are_kept_for_thirty_days_and_up_to_a_number() {
         let month = 30 * 24 * 60;
-        assert_eq!(play(&[(0, Down), (1, Up), (month, Up)]).ended().count(), 1);
-        assert_eq!(play(&[(0, Down), (1, Up), (month + 1, Up)]).ended().count(), 0);
-        let many: Vec<_> = (0..1010).flat_map(|n| [(n * 10, Down), (n * 10 + 1, Up)]).collect();
-        let kept = ended(&play(&many));
-        assert_eq!((kept.len(), kept[0][0]), (MAX_ENDED, 10_090));
+        assert_eq!(play(&[(0, Down), (1, Up), (month, Up)]).ended.len(), 1);
+        assert_eq!(play(&[(0, Down), (1, Up), (month + 1, Up)]).ended.len(), 0);
+        let mut history = play(&[(0, Down), (1, Up)]);
+        for (minute, condition) in [(10, Down), (11, Up)] {
+            let many = (0..MAX_ENDED).map(|n| (n.to_string().into(), condition));
+            history.observe(minute * 60_000, many, |_| 0);
+        }
+        assert_eq!(history.ended.len(), MAX_ENDED);
+        assert!(history.ended.iter().all(|it| it.service != "web"));
+    }
+
+    #[test]
+    fn the_outages_of_one_incident_are_one_entry_unless_they_begin_far_apart() {
+        let mut history = OutageHistory::default();
+        for (minute, down) in [(0, "a1 b1 c2 d e"), (30, "a1 f1"), (61, "a1 g1"), (62, "")] {
+            let standing = |it: &str| {
+                let incident = it.get(1..).filter(|id| !id.is_empty())?.to_owned();
+                Some((it[..1].into(), FailingService { incident, ..FailingService::default() }))
+            };
+            let condition = |name| if down.contains(name) { Down } else { Up };
+            let all = ('a'..='g').map(|name| (name.to_string().into(), condition(name)));
+            history.observe(minute * 60_000, all, |_| 0);
+            history.note_incidents(&down.split(' ').filter_map(standing).collect());
+        }
+        let names = |entry: &Vec<&Outage>| entry.iter().map(|it| &*it.service).collect::<String>();
+        let entries: Vec<_> = history.entries(|name| name != "b").iter().map(names).collect();
+        assert_eq!(entries, ["d", "e", "af", "g", "c"]);
     }
 }

@@ -7,7 +7,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::HeaderValue;
 use serde::Deserialize;
 
 /// In bytes.
@@ -26,7 +25,7 @@ const TYPES: [(&str, &str); 6] = [
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "PathBuf")]
 pub(crate) struct Logo {
-    pub(crate) media_type: HeaderValue,
+    pub(crate) media_type: String,
     pub(crate) content: Bytes,
 }
 
@@ -40,7 +39,7 @@ impl TryFrom<PathBuf> for Logo {
             known.ok_or("expected a `.png`, `.jpg`, `.gif`, `.webp` or `.svg` file")?;
         let content =
             read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        Ok(Self { media_type: HeaderValue::from_static(media_type), content: content.into() })
+        Ok(Self { media_type: media_type.to_owned(), content: content.into() })
     }
 }
 

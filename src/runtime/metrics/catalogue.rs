@@ -161,6 +161,8 @@ families! {
         "1 while the daemon sends this alert itself and all of that name arrive, otherwise 0. The shipped rules use `rollcall_alert_delivered` instead.";
     ALERT_DELIVERED = "rollcall_alert_delivered" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
         "1 for a firing alert whose last repetition an Alertmanager has accepted; otherwise absent. The shipped rule of that name then stands down. At most 10,000 series.";
+    ALERT_START = "rollcall_alert_start_timestamp_seconds" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
+        "When an alert of `rollcall_alert_delivered` began, in seconds since the Unix epoch.";
     SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
         "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
@@ -196,8 +198,8 @@ families! {
     FAILURES:
     TARGET_FAILING = "rollcall_target_failing_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target", "reason"]
         "Since when a target is critical, in seconds since the Unix epoch. The reason is that of its last probe, and empty if that did not fail; a check that is not probed, such as a heartbeat, has its protocol instead. At most 1,000 series, shared evenly among the services.";
-    INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause"]
-        "When an open incident began, in seconds since the Unix epoch, with up to three of its failing services and its cause in short. At most 100 series, for the incidents with the most failing instances.";
+    INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause", "severity"]
+        "When an open incident began, in seconds since the Unix epoch, with up to three of its failing services and its cause in short. The severity is `critical` while one of them pages, and otherwise `warning`. At most 100 series, for the worst incidents.";
 }
 
 families! {

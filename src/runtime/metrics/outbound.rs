@@ -25,6 +25,7 @@ pub(crate) struct Outbound {
     pub(crate) alerts: IntGaugeVec,
     pub(crate) alerts_direct: IntGaugeVec,
     pub(crate) alert_delivered: IntGaugeVec,
+    pub(crate) alert_start: IntGaugeVec,
 }
 
 /// The series of one destination.
@@ -64,6 +65,7 @@ impl Outbound {
             alerts: r.gauges(&catalogue::ALERTS),
             alerts_direct: r.gauges(&catalogue::ALERTS_DIRECT),
             alert_delivered: r.gauges(&catalogue::ALERT_DELIVERED),
+            alert_start: r.gauges(&catalogue::ALERT_START),
         }
     }
 

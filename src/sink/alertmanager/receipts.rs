@@ -12,7 +12,7 @@ use crate::runtime::metrics::outbound::Outbound as Metrics;
 /// Most series. The rules repeat the alerts beyond that, which is better than losing them.
 const MAX_SERIES: usize = 10_000;
 
-/// The series of `rollcall_alert_delivered`.
+/// The series of `rollcall_alert_delivered` and `rollcall_alert_start_timestamp_seconds`.
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     shown: BTreeSet<Labels>,
@@ -45,17 +45,19 @@ impl Receipts {
         }
         // Alerts that differ only in severity share a series.
         let missing: BTreeSet<_> = missing.iter().map(|alert| values(&alert.labels)).collect();
-        let delivered =
-            arrived.iter().map(|alert| &alert.labels).filter(|it| !missing.contains(&values(it)));
-        let (of_targets, of_checks): (Vec<_>, Vec<_>) =
-            delivered.partition(|labels| labels.contains_key("target"));
-        let all = of_checks.into_iter().chain(of_targets);
-        let shown: BTreeSet<_> = all.take(MAX_SERIES).cloned().collect();
+        let delivered = arrived.iter().filter(|it| !missing.contains(&values(&it.labels)));
+        let (of_targets, of_checks): (Vec<&&Arc<Alert>>, Vec<_>) =
+            delivered.partition(|alert| alert.labels.contains_key("target"));
+        let all: Vec<_> = of_checks.into_iter().chain(of_targets).take(MAX_SERIES).collect();
+        let shown: BTreeSet<_> = all.iter().map(|alert| Labels::clone(&alert.labels)).collect();
         for labels in self.shown.difference(&shown) {
             metrics.alert_delivered.remove_label_values(&values(labels)).ok();
+            metrics.alert_start.remove_label_values(&values(labels)).ok();
         }
-        for labels in &shown {
-            metrics.alert_delivered.with_label_values(&values(labels)).set(1);
+        for alert in all {
+            let values = values(&alert.labels);
+            metrics.alert_delivered.with_label_values(&values).set(1);
+            metrics.alert_start.with_label_values(&values).set(alert.since_ms / 1000);
         }
         self.shown = shown;
     }

@@ -512,6 +512,13 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
             [delivered("RollcallCheckDown", ""), target_down("a"), target_down("b")],
             [1, 1, 0]
         );
+        let starts = world.metrics.alert_start.collect();
+        let starts: Vec<_> =
+            starts[0].get_metric().iter().map(|it| it.get_gauge().get_value()).collect();
+        assert!(
+            starts.len() == 2 && starts.iter().all(|at| (1e9..1e10).contains(at)),
+            "{starts:?}"
+        );
         let direct = |name| world.metrics.alerts_direct.with_label_values(&[name]).get();
         assert_eq!(direct("RollcallTargetDown"), 0);
         let last: BTreeMap<_, _> = ends.lock().unwrap().iter().cloned().collect();

@@ -321,9 +321,23 @@ impl Service {
     }
 }
 
-/// What messages call an incident, for those who show it elsewhere.
-pub(crate) fn title(incident: &Incident, standings: &FailingServices) -> String {
-    headline(&services(incident, standings), incident.last_end().is_some(), incident.is_widespread)
+/// An incident in the words of messages, for those who show it elsewhere.
+#[derive(Debug)]
+pub(crate) struct Summary {
+    /// Such as `redis is down, and with it api and web`.
+    pub(crate) title: String,
+    /// Why, such as `redis: connection refused`. They repeat neither the title nor each other.
+    pub(crate) reasons: Vec<String>,
+}
+
+impl Summary {
+    pub(crate) fn of(incident: &Incident, standings: &FailingServices) -> Self {
+        let services = services(incident, standings);
+        Self {
+            title: headline(&services, incident.last_end().is_some(), incident.is_widespread),
+            reasons: wording::reasons(incident, &services),
+        }
+    }
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.

@@ -64,6 +64,33 @@ fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
     }
 }
 
+/// Why the services fail that follow no other: a line for each of the first reasons, and what else is known.
+pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> {
+    let mut groups = Vec::<(String, Vec<ArcStr>)>::new();
+    let roots = services.iter().filter(|it| it.follows.is_none());
+    for (reason, name) in roots.filter_map(|it| Some((it.reason()?, it.name.clone()))) {
+        match groups.iter().position(|(known, _)| *known == reason) {
+            Some(at) => groups[at].1.push(name),
+            None if groups.len() < MAX_NAMED => groups.push((reason, vec![name])),
+            None => {}
+        }
+    }
+    let cause = incident.cause();
+    // Release 0.2.0 has stored no reasons.
+    if groups.is_empty() {
+        return cause.iter().take(MAX_NAMED).map(|it| why::in_words(&it.text)).collect();
+    }
+    let place = cause.iter().filter(|it| it.kind == FactKind::Place).map(|it| it.text.clone());
+    let own = groups.into_iter().map(|(reason, who)| match services {
+        [_] => reason,
+        _ => format!("{}: {reason}", names(&who)),
+    });
+    let mut lines: Vec<_> = place.chain(own).collect();
+    let further = statements(&cause, services, &lines.join("\n"));
+    lines.extend(further.into_iter().take(1));
+    lines
+}
+
 /// What fails first, and the services that this leaves unmentioned.
 fn what(services: &[Service], is_past: bool, is_widespread: bool) -> (String, &[Service]) {
     let leading = match services.partition_point(|it| it.is_node) {

@@ -25,8 +25,9 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
     }
     for uri in ["/ui/", "/ui/incidents", "/ui/service?name=web", &page] {
         let part = guarded.get("web", uri).await.body;
-        assert!(part.contains("of web fails") && !part.contains("vault"), "{uri}: {part}");
-        assert!(guarded.get("admin", uri).await.body.contains("vault went down"), "{uri}");
+        assert!(part.contains(">web is down<") && !part.contains("vault"), "{uri}: {part}");
+        let whole = guarded.get("admin", uri).await.body;
+        assert!(whole.contains("vault is down, and with it web"), "{uri}");
     }
     assert_eq!(guarded.get("web", "/ui/incidents?service=vault").await.status, 404);
     let asked = guarded.get("web", &format!("{path}?service=vault")).await.json();

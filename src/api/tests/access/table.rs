@@ -13,6 +13,7 @@ const OPEN: &[&str] = &[
     "/ui/status",
     "/ui/status.svg",
     "/ui/status/",
+    "/ui/status/api/v2/summary.json",
     "/ui/status/assets/{name}",
     "/ui/status/badge.svg",
     "/ui/status/feed.atom",

@@ -12,7 +12,7 @@ const RETRY = 2000;
 const TIMEOUT = 20000;
 
 const sleep = (millis) => new Promise((resolve) => setTimeout(resolve, millis));
-const get = (url) => fetch(url, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT) });
+const get = (url) => fetch(url, { cache: "no-cache", signal: AbortSignal.timeout(TIMEOUT) });
 const identity = (node) => `${node.nodeName} ${node.dataset?.key ?? ""}`;
 
 const UTC = /(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/g;

@@ -17,15 +17,12 @@ use crate::{
     judge::incident::{Incident, Member},
     model::{Status, clock::Timestamp},
     monitor::incidents::IncidentState,
-    sink::messages,
+    sink::messages::Summary,
 };
 
 /// Most services in a row, and most instances of each. The incident's page has all that are known.
 const MAX_SERVICES: usize = 5;
 const MAX_INSTANCES: usize = 3;
-
-/// How many statements of the cause show before a row is unfolded.
-const LEADING: usize = 2;
 
 /// A service with its part in an incident.
 pub(super) type Named<'a> = (&'a ArcStr, &'a Member);
@@ -35,15 +32,13 @@ pub(in crate::api::web) struct IncidentRow {
     pub(in crate::api::web) id: String,
     /// As in the messages about it: `redis is down, and with it api and web`.
     pub(in crate::api::web) title: String,
-    /// `open` or `ended`.
+    /// `critical`, `warning` or `ended`.
     pub(in crate::api::web) status: &'static str,
     pub(in crate::api::web) began: Moment,
     pub(in crate::api::web) ended: Option<Moment>,
     pub(in crate::api::web) lasted: String,
     pub(in crate::api::web) acknowledged: Option<Acknowledged>,
-    /// The statements that explain most, and the others.
-    pub(in crate::api::web) cause: Vec<String>,
-    pub(in crate::api::web) more_cause: Vec<String>,
+    pub(in crate::api::web) reasons: Vec<String>,
     /// `7 instances of 3 services`.
     pub(in crate::api::web) extent: String,
     pub(in crate::api::web) services: Vec<ServicePart>,
@@ -118,8 +113,7 @@ impl IncidentRow {
     pub(super) fn new(incident: &Incident, present: &IncidentState, now: Timestamp) -> Self {
         let (began, ended) =
             (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
-        let mut cause: Vec<_> = incident.cause().into_iter().map(|fact| fact.text).collect();
-        let more_cause = cause.split_off(cause.len().min(LEADING));
+        let Summary { title, reasons } = Summary::of(incident, &present.standings);
         let instances: usize = incident.services.values().map(|member| member.peak).sum();
         let count = incident.services.len() + incident.omitted;
         let least = if incident.omitted > 0 { "over " } else { "" };
@@ -127,14 +121,17 @@ impl IncidentRow {
             [format::many(instances, "instance"), format::many(count, "service")];
         Self {
             id: incident.id.clone(),
-            title: messages::title(incident, &present.standings),
-            status: if ended.is_some() { "ended" } else { "open" },
+            title,
+            status: if ended.is_some() {
+                "ended"
+            } else {
+                incident.impact(&present.standings).severity()
+            },
             began: Moment::new(began, now),
             ended: ended.map(|at| Moment::new(at, now)),
             lasted: format::span(ended.unwrap_or(now).since(began).as_secs()),
             acknowledged: None,
-            cause,
-            more_cause,
+            reasons,
             extent: format!("{least}{instances} of {services}"),
             services: Vec::new(),
             more_services: None,

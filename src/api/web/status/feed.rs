@@ -2,22 +2,24 @@
 //!
 //! An entry keeps its id when it is updated or resolved.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::cmp::Reverse;
 
 use askama::Template;
-use axum::{
-    extract::State,
-    response::{IntoResponse as _, Response},
-};
-use http::header;
-use ring::digest::{SHA256, digest};
 
 use super::{
-    super::{page::Problem, xml},
-    event::{Event, Events},
+    super::markup,
+    event::{self, Event},
+    events::Events,
 };
 use crate::{
-    api::state::App,
+    api::{
+        error::ApiResult,
+        public::{
+            cache::Contents,
+            document::{Document, LOADS_NOTHING},
+        },
+        view::DaemonView,
+    },
     model::clock::{self, Timestamp},
 };
 
@@ -40,18 +42,14 @@ struct Entry {
     event: Event,
 }
 
-/// An id that follows from a key, without showing it.
 fn id(key: &str) -> String {
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&digest(&SHA256, key.as_bytes()).as_ref()[..16]);
-    uuid::Builder::from_custom_bytes(bytes).into_uuid().urn().to_string()
+    event::id(key).urn().to_string()
 }
 
-pub(super) async fn show(State(app): State<Arc<App>>) -> Result<Response, Problem> {
-    let present = super::present(&app.view)?;
-    let (config, events) = (&present.config, Events::new(&app.view, &present, clock::now()));
+pub(super) fn render(view: &DaemonView, contents: &Contents) -> ApiResult<Document> {
+    let (config, events) = (&contents.page.config, Events::new(view, contents, clock::now()));
     // What operators announce comes first, so that no number of outages displaces it.
-    let mut others = events.open_outages(MAX_ENTRIES);
+    let (mut others, _) = events.outages.open(MAX_ENTRIES);
     others.extend(events.past(MAX_ENTRIES));
     others.sort_by_key(|event| Reverse(event.changed));
     let entry = |event: Event| Entry {
@@ -67,14 +65,8 @@ pub(super) async fn show(State(app): State<Arc<App>>) -> Result<Response, Proble
         id: id(config.url.as_deref().unwrap_or(&config.title)),
         title: &config.title,
         url,
-        updated: entries.first().map_or(app.view.started, |entry| entry.updated),
+        updated: entries.first().map_or(view.started, |entry| entry.updated),
         entries,
     };
-    let headers = [
-        (header::CONTENT_TYPE, "application/atom+xml; charset=utf-8"),
-        (header::CONTENT_SECURITY_POLICY, "default-src 'none'"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::CACHE_CONTROL, "no-cache"),
-    ];
-    Ok((headers, xml::render(&feed)).into_response())
+    Ok(Document::new("application/atom+xml; charset=utf-8", LOADS_NOTHING, markup::render(&feed)?))
 }

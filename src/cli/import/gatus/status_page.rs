@@ -12,13 +12,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Entry, File, Import, Others, Settings, set, variables};
-use crate::monitor::status_page::StatusPage;
+use crate::monitor::status_page::{MAX_GROUPS, StatusPage};
 
 #[cfg(test)]
 mod tests;
-
-/// Most groups that `status_page` takes.
-const MAX_GROUPS: usize = 100;
 
 const PUBLIC: &str = "the status page is at /ui/status/, and needs no token";
 const PRIVATE: &str = "`status_page` is only a comment: Gatus's page was behind `security`, and \

@@ -44,6 +44,22 @@ fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
 }
 
 #[test]
+fn the_first_message_waits_a_moment_for_the_pods_that_still_serve() {
+    let partial = || {
+        let mut rig = Rig::new(World::default());
+        rig.judge("web", Down, 1, "its probe fails");
+        rig.world.verdicts.get_mut("web").unwrap().evidence.failing = 2;
+        rig.is_silent_for(2);
+        rig
+    };
+    assert_eq!(partial().within(2), ["2 of 3 instances of web fail: its probe fails"]);
+    let mut rig = partial();
+    let evidence = &mut rig.world.verdicts.get_mut("web").unwrap().evidence;
+    (evidence.serving, evidence.failing) = (0, 3);
+    assert_eq!(rig.within(1), ["web is down: its probe fails"]);
+}
+
+#[test]
 fn a_workload_that_is_degraded_is_a_warning_even_if_no_pod_serves() {
     let mut rig = Rig::new(World::default());
     rig.judge("backup", Degraded, 0, "its Job has failed (twice)");

@@ -129,7 +129,8 @@ fn without_a_service_there_is_no_page() {
 #[test]
 fn what_an_endpoint_hides_is_hidden_only_from_the_public() {
     let ui = "{ hide-url: true, hide-port: false, badge: { response-time: {} } }";
-    let import = imported(&format!("endpoints: [{{ name: a, url: 'tcp://a:1', ui: {ui} }}]"));
+    let endpoint = "name: a, url: 'tcp://a:1', conditions: ['[CONNECTED] == true']";
+    let import = imported(&format!("endpoints: [{{ {endpoint}, ui: {ui} }}]"));
     assert_eq!(valid_page(&import), &json!({ "services": ["a"] }));
     assert_eq!(import.entries[0].notes, ["`ui.badge`"]);
     assert_eq!(import.entries[0].changes, ["`ui.hide-url` holds only for the status page"]);

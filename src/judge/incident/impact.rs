@@ -1,0 +1,34 @@
+//! How bad an incident is, for lists that show the worst first.
+
+use super::{FailingServices, Incident};
+use crate::judge::service::Condition;
+
+/// Counts of an incident's services and instances. The greater of two is the worse.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Impact {
+    down: usize,
+    paging: usize,
+    instances: usize,
+}
+
+impl Impact {
+    /// `critical` if a service pages, otherwise `warning`.
+    pub(crate) const fn severity(self) -> &'static str {
+        if self.paging > 0 { "critical" } else { "warning" }
+    }
+}
+
+impl Incident {
+    /// That of the services that still fail.
+    pub(crate) fn impact(&self, standings: &FailingServices) -> Impact {
+        let mut impact = Impact::default();
+        for (name, member) in self.services.iter().filter(|(_, it)| it.ended.is_none()) {
+            // After a restart, a service has no standing until it is probed.
+            let counts = standings.get(name).map_or(member.description.counts(), |it| it.counts);
+            impact.down += usize::from(counts.verdict().condition == Condition::Down);
+            impact.paging += usize::from(counts.pages());
+            impact.instances += member.failing;
+        }
+        impact
+    }
+}
