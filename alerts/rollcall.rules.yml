@@ -375,3 +375,35 @@ groups:
             unless on (job, target_namespace, check, service_name)
             last_over_time(rollcall_check_observed_seconds_total[30d])
           )
+
+      # What a check has spent of its budget: the ratio above, times the part of the 30 days in which
+      # the check was observed. So three minutes of failure are three minutes for a new check, too.
+      # That part is counted in minutes for the last 12 hours and in hours before, and is at least 30 s.
+      - record: check:rollcall_check_failing_seconds:increase30d
+        expr: |
+          check:rollcall_probe_failures_per_probes:ratio_rate30d
+          *
+          clamp(
+            sum by (job, target_namespace, check, service_name) (
+              label_replace(60 * count_over_time(
+                group by (job, target_namespace, check, service_name) (
+                  rate(rollcall_check_observed_seconds_total[3m]) > 0
+                  or
+                  rate(rollcall_probes_total[3m]) > 0
+                  unless on (job, instance, check, service_name) rollcall_check_observed_seconds_total
+                )[12h:1m]
+              ), "counted_in", "minutes", "", "")
+              or
+              3600 * count_over_time(
+                group by (job, target_namespace, check, service_name) (
+                  rate(rollcall_check_observed_seconds_total[3m]) > 0
+                  or
+                  rate(rollcall_probes_total[3m]) > 0
+                  unless on (job, instance, check, service_name) rollcall_check_observed_seconds_total
+                )[708h:1h] offset 12h
+              )
+            )
+            or
+            0 * check:rollcall_probe_failures_per_probes:ratio_rate30d,
+            30, 30 * 86400
+          )
