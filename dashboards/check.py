@@ -45,7 +45,7 @@ TRANSFORMATIONS = {"organize", "merge", "labelsToFields"}
 # Unit ids of Grafana that make sense here. Add to the list what is needed.
 UNITS = {
     "none", "short", "string", "percent", "percentunit",
-    "s", "ms", "dtdurations", "dtdurationms", "dtdhms", "dateTimeAsIso", "dateTimeAsIsoNoDateIfToday", "dateTimeFromNow",
+    "s", "ms", "clocks", "dtdhms", "suffix: days", "dateTimeAsIso", "dateTimeAsIsoNoDateIfToday", "dateTimeFromNow",
     "bytes", "decbytes", "Bps", "binBps", "hertz",
     "ops", "reqps", "rps", "wps", "iops", "cps", "opm", "rpm", "cpm",
     "bool", "bool_yes_no", "bool_on_off",
@@ -70,7 +70,13 @@ HOUSE_RULES = {
     "variables-used", "variables-defined", "variable-chain", "panel-type", "panel-id", "panel-grid",
     "panel-complete", "panel-options", "panel-targets", "health-mappings", "transformations",
     "query-range", "query-le", "links", "data-links", "annotations", "series-limit", "no-false-calm",
+    "worst-first", "honest-colours", "whole-days",
 }
+
+# The titles of graphs in which more is worse.
+BAD_THINGS = re.compile(r"^(Fail(ure|ing)|Unhealthy|Lost|Burn|Skipped)\b|\b(errors|refused)$")
+# The metrics that tell since when something fails. A table of them has a column that ranks its rows.
+FAILURES = re.compile(r"rollcall_(incident_start|alert_start|\w+_failing|\w+_condition)_timestamp_seconds")
 
 # Labels that can have thousands of values, and the most series by them that a graph may draw.
 MANY_VALUES = {"service_name", "target", "target_namespace", "target_node", "peer_node"}
@@ -938,6 +944,8 @@ class Checker:
         if kind == "heatmap":
             report((options.get("yAxis") or {}).get("unit") in UNITS, "panel-options", "no unit on the y axis")
 
+        self.figures(report, panel, defaults, overrides)
+
         for url in [link.get("url") for found in objects(config, "links") for link in found or []]:
             self.url(title, name, "data-links", url or "")
         # Links given as the value of an override.
@@ -952,6 +960,35 @@ class Checker:
 
         for index, target in enumerate(targets):
             self.target(title, name, panel, index, target, panels)
+
+    @staticmethod
+    def figures(report, panel, defaults, overrides):
+        """What a panel shows must not look better or worse than it is."""
+        kind = panel.get("type")
+        queries = " ".join(target.get("expr") or "" for target in panel.get("targets") or [])
+        columns = {(override.get("matcher") or {}).get("options"): {item.get("id"): item.get("value") for item in override.get("properties") or []}
+                   for override in overrides}
+
+        if kind == "timeseries" and BAD_THINGS.search(panel.get("title") or ""):
+            colour = defaults.get("color") or {}
+            highest = ((defaults.get("thresholds") or {}).get("steps") or [{}])[-1].get("color")
+            gradient = (defaults.get("custom") or {}).get("gradientMode")
+            by_value = colour.get("mode") == "thresholds" and (gradient == "scheme" or colour.get("seriesBy") == "max")
+            report((highest if by_value else colour.get("fixedColor")) in ("orange", "red"), "honest-colours",
+                   "a failure can be drawn green: colour by thresholds, as a scheme or by the maximum, or in shades")
+        if kind == "table" and FAILURES.search(queries):
+            first = ((panel.get("options") or {}).get("sortBy") or [{}])[0]
+            colours = [item.get("color") for mapping in columns.get(first.get("displayName"), {}).get("mappings") or []
+                       if mapping.get("type") == "value"
+                       for _, item in sorted(mapping["options"].items(), reverse=bool(first.get("desc")))]
+            order = [colour for colour in colours if colour in ("red", "orange")]
+            report(colours[:1] == ["red"] and "orange" in order and order == sorted(order, reverse=True), "worst-first",
+                   "the first column to sort by does not put red values before orange ones")
+            red = [name for name, column in columns.items() if (column.get("color") or {}).get("fixedColor") == "red"]
+            report(not red, "honest-colours", f"{red} is red for warnings too")
+        if kind in ("stat", "table") and "time()" in queries:
+            units = [defaults.get("unit")] + [column.get("unit") for column in columns.values()]
+            report("s" not in units, "whole-days", "the unit s writes 11 days as weeks")
 
     # -- query level
 

@@ -136,7 +136,7 @@ stage_mutants() { tests/mutants.sh --check; }
 
 stage_rules() { alerts/check.sh; }
 
-stage_dashboards() { python3 dashboards/check.py; }
+stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_queries.py; }
 
 stage_kubernetes() { tests/kubernetes/run.sh "$binary"; }
 

@@ -34,6 +34,17 @@ const NOTIFIES: &str = "this daemon sends no notifications itself";
 /// Why a panel or annotation is empty at first. [`crate::answering`] shows that it has data later.
 const MAINTAINS: &str = "nothing is in maintenance yet";
 
+/// Queries that may or may not have data here. `dashboards/test_queries.py` gives them some.
+const EITHER_OK: &[Excuse] = &[
+    ("rollcall-check", "Warnings", BURSTS),
+    ("rollcall-incident", "Warnings", BURSTS),
+    ("rollcall-overview", "Warnings", BURSTS),
+    ("rollcall-slo", "Warnings", BURSTS),
+    ("rollcall-target", "Warnings", BURSTS),
+];
+
+const BURSTS: &str = "so much fails at once that the only warning may join an outage";
+
 /// Begins the part of a query that says why there is nothing to show. That does not count as data.
 const OTHERWISE: &str = "# Otherwise";
 
@@ -75,7 +86,7 @@ enum Kind {
     Range,
     /// Of a panel that shows how something is.
     Instant,
-    /// The same, and all there is to show is one or nought.
+    /// The same, and all there is to show is one or nought, or a quarter for a warning.
     Health,
     /// Of marks in the other panels.
     Annotation,
@@ -117,7 +128,7 @@ pub(crate) fn queries() -> Vec<Query> {
 /// The entries of the tables above that are about no query there is.
 pub(crate) fn outdated(queries: &[Query]) -> Vec<String> {
     let about = |entry: &Excuse| queries.iter().any(|query| query.is_among(&[*entry]));
-    let entries = EMPTY_OK.iter().chain(NAN_OK).filter(|entry| !about(entry));
+    let entries = EMPTY_OK.iter().chain(EITHER_OK).chain(NAN_OK).filter(|entry| !about(entry));
     entries.map(|(dashboard, title, _)| format!("{dashboard}, {title}")).collect()
 }
 
@@ -207,6 +218,7 @@ impl Query {
     fn judge(&self, answer: &[Series]) -> Option<String> {
         let values = || answer.iter().flat_map(|series| &series.values);
         match (values().any(|value| value.is_finite()), self.is_among(EMPTY_OK)) {
+            (false, false) if self.is_among(EITHER_OK) => {}
             (false, false) => return Some("no data".to_owned()),
             (true, true) => return Some("has data; take it out of EMPTY_OK".to_owned()),
             (true, false) | (false, true) => {}
@@ -216,8 +228,10 @@ impl Query {
             let labels = odd.map(|one| &one.labels);
             return Some(format!("values that are no numbers, for {labels:?}"));
         }
-        if self.kind == Kind::Health && values().any(|value| ![0.0, 1.0].contains(value)) {
-            return Some("shows health, but has values other than 0 and 1".to_owned());
+        let states: &[f64] =
+            if self.title == "Check health" { &[0.0, 0.25, 1.0] } else { &[0.0, 1.0] };
+        if self.kind == Kind::Health && values().any(|value| !states.contains(value)) {
+            return Some(format!("shows health, but has values other than {states:?}"));
         }
         None
     }

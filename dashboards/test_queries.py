@@ -1,0 +1,364 @@
+#!/usr/bin/env python3
+"""Ask the dashboards' queries of made-up series, with promtool and the shipped recording rules.
+
+usage: test_queries.py [unittest's arguments]
+"""
+
+import json
+import re
+import subprocess
+import tempfile
+import unittest
+from operator import itemgetter
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+RULES = HERE.parent / "alerts" / "rollcall.rules.yml"
+DAY = 86400
+RANGES = {"__range": "1h", "__interval": "1m"}
+
+Json = dict[str, Any]
+Labels = dict[str, str]
+Row = tuple[Labels, float]
+
+
+def load(name: str) -> Json:
+    board: Json = json.loads((HERE / f"rollcall-{name}.json").read_text("utf-8"))
+    return board
+
+
+def panel(name: str, title: str) -> Json:
+    found: Json = next(it for it in load(name)["panels"] if it["title"] == title)
+    return found
+
+
+def query(name: str, title: str) -> str:
+    return str(panel(name, title)["targets"][0]["expr"])
+
+
+def column(shown: Json, name: str) -> Json:
+    """The settings of a column or series, by their ids."""
+    return {
+        setting["id"]: setting["value"]
+        for override in shown["fieldConfig"]["overrides"]
+        if override["matcher"]["options"] == name
+        for setting in override["properties"]
+    }
+
+
+def selector(labels: Labels) -> str:
+    return "{" + ", ".join(f'{name}="{it}"' for name, it in labels.items()) + "}"
+
+
+def series(metric: str, values: float | str = 1, **labels: str) -> Json:
+    """A series of one daemon, with a sample each minute. A number lasts for an hour."""
+    own = {"job": "rollcall", "instance": "a:8500"} | labels
+    return {
+        "series": metric + selector(own),
+        "values": values if isinstance(values, str) else f"{values}x60",
+    }
+
+
+def failure(service: str, since: int, incident: str) -> list[Json]:
+    """The series of a service with a critical target."""
+    check = {"service_name": service, "check": "tcp", "target_namespace": "shop"}
+    target = check | {"target": service, "target_node": "n1"}
+    return [
+        series("rollcall_targets", 1, state="critical", **check),
+        series("rollcall_target_healthy", 0, **target),
+        series("rollcall_target_failing_timestamp_seconds", since, **target),
+        series(
+            "rollcall_service_failing_timestamp_seconds",
+            since,
+            service_name=service,
+            incident=incident,
+            cause=f"why {service}. More",
+        ),
+    ]
+
+
+def incident(service: str, since: int, **labels: str) -> list[Json]:
+    """The series of an incident that has the name of its first service."""
+    labels |= {"incident": service, "services": service, "cause": f"why {service}"}
+    start = series("rollcall_incident_start_timestamp_seconds", since, **labels)
+    return [start, *failure(service, since, service)]
+
+
+def alert(name: str, service: str, since: int | None) -> list[Json]:
+    """A direct alert. A daemon of an older release does not tell since when."""
+    labels = {"alert": name, "service_name": service}
+    found = [series("rollcall_alert_delivered", 1, **labels)]
+    if since is not None:
+        found.append(series("rollcall_alert_start_timestamp_seconds", since, **labels))
+    return found
+
+
+DAEMON = [series("rollcall_build_info"), series("up")]
+OUTAGE = [
+    *incident("db", 100, severity="critical"),
+    *failure("api", 110, "db"),
+    series("rollcall_service_follows", service_name="api", dependency="db"),
+]
+OF_AN_OLDER_RELEASE = incident("old", 200)
+WARNING = incident("search", 300, severity="warning")
+ALL = [*DAEMON, *OUTAGE, *OF_AN_OLDER_RELEASE, *WARNING]
+
+
+class Case(unittest.TestCase):
+    def answers(
+        self, given: list[Json], expr: str, rows: list[Row], at: str = "10m"
+    ) -> None:
+        """The query has these rows, with every variable set to All."""
+        filled = re.sub(r"\$([a-z_]+)", lambda it: RANGES.get(it[1], ".+"), expr)
+        wanted = [{"labels": selector(it), "value": value} for it, value in rows]
+        asked = {"expr": filled, "eval_time": at, "exp_samples": wanted}
+        test = {"interval": "1m", "input_series": given, "promql_expr_test": [asked]}
+        suite = {
+            "rule_files": [str(RULES)] if "check:" in expr else [],
+            "evaluation_interval": "1m",
+            "tests": [test],
+        }
+        with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
+            json.dump(suite, file)
+            file.flush()
+            command = ["promtool", "test", "rules", file.name]
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def lists(
+        self, name: str, title: str, given: list[Json], rows: list[Row], colours: str
+    ) -> None:
+        """A table has these rows in this order, and its first column these colours."""
+        self.answers(given, query(name, title), rows)
+        table = panel(name, title)
+        renamed = table["transformations"][0]["options"]["renameByName"]
+        label = {shown: label for label, shown in renamed.items()}
+        keys = table["options"]["sortBy"]
+        cells: list[Json] = [{**labels, "Value": value} for labels, value in rows]
+        order = cells[::-1]
+        for key in reversed(keys):
+            by = itemgetter(label[key["displayName"]])
+            order.sort(key=by, reverse=key["desc"])
+        self.assertEqual(order, cells)
+        first = keys[0]["displayName"]
+        mapped = column(table, first)["mappings"][0]["options"]
+        drawn = [mapped[it[label[first]]]["color"] for it in cells]
+        self.assertEqual(drawn, colours.split())
+
+
+class WorstFirst(Case):
+    def test_incidents(self) -> None:
+        ranks = [("1 outage", "db"), ("3 failing", "old"), ("4 warning", "search")]
+        for name in "overview", "kubernetes", "slo", "daemon", "incident":
+            label = "state" if name == "incident" else "severity"
+            rows: list[Row] = [
+                (
+                    {label: rank, "incident": it, "services": it, "cause": f"why {it}"},
+                    100_000 * nth,
+                )
+                for nth, (rank, it) in enumerate(ranks, 1)
+            ]
+            with self.subTest(name):
+                self.lists(name, "Incidents", ALL, rows, "red red orange")
+
+    def test_an_outage_of_several_services_leads(self) -> None:
+        wide = {"incident": "zone", "services": "a, b and 2 more", "cause": "why"}
+        start = "rollcall_incident_start_timestamp_seconds"
+        given = [*DAEMON, *OUTAGE, series(start, 50, severity="critical", **wide)]
+        single = {"incident": "db", "services": "db", "cause": "why db"}
+        rows: list[Row] = [
+            (wide | {"severity": "0 outage"}, 50_000),
+            (single | {"severity": "1 outage"}, 100_000),
+        ]
+        self.lists("overview", "Incidents", given, rows, "red red")
+
+    def test_the_worse_of_two_daemons_counts(self) -> None:
+        other = incident("db", 50, severity="warning", instance="b:8500")[0]
+        row = {"incident": "db", "services": "db", "cause": "why db"}
+        rows: list[Row] = [(row | {"severity": "1 outage"}, 100_000)]
+        self.lists("overview", "Incidents", [*DAEMON, *OUTAGE, other], rows, "red")
+
+    def test_an_outage_that_is_over_follows_a_warning(self) -> None:
+        over = incident("db", 400, severity="critical")[0] | {"values": "400 400 stale"}
+        rows: list[Row] = [
+            ({"state": rank, "incident": it, "services": it, "cause": f"why {it}"}, at)
+            for rank, it, at in [
+                ("4 warning", "search", 300_000),
+                ("7 ended", "db", 400_000),
+            ]
+        ]
+        given = [*DAEMON, *WARNING, over]
+        self.lists("incident", "Incidents", given, rows, "orange green")
+
+    def test_services_and_targets(self) -> None:
+        ranks = [
+            ("1 outage", "db", "db", 100_000),
+            ("2 affected", "api", "db", 110_000),
+            ("3 failing", "old", "old", 200_000),
+            ("4 warning", "search", "search", 300_000),
+        ]
+        colours = "red red red orange"
+        rows: list[Row] = [
+            ({"state": rank, "service_name": it, "cause": f"why {it}. More"}, since)
+            for rank, it, _, since in ranks
+        ]
+        self.lists("incident", "Services", ALL, rows, colours)
+        for name in "overview", "incident", "check", "target", "kubernetes":
+            rows = []
+            for rank, it, of, since in ranks:
+                row = {"severity": rank, "target": it, "check": "tcp", "incident": of}
+                row["cause"] = f"why {it}"
+                in_cluster = name == "kubernetes"
+                row |= {"target_node": "n1"} if in_cluster else {"service_name": it}
+                rows.append((row, since))
+            with self.subTest(name):
+                self.lists(name, "Failing targets", ALL, rows, colours)
+
+    def test_direct_alerts_have_a_severity_and_a_time(self) -> None:
+        given = [
+            *ALL,
+            *alert("RollcallCheckDown", "db", 100),
+            *alert("RollcallTargetDown", "search", 300),
+            *alert("RollcallTargetDown", "old", None),
+        ]
+        rows: list[Row] = [
+            ({"severity": how, "alertname": it, "about": of, "sender": "rollcall"}, at)
+            for how, it, of, at in [
+                ("critical", "RollcallCheckDown", "db    a:8500", 100_000),
+                ("warning", "RollcallTargetDown", "search    a:8500", 300_000),
+                ("warning", "RollcallTargetDown", "old    a:8500", 0),
+            ]
+        ]
+        for name in "overview", "kubernetes":
+            with self.subTest(name):
+                self.lists(name, "Alerts", given, rows, "red orange orange")
+
+    def test_a_direct_alert_is_critical_in_a_certificate_s_last_days(self) -> None:
+        for days, severity in (11, "warning"), (2, "critical"):
+            of = {"service_name": "shop"}
+            given = [
+                *alert("RollcallCertificateExpiry", "shop", 100),
+                series(
+                    "rollcall_target_cert_expiry_timestamp_seconds", days * DAY, **of
+                ),
+                series("rollcall_target_cert_lifetime_seconds", 90 * DAY, **of),
+            ]
+            expr = f"count by (severity) (\n{query('overview', 'Alerts')}\n)"
+            self.answers(given, expr, [({"severity": severity}, 1)])
+
+
+class Warnings(Case):
+    def test_a_tile_is_orange_if_it_counts_only_warnings(self) -> None:
+        mild = [*DAEMON, *WARNING, *alert("RollcallTargetDown", "search", 300)]
+        page = alert("RollcallCheckDown", "db", 100)
+        for name, title in [
+            ("overview", "Open incidents"),
+            ("overview", "Targets unhealthy"),
+            ("overview", "Firing alerts"),
+            ("kubernetes", "Pods unhealthy"),
+        ]:
+            with self.subTest(title):
+                expr = query(name, title)
+                self.answers(mild, expr, [({"worst": "warning"}, 1)])
+                for worse in (
+                    incident("db", 100, severity="critical"),
+                    incident("db", 1),
+                ):
+                    self.answers([*mild, *worse, *page], expr, [({}, 2)])
+                tile = panel(name, title)
+                legend = tile["targets"][0]["legendFormat"]
+                own = column(tile, legend.replace("{{worst}}", "warning"))
+                self.assertEqual(own["thresholds"]["steps"][-1]["color"], "orange")
+
+    def test_a_warning_has_its_own_state_in_the_timeline(self) -> None:
+        rows: list[Row] = [
+            ({"service_name": it, "check": "tcp"}, 0.25 if it == "search" else 0)
+            for it in ("db", "api", "old", "search")
+        ]
+        self.answers(ALL, query("overview", "Check health"), rows)
+
+    def test_graphs_mark_warnings_apart_from_outages(self) -> None:
+        marks = {"Outages": ("red", ["db", "old"]), "Warnings": ("orange", ["search"])}
+        for name in "overview", "incident", "check", "target", "slo", "kubernetes":
+            notes = {it["name"]: it for it in load(name)["annotations"]["list"]}
+            for title, (colour, services) in marks.items():
+                with self.subTest(f"{name}, {title}"):
+                    self.assertEqual(notes[title]["iconColor"], colour)
+                    expr = f"group by (services) ({notes[title]['expr']})"
+                    self.answers(ALL, expr, [({"services": it}, 1) for it in services])
+
+
+class Figures(Case):
+    def budget(self, objective: float, failing: str) -> list[Json]:
+        """A new check with one target."""
+        of = {"service_name": "db", "check": "tcp"}
+        return [
+            series("rollcall_check_slo_objective_ratio", objective, **of),
+            series("rollcall_check_observed_seconds_total", "0+60x60", **of),
+            series("rollcall_check_failing_seconds_total", failing, **of),
+        ]
+
+    def test_three_minutes_of_a_new_service_spend_three_minutes(self) -> None:
+        given = self.budget(0.99, "0 0 0 60 120 180x55")
+        of = {"service_name": "db", "check": "tcp"}
+        for title in "Least budget left", "Error budget left (30d)":
+            self.answers(given, f"round(1000 * {query('slo', title)})", [(of, 993)])
+        left = query("slo", "Failing time left (30d)")
+        self.answers(given, f"round({left})", [(of, 0.01 * 30 * DAY - 180)])
+        self.answers(given, query("slo", "Checks without budget"), [({}, 0)])
+
+    def test_no_less_than_nothing_is_left(self) -> None:
+        given = self.budget(0.9999, "0+60x60")
+        of = {"service_name": "db", "check": "tcp"}
+        for title in "Least budget left", "Error budget left (30d)":
+            self.answers(given, query("slo", title), [(of, 0)])
+        self.answers(given, query("slo", "Checks without budget"), [({}, 1)])
+
+    def test_a_certificate_has_days(self) -> None:
+        of = {"service_name": "shop", "check": "tls", "target": "shop"}
+        end = 600 + 11 * DAY
+        given = [series("rollcall_target_cert_expiry_timestamp_seconds", end, **of)]
+        self.answers(given, query("overview", "Certificates by expiry"), [(of, 11)])
+        self.answers(given, query("target", "Certificate expires in"), [({}, 11)])
+        table = column(panel("overview", "Certificates by expiry"), "Expires in")
+        tile = panel("target", "Certificate expires in")["fieldConfig"]["defaults"]
+        self.assertEqual({table["unit"], tile["unit"]}, {"suffix: days"})
+
+    def test_a_job_that_has_not_been_due_is_not_unknown(self) -> None:
+        given = [
+            series("rollcall_targets", 1, check=it, protocol="ttl", state="unknown")
+            for it in ("heartbeat", "service:web")
+        ]
+        self.answers(given, query("overview", "Targets unknown"), [({}, 1)])
+
+    def test_a_probe_that_fails_has_a_cause(self) -> None:
+        causes: dict[str, dict[str, float]] = {
+            "its certificate has expired": {"ssl_earliest_cert_expiry": 1},
+            "it answers with HTTP status 503": {"http_status_code": 503},
+            "its answer does not match": {
+                "http_status_code": 200,
+                "failed_due_to_regex": 1,
+            },
+            "the module rejects its answer with HTTP status 302": {
+                "http_status_code": 302
+            },
+            "it does not answer in time": {"duration_seconds": 5, "timeout_seconds": 5},
+            "its name does not resolve": {"ip_protocol": 0, "http_status_code": 0},
+            "no HTTP answer: the connection or TLS fails": {"http_status_code": 0},
+            "not exported; add debug=true to the request for /probe": {},
+        }
+        given = [
+            series(f"probe_{metric}", value, instance=str(nth))
+            for nth, values in enumerate(causes.values())
+            for metric, value in (values | {"success": 0}).items()
+        ]
+        rows: list[Row] = [
+            ({"job": "rollcall", "instance": str(nth), "cause": cause}, 0)
+            for nth, cause in enumerate(causes)
+        ]
+        self.answers(given, query("blackbox", "Failing targets"), rows)
+
+
+if __name__ == "__main__":
+    unittest.main()
