@@ -113,7 +113,7 @@ class Incidents(unittest.TestCase):
             page.goto(f"/ui/{path}")
             for summary in page.locator("summary").all():
                 summary.click()
-            expect(page.locator(".reason")).to_have_text(f"{MARKUP}: out{MARKUP}")
+            expect(page.locator(".reason")).to_have_text(f"{MARKUP[:64]}…: out{MARKUP}")
             expect(page.locator(".members samp").first).to_have_text(f"out{MARKUP}")
             expect(page.locator("#injected, body script")).to_have_count(0)
             self.assertEqual(page.evaluate("document.documentElement.scrollWidth"), 320, path)

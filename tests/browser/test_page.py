@@ -270,7 +270,7 @@ class WithScript(Either, unittest.TestCase):
     def test_the_status_page_outlasts_a_restart(self):
         self.page.goto(f"{self.daemon.public_url}/ui/status?window=24h")
         self.target.status = 500
-        expect(self.page.locator(".headline")).to_have_text("1 service is down")
+        expect(self.page.locator(".headline h2")).to_have_text("web is down")
         bar = self.page.get_by_role("img", name="Last 24 hours")
         expect(bar).to_have_attribute("aria-label", re.compile(r"down \d+s"))
         self.daemon.stop()

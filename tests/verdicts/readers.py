@@ -52,7 +52,7 @@ class Look:
     def outages(self, daemon, row):
         """Such as `is down` and `was down for 7s`."""
         feed = self.get(daemon, "/ui/status/feed.atom")
-        pattern = rf"<(?:h3|li|p|title[^>]*)>(?:Ongoing: )?{row.name} ((?:is|was) d[^<]*?) ?<"
+        pattern = rf"<(?:h3|p|li[^>]*|title[^>]*)>(?:Ongoing: )?{row.name} ((?:is|was) d[^<]*?) ?<"
         return sorted(set(re.findall(pattern, self.get(daemon, "/ui/status/") + feed)))
 
     def public(self, row):

@@ -1,6 +1,6 @@
 //! Keeps what has been rendered for the public until its contents change.
 //!
-//! One document is rendered at a time, aside from the threads that answer requests. Those who ask for the same one
+//! A cache renders one document at a time, aside from the threads that answer requests. Those who ask for the same one
 //! meanwhile all get that.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -19,7 +19,7 @@ use crate::{
 /// Ages, availability and planned times change without any change of the contents.
 const KEPT_FOR: Duration = Duration::from_secs(document::MAX_AGE);
 
-/// Most bytes of all documents. Beyond that, all are dropped.
+/// Most bytes of the documents in a cache. Beyond that, all are dropped.
 const MAX_BYTES: usize = 8 << 20;
 
 /// What the status page is made of. Each part is replaced when it changes.
@@ -45,6 +45,14 @@ impl Contents {
             && Arc::ptr_eq(&self.messages, &other.messages)
             && Arc::ptr_eq(&self.windows, &other.windows)
     }
+}
+
+/// Two, so that a crawler of the thousands of `others` neither displaces what most visitors ask for, nor has them wait.
+#[derive(Debug, Default)]
+pub(in crate::api) struct Caches {
+    /// The page without a query, the feed, the summary and the logo.
+    pub(in crate::api) main: Arc<Cache>,
+    pub(in crate::api) others: Arc<Cache>,
 }
 
 #[derive(Debug, Default)]

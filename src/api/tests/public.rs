@@ -38,6 +38,10 @@ async fn a_rendering_is_kept_until_a_change_or_for_five_seconds() {
         assert!(page(query).await == first, "{query} has had it rendered again");
     }
     assert!(page("?window=7d&nonce=1").await.contains("7 days ago"));
+    for n in 0..6000 {
+        answered(router.clone(), request(&format!("badge.svg?service=none-{n}"), &[])).await;
+    }
+    assert!(page("").await == first, "a crawler has displaced it");
     assert!(!page("?window=7d").await.contains("nonce"));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(page("").await.contains("14:00:05 UTC"));

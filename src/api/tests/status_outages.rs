@@ -51,14 +51,14 @@ async fn one_outage_is_one_entry_from_the_banner_to_the_history() {
     rig.fail_services(&["api", "cart", "pay", "web"]);
     rig.run_for(10).await;
     rig.fail_services(&["mail"]);
-    let banner = "api, cart, Orders and 3 more are down \
-        Orders, api, cart and 2 more are down since 2026-11-20 14:00:00 UTC · Affects Orders, api, cart, pay and web \
+    let banner = "api, cart, Orders, mail and 2 more are down \
+        api, cart, Orders, pay and 1 more are down since 2026-11-20 14:00:00 UTC · Affects Orders, api, cart, pay and web \
         mail is down since 2026-11-20 14:11:00 UTC Planned maintenance";
     has(&rig.words().await, &[banner]);
     for name in ["api", "cart", "db", "pay", "web"] {
         rig.pass(&format!("{name}-1"));
     }
-    let title = "Orders, api, cart and 2 more were down for up to 11m";
+    let title = "api, cart, Orders, pay and 1 more were down for up to 11m";
     let words = rig.words().await;
     has(&words, &["mail is down Since", title, "Orders was down for 11m api was down for 10m"]);
     assert_eq!(words.matches("Resolved").count(), 1, "{words}");
@@ -74,13 +74,14 @@ async fn a_message_about_an_outage_is_its_entry() {
     let _clock = clock::played::begin(START);
     let rig = chain(json!({"services": ["*"]})).await;
     rig.fail("db-1");
-    rig.fail_services(&["mail"]);
+    rig.fail_services(&["api", "mail"]);
     rig.write_message("", json!({"kind": "incident", "title": "No orders", "services": ["db"]}))
         .await;
     rig.run_for(2).await;
-    rig.pass("db-1");
-    rig.pass("mail-1");
-    has(&rig.words().await, &["Affects db db was down for 2m Services", "Past incidents mail was"]);
+    for id in ["api-1", "db-1", "mail-1"] {
+        rig.pass(id);
+    }
+    has(&rig.words().await, &["Affects db Services", "were down for up to 2m Resolved"]);
     rig.run_for(1).await;
     rig.write_message("/1", json!({"resolved": true})).await;
     rig.run_for(10).await;
@@ -89,8 +90,32 @@ async fn a_message_about_an_outage_is_its_entry() {
     rig.run_for(1).await;
     rig.pass("db-1");
     let words = rig.words().await;
-    has(&words, &["Past incidents db was down for 1m", "Affects db db was down for 2m mail was"]);
+    has(
+        &words,
+        &[
+            "Past incidents db was down for 1m",
+            "Affects db and api api and db were down for up to 2m, from 2026-11-20 14:00:00 UTC mail was",
+        ],
+    );
     assert_eq!(words.matches("Resolved").count(), 3, "{words}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_banner_says_only_what_is_so_now() {
+    let _clock = clock::played::begin(START);
+    let rig = shop(json!({"services": ["*"]})).await;
+    rig.fail("shop-1");
+    rig.sample();
+    rig.run_for(1).await;
+    rig.fail("shop-2");
+    rig.fail("shop-3");
+    has(&rig.words().await, &["shop is down Since 2026-11-20 14:01:00 UTC Services"]);
+    rig.register(&["db db-1 http http://10.0.0.1/"]).await;
+    has(&rig.words().await, &["1 service is up Services"]);
+    assert_eq!(rig.get(SUMMARY).await.json()["incidents"], json!([]));
+    rig.write_message("", json!({"kind": "incident", "title": "Cards fail"})).await;
+    let status = json!({"indicator": "minor", "description": "Cards fail"});
+    assert_eq!(rig.get(SUMMARY).await.json()["status"], status);
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,6 +148,12 @@ async fn a_job_that_has_not_been_due_leaves_the_banners_green() {
     has(&rig.words().await, &["backup is down"]);
 }
 
+/// The values at these JSON pointers, for each item of a list.
+fn columns(list: &Value, names: &[&str]) -> Value {
+    let row = |item: &Value| names.iter().map(|it| item.pointer(it).cloned()).collect::<Vec<_>>();
+    json!(list.as_array().unwrap().iter().map(row).collect::<Vec<_>>())
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_summary_has_the_shape_of_statuspage_and_nothing_private() {
     let _clock = clock::played::begin(START);
@@ -148,11 +179,6 @@ async fn the_summary_has_the_shape_of_statuspage_and_nothing_private() {
     let private = regex::Regex::new(r"\bdb\b|10\.0\.|refused|node-1|shop-1").unwrap();
     assert!(!private.is_match(&answer.body), "{}", answer.body);
     let summary = answer.json();
-    let columns = |list: &Value, names: &[&str]| -> Value {
-        let row =
-            |item: &Value| names.iter().map(|it| item.pointer(it).cloned()).collect::<Vec<_>>();
-        json!(list.as_array().unwrap().iter().map(row).collect::<Vec<_>>())
-    };
     let page = columns(&json!([summary["page"]]), &["/name", "/url", "/updated_at"]);
     assert_eq!(
         page,

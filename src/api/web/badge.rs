@@ -91,7 +91,7 @@ pub(super) async fn of_public(
         name.parse().ok().filter(|_| page.config.shows(name)).ok_or_else(missing)?;
     let window = filter.window()?;
     let key = format!("badge {window:?} {name}");
-    let badge = app.public_cache.document(&app.view, key, move |view, contents| {
+    let badge = app.public_caches.others.document(&app.view, key, move |view, contents| {
         let (name, config) = (service.as_str(), &contents.page.config);
         let condition = view.services.public_verdict(name).condition_from(config.degraded_percent);
         render(view, &service, config.display_name(name), condition, window)

@@ -4,7 +4,7 @@ use super::format;
 use crate::{api::view::DaemonView, judge::service::Condition};
 
 /// Most services that a sentence names.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Headline {
@@ -17,7 +17,7 @@ pub(super) fn is_not_due(view: &DaemonView, service: &str, condition: Condition)
     condition == Condition::Unknown && view.jobs.has(service)
 }
 
-/// Such as `Shop is`, `Shop and Search are` or `Shop, Search, Mail and 4 more are`, with the verb in these forms.
+/// Such as `Shop is`, `Shop and Search are` or `Shop, Search, Mail, API and 4 more are`, with the verb in these forms.
 pub(super) fn subject(names: &[&str], [one, many]: [&str; 2]) -> String {
     format!("{} {}", format::list(names, MAX_NAMED), if names.len() == 1 { one } else { many })
 }

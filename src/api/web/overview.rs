@@ -71,7 +71,7 @@ struct ServiceRow {
     note: Option<String>,
     /// The first of its certificates to expire, if that is soon.
     certificate: Option<Expiry>,
-    /// The mean over the window.
+    /// The mean over the window. Beside a service that is down, it would read as if that answered.
     latency: Option<String>,
     bar: Bar,
 }
@@ -108,7 +108,8 @@ impl ServiceRow {
             counts: counts.filter(|(_, n)| *n > 0).collect(),
             note: not_due.or_else(|| follows.map(|root| format!("depends on {root}"))),
             certificate: expiring.map(|(_, expiry)| expiry),
-            latency: latency::mean(view, name, window, now),
+            latency: latency::mean(view, name, window, now)
+                .filter(|_| condition != Condition::Down),
             bar: Bar::new(view, name, window, now),
         }
     }

@@ -40,7 +40,8 @@ pub(super) fn routes() -> Routes {
     let of = |key: &'static str, render: fn(&DaemonView, &Contents) -> ApiResult<Document>| {
         move |State(app): State<Arc<App>>, request: HeaderMap| async move {
             present(&app.view)?;
-            let document = app.public_cache.document(&app.view, key.to_owned(), render).await?;
+            let document =
+                app.public_caches.main.document(&app.view, key.to_owned(), render).await?;
             Ok::<_, Problem>(document.answer(&request))
         }
     };
@@ -72,7 +73,8 @@ async fn show(
     let query = essential(&Filter::parse(query.as_deref())?, rows)?;
     let (key, filter) = (format!("page {base} {query}"), Filter::parse(Some(&query))?);
     let window = filter.window()?;
-    let page = app.public_cache.document(&app.view, key, move |view, contents| {
+    let cache = if query.is_empty() { &app.public_caches.main } else { &app.public_caches.others };
+    let page = cache.document(&app.view, key, move |view, contents| {
         html::render(view, contents, &filter, window, base)
     });
     Ok(page.await?.answer(&request))
@@ -82,7 +84,10 @@ async fn show(
 fn essential(filter: &Filter, rows: usize) -> Result<String, Problem> {
     let window = filter.window()?.map_or("", |_| filter.get("window"));
     let history = if filter.get("history") == "all" { "all" } else { "" };
-    Ok(format!("window={window}&history={history}&page={}", filter.page_number(rows)))
+    let page = Some(filter.page_number(rows)).filter(|it| *it > 1).map(|it| it.to_string());
+    let pairs = [("window", window), ("history", history), ("page", &page.unwrap_or_default())];
+    let pairs = pairs.into_iter().filter(|(_, value)| !value.is_empty());
+    Ok(url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish())
 }
 
 fn logo(_: &DaemonView, contents: &Contents) -> ApiResult<Document> {

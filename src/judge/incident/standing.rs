@@ -79,8 +79,8 @@ pub(super) fn all(
         let awaits_place = independent > 1 && !is_explained && !incident.is_widespread;
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
-            let followed = incident.dependency_of(name);
-            let facts = followed.into_iter().chain(place.clone()).chain(dependents.remove(name));
+            let dependency = incident.dependency_of(name).or_else(|| dependents.remove(name));
+            let facts = place.clone().into_iter().chain(dependency);
             let facts: Vec<_> = facts.chain(member.facts(name)).take(MAX_FACTS).collect();
             let joined =
                 |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
@@ -147,7 +147,7 @@ fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
 
 fn awaits_pods(member: &Member, failing: &Failing, counts: Counts, now: Millis) -> bool {
     let is_partial = failing.judged.is_some() && counts.pages() && counts.serving() > 0;
-    is_partial && (now - member.worsened).abs() < KUBELET_WAIT
+    is_partial && is_within(member, KUBELET_WAIT, now)
 }
 
 /// A warning waits for one instance to fail for the whole delay, so that a rolling restart gives none.

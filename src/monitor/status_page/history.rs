@@ -31,9 +31,9 @@ const MAX_ENDED: usize = 10_000;
 /// For how long a service may be unknown, as it is after a restart, and then go on as before.
 const MAX_UNKNOWN: Millis = 300_000;
 
-/// A service that joins an incident after a longer pause has an entry of its own. Otherwise one that is degraded
-/// for weeks would keep later outages from being listed as past.
-const MAX_PAUSE: Millis = 30 * 60_000;
+/// Outages of one incident that begin or end further apart are entries of their own. Otherwise a service that stays
+/// degraded for weeks would keep the others from being listed as past.
+const MAX_APART: Millis = 15 * 60_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OutageHistory {
@@ -186,14 +186,22 @@ impl OutageHistory {
 
     /// The outages of the services that are `shown`, in groups that are one outage for the public. Each group
     /// begins with its earliest.
-    pub(crate) fn entries(&self, shown: impl Fn(&str) -> bool) -> Vec<Vec<&Outage>> {
+    pub(crate) fn entries(&self, now: Millis, shown: impl Fn(&str) -> bool) -> Vec<Vec<&Outage>> {
         let open = self.services.values().filter_map(|record| record.outage.as_ref());
         let mut all: Vec<_> = open.chain(&self.ended).filter(|it| shown(&it.service)).collect();
         all.sort_unstable_by_key(|it| (&it.incident, it.began, &it.service));
         let is_one = |a: &&Outage, b: &&Outage| {
-            a.incident.is_some() && a.incident == b.incident && b.began - a.began <= MAX_PAUSE
+            a.incident.is_some() && a.incident == b.incident && b.began - a.began <= MAX_APART
         };
-        all.chunk_by(is_one).map(<[_]>::to_vec).collect()
+        let (end, mut entries) = (|it: &Outage| it.ended.unwrap_or(now), Vec::new());
+        for together in all.chunk_by_mut(is_one) {
+            together.sort_unstable_by_key(|it| end(it));
+            for entry in together.chunk_by_mut(|a, b| end(b) - end(a) <= MAX_APART) {
+                entry.sort_unstable_by_key(|it| (it.began, &it.service));
+                entries.push(entry.to_vec());
+            }
+        }
+        entries
     }
 }
 
@@ -278,20 +286,25 @@ mod tests {
     }
 
     #[test]
-    fn the_outages_of_one_incident_are_one_entry_unless_they_begin_far_apart() {
+    fn the_outages_of_one_incident_are_one_entry_unless_they_begin_or_end_far_apart() {
         let mut history = OutageHistory::default();
-        for (minute, down) in [(0, "a1 b1 c2 d e"), (30, "a1 f1"), (61, "a1 g1"), (62, "")] {
+        for (minute, down) in
+            [(0, "a1 b1 c2 d e h1"), (15, "a1 f1 h1"), (20, "h1"), (31, "g1 h1"), (32, "h1")]
+        {
             let standing = |it: &str| {
                 let incident = it.get(1..).filter(|id| !id.is_empty())?.to_owned();
                 Some((it[..1].into(), FailingService { incident, ..FailingService::default() }))
             };
             let condition = |name| if down.contains(name) { Down } else { Up };
-            let all = ('a'..='g').map(|name| (name.to_string().into(), condition(name)));
+            let all = ('a'..='h').map(|name| (name.to_string().into(), condition(name)));
             history.observe(minute * 60_000, all, |_| 0);
             history.note_incidents(&down.split(' ').filter_map(standing).collect());
         }
         let names = |entry: &Vec<&Outage>| entry.iter().map(|it| &*it.service).collect::<String>();
-        let entries: Vec<_> = history.entries(|name| name != "b").iter().map(names).collect();
-        assert_eq!(entries, ["d", "e", "af", "g", "c"]);
+        let at = |minute: i64| -> Vec<_> {
+            history.entries(minute * 60_000, |name| name != "b").iter().map(names).collect()
+        };
+        assert_eq!(at(35), ["d", "e", "ahf", "g", "c"]);
+        assert_eq!(at(36), ["d", "e", "af", "h", "g", "c"]);
     }
 }

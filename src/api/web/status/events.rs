@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// Most outages that are told with a message.
+/// Most outages that are part of one message. Further ones have entries of their own.
 const MAX_PARTS: usize = 10;
 
 pub(super) struct Events<'a> {
@@ -77,24 +77,32 @@ impl<'a> Events<'a> {
         self.latest(self.past_messages(), self.outages.ended().collect(), most)
     }
 
-    /// [`Self::announced`] and [`Self::past`], in which a past outage is part of the operator's message about it.
-    pub(super) fn with_their_outages(&self, most: usize) -> (Vec<Event>, Vec<Event>) {
-        let (mut announced, mut past) = (self.announced(), self.past_messages());
+    /// The same, but an outage is part of the operator's message about it.
+    pub(super) fn history(&self, most: usize) -> Vec<Event> {
+        let mut messages = self.past_messages();
         let mut outages: Vec<_> = self.outages.ended().collect();
-        for message in announced.iter_mut().chain(&mut past).filter(|it| it.kind == Kind::Incident)
-        {
-            let own: Vec<_> = outages.extract_if(.., |it| is_about(message, it)).collect();
-            for outage in own.into_iter().take(MAX_PARTS).map(|it| self.outages.event(it)) {
-                if outage.kind == Kind::Outage && message.phase.is_over() {
-                    message.kind = Kind::Outage;
-                }
-                message.parts.push(outage.title);
-                if message.details.is_empty() {
-                    message.details = outage.details;
-                }
+        for message in messages.iter_mut().filter(|it| it.kind == Kind::Incident) {
+            let own: Vec<_> =
+                outages.extract_if(.., |it| is_about(message, it)).take(MAX_PARTS).collect();
+            for entry in own {
+                self.add_to(message, self.outages.event(entry));
             }
         }
-        (announced, self.latest(past, outages, most))
+        self.latest(messages, outages, most)
+    }
+
+    fn add_to(&self, message: &mut Event, outage: Event) {
+        if outage.kind == Kind::Outage {
+            message.kind = Kind::Outage;
+        }
+        message.parts.push(format!("{}, from {}", outage.title, outage.start.text));
+        let further = outage.services.into_iter().filter(|it| !message.services.contains(it));
+        let further: Vec<_> = further.collect();
+        message.services.extend(further);
+        message.affects = display_names(self.config, &message.services);
+        if message.details.is_empty() {
+            message.details = outage.details;
+        }
     }
 
     fn latest(&self, mut all: Vec<Event>, mut outages: Vec<&Entry<'_>>, most: usize) -> Vec<Event> {

@@ -49,7 +49,7 @@ fn id(key: &str) -> String {
 pub(super) fn render(view: &DaemonView, contents: &Contents) -> ApiResult<Document> {
     let (config, events) = (&contents.page.config, Events::new(view, contents, clock::now()));
     // What operators announce comes first, so that no number of outages displaces it.
-    let (mut others, _) = events.outages.open(MAX_ENTRIES);
+    let mut others = events.outages.open(MAX_ENTRIES);
     others.extend(events.past(MAX_ENTRIES));
     others.sort_by_key(|event| Reverse(event.changed));
     let entry = |event: Event| Entry {

@@ -107,11 +107,11 @@ pub(super) fn render(
         }
     };
     let most = if filter.get("history") == "all" { MAX_PAST } else { FIRST_PAST };
-    let (current, mut past) = events.with_their_outages(most + 1);
+    let mut past = events.history(most + 1);
     let more = (past.len() > most && most < MAX_PAST).then(|| filter.with("history", "all"));
     past.truncate(most);
-    let (planned, current) = current.into_iter().partition(Event::is_planned);
-    let (open, more_open) = events.outages.open(MAX_OPEN);
+    let (planned, current) = events.announced().into_iter().partition(Event::is_planned);
+    let (open, more_open) = events.outages.current(MAX_OPEN);
     let page = markup::render(&Page {
         title: &config.title,
         base,

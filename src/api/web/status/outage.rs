@@ -1,6 +1,10 @@
 //! Words the outages of the status page. Those that belong together are one entry.
 
-use std::{cmp::Reverse, collections::HashSet, sync::Arc};
+use std::{
+    cmp::Reverse,
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use super::{
     super::{format, headline::subject},
@@ -14,7 +18,11 @@ use crate::{
     },
     monitor::{
         incidents::IncidentState,
-        status_page::{Detail, Page, StatusPage, history::Outage, messages::Phase},
+        status_page::{
+            Detail, Page, StatusPage,
+            history::{Outage, OutageHistory},
+            messages::Phase,
+        },
     },
 };
 
@@ -40,43 +48,67 @@ impl Entry<'_> {
     pub(super) fn overlaps(&self, start: Millis, end: Option<Millis>) -> bool {
         end.is_none_or(|end| self.0[0].began <= end) && self.ended().is_none_or(|it| it >= start)
     }
-
-    /// Those that its title is about: those that go on if any does, and of these the ones that are or were down.
-    fn leading(&self) -> (Condition, Vec<&Outage>) {
-        let is_over = self.ended().is_some();
-        let all = self.0.iter().copied().filter(|it| is_over || it.ended.is_none());
-        let is_down =
-            |it: &&Outage| if is_over { it.down > 0 } else { it.condition == Condition::Down };
-        let (down, degraded): (Vec<_>, Vec<_>) = all.partition(is_down);
-        if down.is_empty() { (Condition::Degraded, degraded) } else { (Condition::Down, down) }
-    }
 }
 
 /// The outages at one moment.
 pub(super) struct Outages<'a> {
     config: &'a StatusPage,
+    history: &'a OutageHistory,
     entries: Vec<Entry<'a>>,
+    /// Of each service on the page.
+    positions: HashMap<&'a str, usize>,
     incidents: Arc<IncidentState>,
     now: Millis,
 }
 
 impl<'a> Outages<'a> {
     pub(super) fn new(view: &DaemonView, page: &'a Page, now: Millis) -> Self {
-        let listed: HashSet<_> = page.services.iter().map(|it| it.name.as_str()).collect();
-        let entries = page.history.entries(|it| listed.contains(it) || page.config.shows(it));
+        let positions: HashMap<_, _> =
+            page.services.iter().map(|it| it.name.as_str()).zip(0..).collect();
+        let entries =
+            page.history.entries(now, |it| positions.contains_key(it) || page.config.shows(it));
         let entries = entries.into_iter().map(Entry).collect();
-        Self { config: &page.config, entries, incidents: view.incidents.present(), now }
+        Self {
+            config: &page.config,
+            history: &page.history,
+            entries,
+            positions,
+            incidents: view.incidents.present(),
+            now,
+        }
     }
 
-    /// The worst of those that go on, and how many others do.
-    pub(super) fn open(&self, most: usize) -> (Vec<Event>, usize) {
-        let mut all: Vec<_> = self.entries.iter().filter(|it| it.ended().is_none()).collect();
+    /// The worst of those that have not ended.
+    pub(super) fn open(&self, most: usize) -> Vec<Event> {
+        self.worst(|it| it.ended.is_none(), most).0
+    }
+
+    /// The worst of those that are known to go on, and how many others are.
+    pub(super) fn current(&self, most: usize) -> (Vec<Event>, usize) {
+        self.worst(|it| self.is_current(it), most)
+    }
+
+    /// An outage stays open for a while after its service has become unknown, or has been removed.
+    fn is_current(&self, outage: &Outage) -> bool {
+        outage.ended.is_none() && self.history.since(&outage.service).is_some()
+    }
+
+    fn worst(&self, is_wanted: impl Fn(&Outage) -> bool, most: usize) -> (Vec<Event>, usize) {
+        let all = self.entries.iter().filter(|entry| entry.0.iter().any(|it| is_wanted(it)));
+        let mut all: Vec<_> = all.collect();
         all.sort_by_cached_key(|entry| {
-            let (condition, leading) = entry.leading();
+            let (condition, leading) = leading(&self.concerned(entry));
             (condition, Reverse((leading.len(), entry.0[0].began)))
         });
         let more = all.len().saturating_sub(most);
         (all.into_iter().take(most).map(|entry| self.event(entry)).collect(), more)
+    }
+
+    /// Those of an entry that go on, or all once none does.
+    fn concerned<'o>(&self, entry: &Entry<'o>) -> Vec<&'o Outage> {
+        let rank = |it: &Outage| (it.ended.is_none(), self.is_current(it));
+        let highest = entry.0.iter().map(|it| rank(it)).max();
+        entry.0.iter().copied().filter(|it| Some(rank(it)) == highest).collect()
     }
 
     pub(super) fn ended(&self) -> impl Iterator<Item = &Entry<'a>> {
@@ -84,10 +116,14 @@ impl<'a> Outages<'a> {
     }
 
     pub(super) fn event(&self, entry: &Entry<'_>) -> Event {
-        let (Entry(all), ended, (condition, leading)) = (entry, entry.ended(), entry.leading());
-        let services = distinct(all.iter().map(|it| &it.service));
+        let (Entry(all), ended, concerned) = (entry, entry.ended(), self.concerned(entry));
+        let (condition, leading) = leading(&concerned);
+        // A service may have been degraded for weeks before it went down.
+        let since = leading.iter().filter(|it| it.ended.is_none()).map(|it| it.changed).min();
+        let services = distinct(concerned.iter().map(|it| &it.service));
         let services: Vec<_> = services.into_iter().cloned().collect();
-        let names = distinct(leading.iter().map(|it| it.service.as_str()));
+        let mut names = distinct(leading.iter().map(|it| it.service.as_str()));
+        names.sort_by_key(|name| self.positions.get(name));
         let names: Vec<_> = names.into_iter().map(|it| self.config.display_name(it)).collect();
         let title = match (&all[..], ended) {
             ([only], _) => self.sentence(only),
@@ -100,12 +136,6 @@ impl<'a> Outages<'a> {
                 format!("{subject} {condition} for {bound}{longest}")
             }
         };
-        let mut parts = Vec::new();
-        if all.len() > 1 {
-            parts.extend(all.iter().take(MAX_PARTS).map(|it| self.sentence(it)));
-            let more = all.len() - parts.len();
-            parts.extend((more > 0).then(|| format!("and {} more", format::number(more))));
-        }
         let is_named = services.iter().all(|it| title.contains(self.config.display_name(it)));
         Event {
             key: format!("outage {} {}", all[0].service, all[0].began),
@@ -114,13 +144,21 @@ impl<'a> Outages<'a> {
             title,
             affects: if is_named { String::new() } else { display_names(self.config, &services) },
             services,
-            start: Time::new(all[0].began),
+            start: Time::new(since.unwrap_or(all[0].began)),
             end: ended.map(Time::new),
             changed: all.iter().map(|it| it.changed).max().unwrap_or_default(),
             updates: Vec::new(),
-            parts,
+            parts: self.parts(all),
             details: self.details(self.root(&leading).unwrap_or(all[0])),
         }
+    }
+
+    /// A sentence for each, if there are several.
+    fn parts(&self, all: &[&Outage]) -> Vec<String> {
+        let first =
+            all.iter().take(MAX_PARTS).filter(|_| all.len() > 1).map(|it| self.sentence(it));
+        let more = all.len().saturating_sub(MAX_PARTS);
+        first.chain((more > 0).then(|| format!("and {} more", format::number(more)))).collect()
     }
 
     /// Such as `Shop is down`, or `Shop was down for 7m and degraded for 2m`.
@@ -179,6 +217,15 @@ impl<'a> Outages<'a> {
         }
         all
     }
+}
+
+/// Those that a title is about: the ones that are or were down, if there are any.
+fn leading<'o>(all: &[&'o Outage]) -> (Condition, Vec<&'o Outage>) {
+    let is_down = |it: &&Outage| {
+        if it.ended.is_some() { it.down > 0 } else { it.condition == Condition::Down }
+    };
+    let (down, degraded): (Vec<_>, Vec<_>) = all.iter().copied().partition(is_down);
+    if down.is_empty() { (Condition::Degraded, degraded) } else { (Condition::Down, down) }
 }
 
 fn span(time: Millis) -> String {

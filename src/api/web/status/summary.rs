@@ -107,7 +107,7 @@ struct Update {
 pub(super) fn render(view: &DaemonView, contents: &Contents) -> ApiResult<Document> {
     let (present, config) = (&*contents.page, &*contents.page.config);
     let events = Events::new(view, contents, clock::now());
-    let (mut current, _) = events.outages.open(MAX_OPEN);
+    let (mut current, _) = events.outages.current(MAX_OPEN);
     current.extend(events.announced());
     let changes = present.services.iter().filter_map(|it| present.history.since(it.name.as_str()));
     let changes = changes.chain(current.iter().map(|event| event.changed));
@@ -128,7 +128,7 @@ pub(super) fn render(view: &DaemonView, contents: &Contents) -> ApiResult<Docume
     };
     let summary = Summary {
         page: &page,
-        status: Status::new(present, &events),
+        status: Status::new(present, &events, &current),
         components: groups.iter().chain(&services).collect(),
         incidents: incidents(false),
         scheduled_maintenances: incidents(true),
@@ -217,8 +217,15 @@ impl<'a> Component<'a> {
 }
 
 impl Status {
-    fn new(present: &status_page::Page, events: &Events<'_>) -> Self {
-        let Some(headline) = events.headline() else {
+    fn new(present: &status_page::Page, events: &Events<'_>, current: &[Event]) -> Self {
+        let headline = events.headline();
+        // Operators write of what no probe finds.
+        if headline.as_ref().is_none_or(|it| it.condition > Condition::Degraded)
+            && let Some(message) = current.iter().find(|it| it.kind == Kind::Incident)
+        {
+            return Self { indicator: "minor", description: message.title.clone() };
+        }
+        let Some(headline) = headline else {
             return Self {
                 indicator: "none",
                 description: "There are no services to show yet".to_owned(),
