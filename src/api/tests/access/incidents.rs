@@ -25,7 +25,7 @@ async fn an_incident_shows_only_the_services_that_the_caller_may_read() {
     }
     for uri in ["/ui/", "/ui/incidents", "/ui/service?name=web", &page] {
         let part = guarded.get("web", uri).await.body;
-        assert!(part.contains(">web is down<") && !part.contains("vault"), "{uri}: {part}");
+        assert!(part.contains("of web fails") && !part.contains("vault"), "{uri}: {part}");
         let whole = guarded.get("admin", uri).await.body;
         assert!(whole.contains("vault is down, and with it web"), "{uri}");
     }
