@@ -1,6 +1,6 @@
 //! The overview: the open incidents, what else is wrong, then all services.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use askama::Template;
 use axum::response::Response;
@@ -35,6 +35,9 @@ use crate::{
 /// How many incidents, and how many instances, are listed above the services.
 const MAX_INCIDENTS: usize = 10;
 const MAX_INSTANCES: usize = 10;
+
+/// With less time left, a service's row shows its certificate.
+const FEW_DAYS: Duration = Duration::from_secs(14 * 86_400);
 
 /// How many tags and namespaces the search form suggests.
 const MAX_SUGGESTIONS: usize = 200;
@@ -90,7 +93,7 @@ impl ServiceRow {
             for check in found.checks() {
                 let Some(at) = check.slot.read_numbers().certificate_expiry else { continue };
                 if expiring.as_ref().is_none_or(|(first, _)| at < *first)
-                    && Expiry::is_soon(at, check, now)
+                    && at < now.after(FEW_DAYS)
                 {
                     expiring = Some((at, Expiry::new(at, check, now)));
                 }

@@ -104,14 +104,10 @@ impl Expiry {
         if at <= now {
             return Self { utc, text: format!("expired {distance} ago"), tone: "bad" };
         }
-        let tone = if Self::is_soon(at, check, now) { "warn" } else { "none" };
+        let soon =
+            Validity::overdue_within_of(check.slot.lifetimes().own().unwrap_or(Duration::MAX));
+        let tone = if at.since(now) < soon { "warn" } else { "none" };
         Self { utc, text: format!("expires in {distance}"), tone }
-    }
-
-    /// Whether its renewal is overdue.
-    pub(super) fn is_soon(at: Timestamp, check: &Check, now: Timestamp) -> bool {
-        let lifetime = check.slot.lifetimes().own().unwrap_or(Duration::MAX);
-        at <= now || at.since(now) < Validity::overdue_within_of(lifetime)
     }
 }
 
