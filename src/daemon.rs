@@ -240,7 +240,7 @@ impl Daemon {
         tasks.spawn("http", serve(http, router::router));
         let open = metrics.map(|socket| tls.on(Port::Metrics, socket));
         tasks.spawn_some("metrics", open.map(|it| serve(it, router::monitoring_router)));
-        let open = for_jobs.map(|socket| tls.on(Port::Http, socket));
+        let open = for_jobs.map(|socket| tls.for_jobs(socket));
         tasks.spawn_some("reports", open.map(|it| serve(it, router::heartbeat_router)));
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));

@@ -55,6 +55,8 @@ pub struct Thresholds {
     /// Whether the check's objective is the user's, and so a threshold for a page too. It is kept here because
     /// the released `Definition` cannot gain a field.
     has_objective: bool,
+    /// Whether the results are those of a scheduled job. It is kept here for the same reason.
+    is_of_job: bool,
 }
 
 /// Whose rules apply where rollcall's differ from Consul's.
@@ -91,6 +93,7 @@ impl Thresholds {
             failures_before_critical: critical,
             counting: Counting::Strict,
             has_objective: false,
+            is_of_job: false,
         })
     }
 
@@ -115,6 +118,15 @@ impl Thresholds {
 
     pub(crate) const fn has_objective(&self) -> bool {
         self.has_objective
+    }
+
+    #[must_use]
+    pub(crate) const fn of_job(self) -> Self {
+        Self { is_of_job: true, ..self }
+    }
+
+    pub(crate) const fn is_of_job(&self) -> bool {
+        self.is_of_job
     }
 
     /// Number of successes in a row before the status is passing.

@@ -255,10 +255,11 @@ impl Monitor {
     }
 }
 
-/// Whether a verdict stays when maintenance is switched. Only a heartbeat outlasts its end: its time to
-/// live says how long it is valid.
+/// Whether a verdict stays when maintenance is switched. Only that of a job outlasts its end, and a
+/// heartbeat, whose time to live says how long it is valid.
 fn keeps_verdict(check: &Check, verdict: Verdict, to: Maintenance) -> bool {
     to == Maintenance::On
+        || check.definition.is_job()
         || (check.target.probe_type() == ProbeType::Ttl && verdict == Verdict::Passing)
 }
 

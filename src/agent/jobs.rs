@@ -1,8 +1,8 @@
 //! Takes the reports of scheduled jobs, and notices the runs that are not reported.
 //!
-//! Each job has a TTL check. For a job with a time to live that is all. One with a cron schedule has a
-//! time to live that never ends; here its awaited run is compared with the wall clock every second,
-//! and stored, so that neither a reload nor a restart forgets a run or expects one twice.
+//! Each job has a TTL check, whose verdict outlasts maintenance. One with a cron schedule has a time to
+//! live that never ends; here its awaited run is compared with the wall clock every second, and stored,
+//! so that neither a reload nor a restart forgets a run or expects one twice.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -14,19 +14,25 @@ use tokio::{
 use tracing::warn;
 
 use self::awaited::Awaited;
-pub(crate) use self::cron::{Cron, Timetable};
+pub(crate) use self::{
+    cron::{Cron, Dialect},
+    report::{Outcome, Report, Timing},
+    timetable::Timetable,
+};
 use super::{Agent, refused::Refused};
 use crate::{
-    model::clock::{self, Timestamp},
-    monitor::checks::Definition,
-    store::{
-        Key, Tables, Tx, WriteError,
-        row::{Health, Note},
+    model::{
+        clock::{self, Timestamp},
+        duration::Period,
     },
+    monitor::checks::Definition,
+    store::{Key, Tables, Tx, WriteError, row::Note},
 };
 
 mod awaited;
 mod cron;
+mod report;
+mod timetable;
 
 /// The id of a job's check within its instance.
 pub(crate) const CHECK: &str = "heartbeat";
@@ -37,13 +43,16 @@ pub(crate) const ENDLESS: Duration = Definition::ENDLESS;
 /// The prefix of notes with the awaited run of a job.
 const AWAITED: &str = "job/";
 
+/// The prefix of notes with the [`Timing`] of a job.
+const TIMING: &str = "job-timing/";
+
 /// The note that says when the daemon was last running.
 const RUNNING: &str = "jobs-watched";
 
 /// The time between rounds.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// How often [`RUNNING`] is stored.
+/// How often [`RUNNING`] is stored, besides whenever an awaited run begins.
 const STORE_EVERY: Duration = Duration::from_secs(60);
 
 /// With a longer time between two rounds, the daemon was suspended or the clock was set.
@@ -56,8 +65,16 @@ pub(crate) struct Job {
     pub(crate) name: ArcStr,
     /// The SHA-256 hash of its token, in hexadecimal digits.
     pub(crate) digest: String,
-    /// `None` if it has a time to live.
-    pub(crate) timetable: Option<Timetable>,
+    pub(crate) due: Due,
+}
+
+/// When a job has to report.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Due {
+    /// So long after its last report.
+    Within(Duration),
+    /// After each of its runs.
+    After(Timetable),
 }
 
 /// A job with its state.
@@ -75,6 +92,35 @@ type Table = Arc<HashMap<ArcStr, Arc<Watched>>>;
 pub(crate) struct Jobs {
     agent: Arc<Agent>,
     table: watch::Sender<Table>,
+    /// For how long the daemon was away before it started.
+    absence: Duration,
+}
+
+impl Job {
+    /// The definition of its check.
+    pub(crate) fn definition(&self) -> Definition {
+        match &self.due {
+            Due::Within(ttl) => {
+                let name = format!("Report within {}", Period::from(*ttl));
+                Definition::of_job(CHECK, name.into(), *ttl, [*ttl; 2])
+            }
+            Due::After(runs) => {
+                let name = format!("Runs at {runs}");
+                Definition::of_job(CHECK, name.into(), ENDLESS, [runs.interval(), runs.grace])
+            }
+        }
+    }
+
+    const fn timetable(&self) -> Option<&Timetable> {
+        match &self.due {
+            Due::After(timetable) => Some(timetable),
+            Due::Within(_) => None,
+        }
+    }
+
+    fn check_id(&self) -> String {
+        format!("{}:{CHECK}", self.name)
+    }
 }
 
 impl Jobs {
@@ -84,11 +130,15 @@ impl Jobs {
         let stopped = tables.note(RUNNING).and_then(|note| note.text.parse().ok());
         let stopped = stopped.map_or(now, Timestamp::from_millis);
         let table = table(jobs, |job, timetable| {
-            let mut awaited = Awaited::decode(timetable, note(&tables, &job.name)?)?;
+            let mut awaited = Awaited::decode(timetable, note(&tables, AWAITED, &job.name)?)?;
             awaited.resume(timetable, stopped, now);
             Some(Arc::new(Mutex::new(awaited)))
         });
-        Self { agent: Arc::clone(agent), table: watch::Sender::new(table) }
+        Self {
+            agent: Arc::clone(agent),
+            table: watch::Sender::new(table),
+            absence: now.since(stopped),
+        }
     }
 
     /// Replaces the jobs. One whose schedule has changed is awaited from its next run on.
@@ -96,7 +146,7 @@ impl Jobs {
         let before = self.table();
         self.table.send_replace(table(jobs, |job, timetable| {
             let known = before.get(&job.name)?;
-            let is_same = known.job.timetable.as_ref()?.has_runs_of(timetable);
+            let is_same = known.job.timetable()?.has_runs_of(timetable);
             known.awaited.clone().filter(|_| is_same)
         }));
     }
@@ -116,41 +166,70 @@ impl Jobs {
 
     /// The schedule of a job, if it has one.
     pub(crate) fn timetable(&self, name: &str) -> Option<Timetable> {
-        self.table().get(name)?.job.timetable.clone()
+        self.table().get(name)?.job.timetable().cloned()
     }
 
     /// By when a job with a schedule has to report next; `None` also while a result is being recorded.
     pub(crate) fn deadline(&self, name: &str) -> Option<Timestamp> {
         let watched = Arc::clone(self.table().get(name)?);
-        let awaited = watched.awaited.as_ref()?.try_lock().ok()?;
-        Some(awaited.deadline(watched.job.timetable.as_ref()?))
+        let (timetable, awaited) = watched.scheduled()?;
+        Some(awaited.try_lock().ok()?.deadline(timetable))
+    }
+
+    pub(crate) fn timing(&self, name: &str) -> Timing {
+        timing(&self.agent.local.store.read(), name)
+    }
+
+    /// The jobs that have reported a beginning, in the order of their names.
+    pub(crate) fn timings(&self) -> Vec<(ArcStr, Timing)> {
+        let (table, tables) = (self.table(), self.agent.local.store.read());
+        let names =
+            tables.notes(TIMING).filter_map(|it| table.get_key_value(&it.name[TIMING.len()..]));
+        names.map(|(name, _)| (name.clone(), timing(&tables, name))).collect()
+    }
+
+    /// Records that a run begins, which changes neither the status nor a deadline. Returns once it is on disk.
+    pub(crate) async fn start(&self, watched: &Watched) -> Result<(), Refused> {
+        let (name, now) = (&watched.job.name, clock::now());
+        let written = self.agent.local.store.write(|tx| {
+            put_timing(tx, name, timing(tx, name).begun(now));
+            Ok(())
+        });
+        written.await.map_err(Refused::Forgettable)
     }
 
     /// Records the result of a run. Returns once it is on disk.
-    pub(crate) async fn report(
-        &self,
-        watched: &Watched,
-        status: Health,
-        output: &str,
-    ) -> Result<(), Refused> {
-        let (heartbeats, id) = (&self.agent.heartbeats, watched.check_id());
-        let (Some(timetable), Some(awaited)) = (&watched.job.timetable, &watched.awaited) else {
-            self.agent.reconciler.configured().await;
-            return heartbeats.record(&id, status, output).await;
-        };
-        let now = clock::now();
+    pub(crate) async fn report(&self, watched: &Watched, report: &Report) -> Result<(), Refused> {
+        let (name, now) = (&watched.job.name, clock::now());
         self.agent.reconciler.configured().await;
-        let mut awaited = awaited.lock().await;
-        // Even if the disk is full, the run has been reported.
-        awaited.reported(timetable, now);
-        heartbeats.record(&id, status, output).await?;
-        let text = awaited.encode(timetable);
-        self.store(&watched.job.name, text).await.map_err(Refused::Forgettable)
+        let mut scheduled = None;
+        if let Some((timetable, awaited)) = watched.scheduled() {
+            let mut awaited = awaited.lock().await;
+            // Even if the disk is full, the run has been reported.
+            awaited.reported(timetable, now);
+            scheduled = Some((timetable, awaited));
+        }
+        let before = self.timing(name);
+        let (after, took) = before.ended(now);
+        let (id, output) = (watched.job.check_id(), report.output(took));
+        self.agent.heartbeats.record(&id, report.status(), &output).await?;
+        let written = self.agent.local.store.write(|tx| {
+            if let Some((timetable, awaited)) = &scheduled {
+                put(tx, format!("{AWAITED}{name}"), awaited.encode(timetable));
+            }
+            // The next run may have begun meanwhile.
+            if after != before && timing(tx, name) == before {
+                put_timing(tx, name, after);
+            }
+            Ok(())
+        });
+        written.await.map_err(Refused::Forgettable)
     }
 
-    /// Watches the jobs that have a schedule. Never returns.
+    /// Watches the jobs. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         self.agent.reconciler.configured().await;
+        self.excuse(self.absence).await;
         let mut changes = self.table.subscribe();
         let (mut last, mut stored) = (clock::now(), None::<Timestamp>);
         loop {
@@ -159,17 +238,23 @@ impl Jobs {
             }
             let (table, now) = (Arc::clone(&changes.borrow_and_update()), clock::now());
             let interrupted = Some(last).filter(|last| apart(*last, now) > INTERRUPTION);
-            for watched in table.values() {
-                self.look(watched, interrupted, now).await;
+            if let Some(since) = interrupted {
+                self.excuse(now.since(since)).await;
             }
-            if stored.is_none_or(|stored| apart(stored, now) >= STORE_EVERY) {
+            let mut is_due = stored.is_none_or(|stored| apart(stored, now) >= STORE_EVERY);
+            for watched in table.values() {
+                let run = self.look(watched, interrupted, now).await;
+                // After a kill it must be known that the daemon has seen a part of this run's time.
+                is_due |= stored < run && run <= Some(now);
+            }
+            if is_due {
                 stored = Some(now);
                 if let Err(error) = self.store_all(&table, now).await {
                     let error = &error as &dyn std::error::Error;
                     warn!(error, "Cannot store the awaited runs of jobs");
                 }
             }
-            if table.values().all(|watched| watched.awaited.is_none()) {
+            if table.is_empty() {
                 // The sender is our own.
                 drop(changes.changed().await);
                 stored = None;
@@ -179,51 +264,57 @@ impl Jobs {
         }
     }
 
-    /// Fails a job whose run is overdue.
-    async fn look(&self, watched: &Watched, interrupted: Option<Timestamp>, now: Timestamp) {
-        let (Some(timetable), Some(awaited)) = (&watched.job.timetable, &watched.awaited) else {
-            return;
-        };
+    /// Gives their whole time to live again to the jobs for which an absence was at least as long.
+    async fn excuse(&self, absence: Duration) {
+        let table = self.table();
+        let all = table.values().map(|watched| &watched.job);
+        let excused = all.filter(|job| matches!(job.due, Due::Within(ttl) if ttl <= absence));
+        self.agent.heartbeats.renew(&excused.map(Job::check_id).collect::<Vec<_>>()).await;
+    }
+
+    /// Fails a job whose run is overdue. Returns the run that is awaited then, if it has a schedule.
+    async fn look(
+        &self,
+        watched: &Watched,
+        interrupted: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let (name, (timetable, awaited)) = (&watched.job.name, watched.scheduled()?);
         let mut awaited = awaited.lock().await;
         if let Some(since) = interrupted {
             awaited.resume(timetable, since, now);
         }
-        let Some(run) = awaited.overdue(timetable, now) else { return };
-        let output = timetable.missing(run);
-        // Its check may not exist yet; the next round tries again.
-        let missed = self.agent.heartbeats.miss(&watched.check_id(), &output).await;
-        if !matches!(missed, Err(Refused::UnknownCheck(_) | Refused::NoTtl(_))) {
-            awaited.missed(timetable, now);
-            // If this fails, `store_all` does it, and warns.
-            drop(self.store(&watched.job.name, awaited.encode(timetable)).await);
+        if awaited.is_overdue(timetable, now) {
+            let output = awaited.missing(timetable, self.timing(name).started());
+            // Its check may not exist yet; the next round tries again.
+            let missed = self.agent.heartbeats.miss(&watched.job.check_id(), &output).await;
+            if !matches!(missed, Err(Refused::UnknownCheck(_) | Refused::NoTtl(_))) {
+                awaited.missed(timetable, now);
+                let written = self.agent.local.store.write(|tx| {
+                    put(tx, format!("{AWAITED}{name}"), awaited.encode(timetable));
+                    Ok::<_, WriteError>(())
+                });
+                // If this fails, `store_all` does it, and warns.
+                drop(written.await);
+            }
         }
-    }
-
-    async fn store(&self, name: &str, text: String) -> Result<(), WriteError> {
-        let written = self.agent.local.store.write(|tx| {
-            put(tx, format!("{AWAITED}{name}"), text);
-            Ok(())
-        });
-        written.await
+        Some(awaited.run)
     }
 
     /// Makes the notes match the jobs, and stores that they were watched until now.
     async fn store_all(&self, table: &Table, now: Timestamp) -> Result<(), WriteError> {
         let written = self.agent.local.store.write(|tx| {
-            let is_scheduled = |name: &str| table.get(name).is_some_and(|it| it.awaited.is_some());
-            let names = tx.notes(AWAITED).map(|note| note.name.clone());
-            let gone: Vec<_> = names.filter(|it| !is_scheduled(&it[AWAITED.len()..])).collect();
-            for name in gone {
-                tx.delete(Key::Note(name));
-            }
+            retain(tx, AWAITED, |name| table.get(name).is_some_and(|it| it.awaited.is_some()));
+            retain(tx, TIMING, |name| table.contains_key(name));
             for (name, watched) in table.iter() {
                 // Whoever holds the lock stores the note.
-                let awaited = watched.awaited.as_ref().and_then(|it| it.try_lock().ok());
-                if let (Some(timetable), Some(awaited)) = (&watched.job.timetable, awaited) {
+                if let Some((timetable, awaited)) = watched.scheduled()
+                    && let Ok(awaited) = awaited.try_lock()
+                {
                     put(tx, format!("{AWAITED}{name}"), awaited.encode(timetable));
                 }
             }
-            if tx.notes(AWAITED).next().is_some() {
+            if !table.is_empty() {
                 put(tx, RUNNING.to_owned(), now.millis().to_string());
             }
             Ok(())
@@ -233,8 +324,8 @@ impl Jobs {
 }
 
 impl Watched {
-    fn check_id(&self) -> String {
-        format!("{}:{CHECK}", self.job.name)
+    fn scheduled(&self) -> Option<(&Timetable, &Mutex<Awaited>)> {
+        self.job.timetable().zip(self.awaited.as_deref())
     }
 }
 
@@ -242,7 +333,7 @@ impl Watched {
 fn table(jobs: &[Job], known: impl Fn(&Job, &Timetable) -> Option<Arc<Mutex<Awaited>>>) -> Table {
     let now = clock::now();
     let watched = |job: &Job| {
-        let awaited = job.timetable.as_ref().map(|timetable| {
+        let awaited = job.timetable().map(|timetable| {
             let new = || Arc::new(Mutex::new(Awaited::new(timetable, now)));
             known(job, timetable).unwrap_or_else(new)
         });
@@ -251,13 +342,30 @@ fn table(jobs: &[Job], known: impl Fn(&Job, &Timetable) -> Option<Arc<Mutex<Awai
     Arc::new(jobs.iter().map(watched).collect())
 }
 
-fn note<'a>(tables: &'a Tables, job: &str) -> Option<&'a str> {
-    tables.note(&format!("{AWAITED}{job}")).map(|note| note.text.as_str())
+fn note<'a>(tables: &'a Tables, prefix: &str, job: &str) -> Option<&'a str> {
+    tables.note(&format!("{prefix}{job}")).map(|note| note.text.as_str())
+}
+
+fn timing(tables: &Tables, job: &str) -> Timing {
+    note(tables, TIMING, job).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+fn put_timing(tx: &mut Tx<'_>, job: &str, timing: Timing) {
+    put(tx, format!("{TIMING}{job}"), serde_json::to_string(&timing).expect("it has only numbers"));
 }
 
 fn put(tx: &mut Tx<'_>, name: String, text: String) {
     if tx.note(&name).is_none_or(|note| note.text.as_str() != text) {
         tx.put(Note { name: name.into(), text: text.into(), ..Note::default() });
+    }
+}
+
+/// Deletes the notes with a prefix, except for those of some jobs.
+fn retain(tx: &mut Tx<'_>, prefix: &str, is_kept: impl Fn(&str) -> bool) {
+    let names = tx.notes(prefix).map(|note| note.name.clone());
+    let gone: Vec<_> = names.filter(|it| !is_kept(&it[prefix.len()..])).collect();
+    for name in gone {
+        tx.delete(Key::Note(name));
     }
 }
 

@@ -23,7 +23,7 @@ use tokio_util::{
 use tracing::warn;
 
 use crate::{
-    judge::{Machine, Verdict},
+    judge::{Machine, Verdict, incident::why::MAY_BE_LOST},
     model::{CheckKey, Observation, Outcome, Reason, Turn, clock},
     monitor::{
         Monitor,
@@ -40,7 +40,7 @@ pub use super::output::MAX_OUTPUT;
 use super::{
     Agent,
     alias::{AliasResolver, Aliases},
-    output,
+    output, ttl_clock,
 };
 
 mod heartbeats;
@@ -98,6 +98,8 @@ struct Entry {
     machine: Machine,
     /// The end of its time to live, if it is running; for an alias, when to look again.
     alarm: Option<Alarm>,
+    /// Whether the daemon has been away or stalled since the last heartbeat.
+    was_away: bool,
 }
 
 impl Entry {
@@ -237,7 +239,8 @@ impl Engine {
         let pushed = check.definition.probe.pushed();
         let same =
             existing.as_ref().filter(|existing| existing.check.definition.probe.pushed() == pushed);
-        let silence = same.map(Entry::silence);
+        let (silence, was_away) =
+            (same.map(Entry::silence), existing.as_ref().map(|it| it.was_away));
         let machine = match (start, existing) {
             (Start::Afresh(machine), _) => machine,
             (Start::InPlace, Some(existing)) => {
@@ -248,7 +251,9 @@ impl Engine {
         };
         check.slot.judged(&machine);
         let key = check.key();
-        let entry = Entry { check: Arc::clone(check), machine, alarm: None };
+        // A check that comes with a verdict has it from before a restart.
+        let was_away = was_away.unwrap_or(machine.verdict() != Verdict::Unknown);
+        let entry = Entry { check: Arc::clone(check), machine, alarm: None, was_away };
         self.entries.insert(key.clone(), entry);
         match pushed {
             Some(Passive::Ttl(ttl)) => {
@@ -279,6 +284,7 @@ impl Engine {
             return;
         }
         if let Some((status, output)) = result {
+            entry.was_away = false;
             if is_missed {
                 miss(&self.agent, &self.monitor, entry, output);
             } else {
@@ -304,7 +310,7 @@ impl Engine {
         } else if now < alarm.at {
             self.arm(key, alarm.at);
         } else if now - alarm.at > HELD_UP {
-            warn!("The daemon was stalled; all TTL checks get their full time again");
+            warn!("The daemon was stalled; TTL checks get more time");
             self.arm(key, now);
             self.forgive();
         } else {
@@ -312,27 +318,33 @@ impl Engine {
         }
     }
 
-    /// Restarts the time to live of all running checks after heartbeats may have been missed.
+    /// Restarts the time to live of all running checks after heartbeats may have been missed. A job only
+    /// gets time to repeat its report, or else stalls could hide for ever that it does not run.
     fn forgive(&mut self) {
-        let now = Instant::now();
-        let running = self.entries.iter().filter(|(_, entry)| entry.alarm.is_some());
-        let until =
-            running.filter_map(|(key, entry)| match entry.check.definition.probe.pushed() {
-                Some(Passive::Ttl(ttl)) => Some((key.clone(), now + ttl)),
-                Some(Passive::Alias(_)) | None => None,
-            });
-        for (key, at) in until.collect::<Vec<_>>() {
+        let (now, mut until) = (Instant::now(), Vec::new());
+        for (key, entry) in &mut self.entries {
+            let definition = &entry.check.definition;
+            if let (Some(alarm), Some(Passive::Ttl(ttl))) = (entry.alarm, definition.probe.pushed())
+            {
+                let left = if definition.is_job() { ttl.min(ttl_clock::SHORT) } else { ttl };
+                entry.was_away = true;
+                until.push((key.clone(), alarm.at.max(now + left)));
+            }
+        }
+        for (key, at) in until {
             self.arm(&key, at);
         }
     }
 
     fn expire(&mut self, key: &CheckKey) {
         let Some(entry) = self.entries.get_mut(key) else { return };
-        let last = entry.check.slot.read().detail.filter(|last| !last.is_empty());
-        let output = match last {
-            Some(last) => format!("TTL expired (last output before timeout follows): {last}"),
-            None => "TTL expired".to_owned(),
-        };
+        let mut output = "TTL expired".to_owned();
+        if entry.was_away && entry.check.definition.is_job() {
+            output.extend(["; ", MAY_BE_LOST]);
+        }
+        if let Some(last) = entry.check.slot.read().detail.filter(|last| !last.is_empty()) {
+            output.extend([" (last output before timeout follows): ", &*last]);
+        }
         miss(&self.agent, &self.monitor, entry, output.into());
     }
 

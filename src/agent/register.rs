@@ -14,17 +14,20 @@ use arcstr::ArcStr;
 
 pub use super::refused::Refused;
 use super::{
-    Agent,
+    Agent, jobs,
     reconcile::assigned,
     rows::{self, Given},
     sidecar, validate,
 };
 use crate::{
     definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
-    model::{CheckId, InstanceId},
+    model::{CheckId, CheckKey, InstanceId},
     monitor::checks::discovered,
     probe::Passive,
-    store::{Tables, Tx, row::Service},
+    store::{
+        Tables, Tx,
+        row::{Check, Service},
+    },
 };
 
 /// How to handle a registration.
@@ -120,6 +123,7 @@ impl Agent {
         Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
+        self.spare_job(&row.id)?;
         let existing = tx.instance(&self.local.node, &row.id).cloned();
         let node = tx.node(&self.local.node).cloned().unwrap_or_default();
         let is_other = |existing: &&Service| !rows::same_owner(&node, existing, &row);
@@ -207,6 +211,7 @@ impl Agent {
                 {
                     return Err(Refused::UnknownService(id.to_owned()));
                 }
+                self.spare_job(id)?;
                 let sidecar = sidecar::of(tx, &self.local.node, id);
                 self.reconciler.drop_instance(tx, id);
                 if let Some(sidecar) = &sidecar {
@@ -238,6 +243,7 @@ impl Agent {
                 let existing =
                     tx.check(&self.local.node, id).filter(|existing| existing.origin.is_local());
                 let existing = existing.ok_or_else(|| Refused::UnknownCheck(id.to_owned()))?;
+                self.spare_job_check(&existing)?;
                 self.reconciler.drops_check(tx, &existing);
                 self.reconciler.drop_check(tx, id);
                 Ok::<_, Refused>(existing)
@@ -245,6 +251,26 @@ impl Agent {
             .await?;
         self.reconciler.unschedule_check(&removed).await;
         Ok(())
+    }
+
+    /// Refuses to replace or to remove the instance of a job, whose failures would go untold from then on.
+    fn spare_job(&self, id: &str) -> Result<(), Refused> {
+        let key = id.parse().ok().zip(jobs::CHECK.parse().ok());
+        let check = key.and_then(|(instance, check)| {
+            self.local.check_table.check(&CheckKey { instance, check })
+        });
+        if check.is_some_and(|check| check.definition.is_job()) {
+            return Err(Refused::Invalid(format!(
+                "{id:?} is a scheduled job, which would no longer be watched. Remove it from \
+                 `heartbeats` in the configuration, or put it into maintenance."
+            )));
+        }
+        Ok(())
+    }
+
+    /// The same for its check. Others that have been added to its instance may go.
+    fn spare_job_check(&self, row: &Check) -> Result<(), Refused> {
+        if *row.run == *jobs::CHECK { self.spare_job(&row.service) } else { Ok(()) }
     }
 
     /// Writes a check's row, keeping the status of an existing one with the same id. If that one
@@ -258,6 +284,7 @@ impl Agent {
         unique: impl FnOnce(&Tables, ArcStr) -> ArcStr,
     ) -> Result<Option<ArcStr>, Refused> {
         let existing = tx.check(&self.local.node, &given.naming.id);
+        existing.as_ref().map_or(Ok(()), |row| self.spare_job_check(row))?;
         let assigned = assigned(given.definition, given.naming, self.admission.context())?;
         validate::destination(&assigned, self.admission.egress.get())?;
         let run = match existing.as_ref().filter(|existing| *existing.service == *service) {

@@ -26,7 +26,7 @@ const UPTIME: &str = "uptime";
 
 /// The longest time to live for which heartbeats are not stored, and the least that is left of longer
 /// ones after a restart.
-const SHORT: Duration = Duration::from_secs(300);
+pub(super) const SHORT: Duration = Duration::from_secs(300);
 
 /// A heartbeat is stored as if it had arrived this much later. Those that follow until then need
 /// not be stored.

@@ -12,16 +12,20 @@
 
 use std::{sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
+
 mod answer;
 mod class;
 mod failures;
 mod hub;
+mod jobs;
 mod registry;
 mod target;
 
 use self::{class::Row, failures::Failures, target::Targets};
 use super::view::DaemonView;
 use crate::{
+    agent::jobs::Timing,
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
@@ -115,6 +119,7 @@ pub struct Scrape {
     failures: Failures,
     hub: Option<hub::Series>,
     services: Arc<Sampled>,
+    jobs: Vec<(ArcStr, Timing)>,
     info_labels: Vec<(String, String)>,
     per_target: PerTarget,
     store: Arc<Store>,
@@ -171,6 +176,7 @@ impl Scrape {
             failures: Failures::default(),
             hub,
             services: Arc::default(),
+            jobs: Vec::new(),
             info_labels: info_labels(&config.metadata_labels),
             per_target: config.per_target,
             store,
@@ -181,7 +187,7 @@ impl Scrape {
         }
     }
 
-    /// The same scrape with the counts of services, the open incidents and the failing targets.
+    /// The same scrape with the counts of services, the open incidents, the failing targets and the times of jobs.
     fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
         let failures = Failures::new(
@@ -190,7 +196,7 @@ impl Scrape {
             view.reload.links.load_full(),
             self.hub.is_some(),
         );
-        Self { failures, services: view.services.sampled(), ..self }
+        Self { failures, services: view.services.sampled(), jobs: view.jobs.timings(), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -293,6 +299,7 @@ impl Scrape {
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
         self.failures.write_services(writer);
+        jobs::write(writer, &self.jobs);
         if let Some(hub) = &self.hub {
             hub.write(writer);
         }

@@ -55,7 +55,7 @@ const MAX_BODY: u64 = 64 << 10;
 /// Maximum length of an identifier, in bytes.
 const MAX_NAME: usize = 255;
 
-const KEY: HeaderName = HeaderName::from_static("idempotency-key");
+pub(super) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 

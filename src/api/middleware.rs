@@ -24,7 +24,7 @@ use super::{
     drain::Rest,
     error::{ApiError, ApiResult},
     heartbeat,
-    idempotency::idempotent,
+    idempotency::{self, idempotent},
     native,
     overload::Permit,
     public,
@@ -67,8 +67,6 @@ fn max_body(handler: &str) -> usize {
         | "/v1/agent/check/update/{id}"
         | "/v1/agent/service/register"
         | "/v1/catalog/register"
-        | heartbeat::SUCCESS
-        | heartbeat::RESULT
         | native::REGISTER => MAX_VALUE,
         _ => MAX_BODY,
     }
@@ -106,6 +104,10 @@ async fn guard(app: Arc<App>, mut request: Request, route: Route) -> Response {
     // A length that is known is checked before anything is read.
     if !request.headers().contains_key(header::CONTENT_LENGTH) {
         DefaultBodyLimit::max(max_body(&handler)).apply(&mut request);
+    }
+    if heartbeat::has_route(&handler) {
+        // It would have the whole log read for its hash. A report may be repeated anyway.
+        request.headers_mut().remove(idempotency::KEY);
     }
     let rest = has_body.then(|| Rest::of(&mut request));
     let method = method_label(request.method());
@@ -150,7 +152,7 @@ fn admit(app: &App, handler: &str, request: &Request) -> ApiResult<Permit> {
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     let most = max_body(handler);
-    if length.is_some_and(|length| length > most as u64) {
+    if length.is_some_and(|length| length > most as u64) && !heartbeat::has_route(handler) {
         let text = format!("the body is larger than {most} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }

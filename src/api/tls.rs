@@ -122,6 +122,7 @@ impl Certificates {
         self.config.covers(port).then(|| Acceptor {
             files: Arc::clone(&self.files),
             port,
+            is_anonymous: false,
             failures: self.metrics.handshake_failures.clone(),
         })
     }
@@ -147,10 +148,16 @@ impl Certificates {
 pub(crate) struct Acceptor {
     files: Arc<Watched<Loaded>>,
     port: Port,
+    is_anonymous: bool,
     failures: IntCounter,
 }
 
 impl Acceptor {
+    /// The same for HTTP clients that are not asked for a certificate.
+    pub(crate) fn anonymous(self) -> Self {
+        Self { is_anonymous: true, ..self }
+    }
+
     /// Whether a connection that begins with this byte begins with a handshake (RFC 8446, 5.1).
     pub(super) fn is_handshake(first: u8) -> bool {
         first == u8::from(rustls::ContentType::Handshake)
@@ -187,6 +194,7 @@ impl Acceptor {
     fn config(&self) -> Arc<ServerConfig> {
         let loaded = self.files.get();
         match self.port {
+            _ if self.is_anonymous => Arc::clone(&loaded.anonymous),
             Port::Http | Port::Metrics => Arc::clone(&loaded.http1),
             Port::Grpc => Arc::clone(&loaded.http2),
         }

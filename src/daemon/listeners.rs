@@ -10,7 +10,7 @@ use crate::{
     api::{
         Binding, Listeners,
         serve::Listener,
-        tls::{Certificates, Port},
+        tls::{Acceptor, Certificates, Port},
     },
     runtime::{metrics, tasks::Tasks},
 };
@@ -36,6 +36,12 @@ impl Tls {
 
     pub(super) fn on(&self, port: Port, socket: TcpListener) -> Listener {
         Listener { socket, tls: self.0.as_ref().and_then(|own| own.acceptor(port)) }
+    }
+
+    /// The listener for reports. A job has a token, and no certificate.
+    pub(super) fn for_jobs(&self, socket: TcpListener) -> Listener {
+        let Listener { socket, tls } = self.on(Port::Http, socket);
+        Listener { socket, tls: tls.map(Acceptor::anonymous) }
     }
 }
 

@@ -128,6 +128,24 @@ impl Definition {
         }
     }
 
+    /// The check of a scheduled job.
+    pub(crate) fn of_job(
+        id: &'static str,
+        name: ArcStr,
+        ttl: Duration,
+        shown: [Duration; 2],
+    ) -> Self {
+        // Passing for the registry: nothing is overdue yet, and the first run may be a month away.
+        let plain = Self::of_ttl(id, name, ttl, shown, Verdict::Passing);
+        Self { thresholds: plain.thresholds.of_job(), ..plain }
+    }
+
+    /// Whether it is that of a scheduled job. No probe can confirm or replace what a job has reported, so
+    /// neither maintenance nor a restart casts doubt on its verdict.
+    pub(crate) const fn is_job(&self) -> bool {
+        self.thresholds.is_of_job()
+    }
+
     /// Whether both definitions are equal. Cheap if they are the same allocation.
     fn is_same_as(self: &Arc<Self>, other: &Arc<Self>) -> bool {
         Arc::ptr_eq(self, other) || **self == **other

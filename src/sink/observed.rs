@@ -198,8 +198,8 @@ fn lacks_result(stats: &Stats) -> bool {
 impl Snapshot {
     pub(super) fn condition(&self, check: &Check) -> Condition {
         let (results, is_inherited) = check.slot.read_with_inheritance();
-        // The status of a shared check is the cluster's, and has not waited for this daemon.
-        let is_new = self.is_starting && !check.slot.is_shared();
+        // The status of a shared check is the cluster's, and has not waited for this daemon. Nor has a job's.
+        let is_new = self.is_starting && !check.slot.is_shared() && !check.definition.is_job();
         let is_restored = is_new && results.probes == results.inconclusive;
         let is_unconfirmed =
             is_restored || (is_new && results.last_outcome == Some(Outcome::Success));

@@ -7,6 +7,7 @@
 //! WORLD_SEED=123   cargo test --all-features --lib sink::tests::no_world
 //! ```
 
+mod jobs;
 mod oracle;
 mod play;
 mod reminders;

@@ -1,6 +1,6 @@
 //! Scheduled jobs that report with curl. `src/agent/tests/jobs.rs` tests their timing.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, io::Write as _, net::TcpStream, path::Path, process::Command};
 
 use serde_json::Value;
 
@@ -50,6 +50,15 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
         for (end, options, expected) in [
             ("/fail", &[][..], "critical the job has failed"),
             ("", &[], "passing the job has succeeded"),
+            ("?status=down&msg=no+space&ping=", &[], "critical the job has failed: no space"),
+            ("?status=up&msg=OK&ping=", &[], "passing the job has succeeded: OK"),
+            (
+                "?success=false&error=timeout",
+                &["-X", "POST"],
+                "critical the job has failed: timeout",
+            ),
+            ("?success=true", &["-X", "POST"], "passing the job has succeeded"),
+            ("/fail?status=up", &[], "critical the job has failed"),
             ("/0", &["-d", "12 files\n"], "passing the job has succeeded: 12 files"),
             (
                 "/3",
@@ -60,7 +69,7 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
             assert_eq!(curl(&format!("{url}{end}"), options), (200, "OK\n".to_owned()));
             assert_eq!(said(&daemon, job), expected);
         }
-        assert_eq!(curl(&format!("{url}/start"), &[]).0, 400);
+        assert_eq!(curl(&format!("{url}/end"), &[]).0, 400);
         assert_eq!(curl(&format!("{url}x"), &[]), curl(&url.replacen(job, "other", 1), &[]));
     }
     let failed = "critical the job has failed with exit status 3: disk full";
@@ -74,6 +83,99 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
     assert_eq!(curl(&format!("http://{}/heartbeat/backup/{TOKEN}", daemon.http), &[]).0, 200);
     assert_eq!(said(&daemon, "backup"), "passing the job has succeeded");
     assert!(!(daemon.process.log() + &daemon.get("/metrics").text()).contains(TOKEN));
+}
+
+#[test]
+fn a_report_counts_whatever_becomes_of_its_log() {
+    let folder = temporary_folder().unwrap();
+    let daemon =
+        start(folder.path(), "heartbeats: [{ name: job, ttl: 1h, token_file: backup.token }]");
+    let (url, log) =
+        (format!("http://{}/heartbeat/job/{TOKEN}", daemon.http), folder.path().join("log"));
+    fs::write(&log, "copied one more file\n".repeat(4_000_000)).unwrap();
+    let data = format!("@{}", log.display());
+    for (code, header) in
+        [(1, "Expect:"), (2, "Transfer-Encoding: chunked"), (3, "Idempotency-Key: a")]
+    {
+        let answer = curl(&format!("{url}/{code}"), &["--data-binary", &data, "-H", header]);
+        assert_eq!(answer, (200, "OK\n".to_owned()));
+        let said = said(&daemon, "job");
+        assert!(
+            said.starts_with(&format!(
+                "critical the job has failed with exit status {code}: copied"
+            ))
+        );
+        assert!(said.ends_with('…') && said.len() == "critical ".len() + 4096, "{}", said.len());
+    }
+    let mut stream = TcpStream::connect(daemon.http).unwrap();
+    write!(stream, "POST /heartbeat/job/{TOKEN} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 999999\r\n\r\nfine").unwrap();
+    wait_for("half a log counts", || said(&daemon, "job") == "passing the job has succeeded: fine");
+}
+
+/// The first block of a language in a section of the recipes.
+fn recipe(heading: &str, language: &str) -> String {
+    let recipes = include_str!("../../docs/recipes.md");
+    let (_, section) = recipes.split_once(heading).unwrap();
+    let (_, block) = section.split_once(&format!("```{language}\n")).unwrap();
+    block.split_once("```").unwrap().0.to_owned()
+}
+
+#[test]
+fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
+    let folder = temporary_folder().unwrap();
+    let config = recipe("## [A scheduled job]", "yaml").replace("/etc/rollcall/", "");
+    let daemon = start(folder.path(), &config.replace("sync.token", "backup.token"));
+    let script =
+        recipe("## [A scheduled job]", "sh").replace("127.0.0.1:8500", &daemon.http.to_string());
+    let job = "backup() { until [ -e done ]; do sleep 0.05; done; return 3; }\n";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &(job.to_owned() + &script.replace("backup.sh", "backup"))]);
+    let mut shell =
+        shell.current_dir(folder.path()).env("TOKEN", TOKEN).env("no_proxy", "*").spawn().unwrap();
+    let metric =
+        |name| daemon.metric(&format!("rollcall_job_{name}_seconds{{service_name=\"backup\"}}"));
+    let page = || daemon.get("/ui/instance?id=backup").text().to_owned();
+    wait_for("it has begun", || metric("start_timestamp").is_some());
+    assert!(page().contains("running for"));
+    assert_eq!((said(&daemon, "backup").as_str(), metric("duration")), ("passing", None));
+    fs::write(folder.path().join("done"), "").unwrap();
+    assert!(shell.wait().unwrap().success());
+    assert!(
+        said(&daemon, "backup")
+            .starts_with("critical the job has failed with exit status 3 after ")
+    );
+    assert!(metric("duration") > Some(0.0) && metric("start_timestamp").is_none());
+    assert!(page().contains("Last run took") && !page().contains("running for"));
+}
+
+#[test]
+fn the_recipe_for_a_cron_job_has_the_days_of_kubernetes_and_warns_without_its_dialect() {
+    let folder = temporary_folder().unwrap();
+    let config =
+        recipe("## A Kubernetes CronJob", "yaml").replace("/etc/rollcall/report", "backup");
+    // The daemon shows the usual time between the first runs of 1970: on 1, 3, 5 and 7 January.
+    // In a crontab they are on 5 and 19 January, and on 9 and 23 February.
+    for (dialect, days) in
+        [("cron_dialect: kubernetes", 2.0), ("cron_dialect: crontab", 14.0), ("", 14.0)]
+    {
+        let daemon = start(folder.path(), &config.replace("cron_dialect: kubernetes", dialect));
+        let metrics = daemon.get("/metrics");
+        let metrics = metrics.text();
+        let line = metrics.lines().find(|it| {
+            it.starts_with(
+                "rollcall_check_interval_seconds{check=\"heartbeat\",service_name=\"report\"",
+            )
+        });
+        assert_eq!(line.unwrap().rsplit(' ').next().unwrap().parse(), Ok(days * 86_400.0));
+        let output = program()
+            .current_dir(folder.path())
+            .args(["validate", "rollcall.yml"])
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.success(), "{text}");
+        assert_eq!(text.contains("start this job on different days"), dialect.is_empty(), "{text}");
+    }
 }
 
 #[test]
@@ -133,6 +235,9 @@ fn what_is_wrong_with_a_job_is_named() {
         (format!("{token}, cron: '@daily', grace: 1m"), "`cron` needs `time_zone`"),
         (format!("{token}, cron: '@daily', time_zone: UTC"), "`cron` needs `grace`"),
         (format!("{token}, {cron}: '61 * * * *'"), "invalid cron expression"),
+        (format!("{token}, {cron}: '@every 0s'"), "it is too short"),
+        (format!("{token}, {cron}: 'CRON_TZ=Asia/Tokyo @daily'"), "is not the zone in `cron`"),
+        (format!("{token}, ttl: 1h, cron_dialect: crontab"), "`cron_dialect` needs `cron`"),
         (format!("{token}, {cron}: '0 0 30 2 *'"), "matches no date"),
         (format!("{token}, {cron}: '{}0 * * * *'", "1,".repeat(200)), "at most 256 bytes"),
         (format!("{token}, ttl: 1h"), "the service `taken` is defined twice"),

@@ -319,6 +319,7 @@ fn metric_names_are_in_step() {
         .iter()
         .chain(catalogue::OBJECTIVES)
         .chain(catalogue::FAILURES)
+        .chain(catalogue::JOBS)
         .chain(catalogue::KUBERNETES)
         .chain(catalogue::OUTBOUND)
         .chain(catalogue::CLUSTER)

@@ -53,11 +53,11 @@ impl Secured {
         self.folder.path().join(name)
     }
 
-    fn metrics_listener(&self) -> SocketAddr {
+    fn listener(&self, name: &str) -> SocketAddr {
         let log = self.daemon.process.log();
         let listening = log.lines().find(|line| line.contains("Listening")).unwrap();
         let listening: serde_json::Value = serde_json::from_str(listening).unwrap();
-        listening["metrics"].as_str().unwrap().parse().unwrap()
+        listening[name].as_str().unwrap().parse().unwrap()
     }
 
     /// Runs a command with these variables. Returns its output, or else its error.
@@ -169,7 +169,7 @@ fn certificates_and_authorities_rotate_under_open_connections() {
     let Secured { daemon, authority: old, client, .. } = &secured;
     let expiry_of = |file: &str, trusted: &Authority, own: &Pair| {
         let series = format!("rollcall_tls_cert_expiry_timestamp_seconds{{file=\"{file}\"}}");
-        Connection::new(secured.metrics_listener(), trusted, Some(own)).metric(&series)
+        Connection::new(secured.listener("metrics"), trusted, Some(own)).metric(&series)
     };
     let works = |trusted: &Authority, own: &Pair| {
         Connection::new(daemon.http, trusted, Some(own)).status("/v1/catalog/nodes").is_ok()
@@ -178,7 +178,7 @@ fn certificates_and_authorities_rotate_under_open_connections() {
     assert_eq!(open.status("/v1/catalog/nodes").unwrap(), 200);
     assert_eq!(expiry_of("cert_file", old, client), expiry(2100));
     assert_eq!(expiry_of("client_ca_file", old, client), expiry(Authority::UNTIL));
-    let lifetime = Connection::new(secured.metrics_listener(), old, Some(client))
+    let lifetime = Connection::new(secured.listener("metrics"), old, Some(client))
         .metric("rollcall_tls_cert_lifetime_seconds{file=\"cert_file\"}");
     // rcgen's certificates are valid from 1975.
     assert_eq!(lifetime, expiry(2100) - expiry(1975));
@@ -202,7 +202,7 @@ fn certificates_and_authorities_rotate_under_open_connections() {
 #[test]
 fn without_tls_only_the_daemons_own_health_is_answered() {
     let mut secured = Secured::start("", "");
-    for address in [secured.daemon.http, secured.metrics_listener()] {
+    for address in [secured.daemon.http, secured.listener("metrics")] {
         secured.daemon.http = address;
         let status = |method, path| secured.daemon.request(method, path).status;
         assert_eq!([status("GET", "/-/healthy"), status("GET", "/-/ready")], [200, 200]);
@@ -220,13 +220,28 @@ fn without_tls_only_the_daemons_own_health_is_answered() {
 }
 
 #[test]
+fn the_listener_for_jobs_asks_for_no_certificate() {
+    let jobs =
+        "heartbeat_listen: 127.0.0.1:0\nheartbeats: [{ name: job, ttl: 1h, token_file: token }]";
+    let secured = Secured::start("", jobs);
+    let path = format!("/heartbeat/job/{TOKEN}");
+    let report = |address| Connection::new(address, &secured.authority, None).status(&path).ok();
+    assert_eq!(
+        [secured.listener("heartbeats"), secured.daemon.http].map(report),
+        [Some(200), None]
+    );
+}
+
+#[test]
 fn a_listener_can_do_without_tls() {
     let secured = Secured::start("listeners: [metrics]", "");
     assert_eq!(secured.daemon.get("/v1/catalog/nodes").status, 200);
     let error = secured.run(&["ls"], &[TRUST, CERT, KEY]).unwrap_err();
     assert!(error.contains("no TLS connection"), "{error}");
     let scrape = |own| {
-        Connection::new(secured.metrics_listener(), &secured.authority, own).status("/metrics").ok()
+        Connection::new(secured.listener("metrics"), &secured.authority, own)
+            .status("/metrics")
+            .ok()
     };
     assert_eq!([scrape(Some(&secured.client)), scrape(None)], [Some(200), None]);
 }

@@ -3,21 +3,32 @@
 use std::time::Duration;
 
 use super::Timetable;
-use crate::model::clock::Timestamp;
+use crate::{
+    judge::incident::why::MAY_BE_LOST,
+    model::{clock::Timestamp, duration::Period},
+};
 
 /// A report that comes this long before a run counts for it, since the job's clock may be ahead.
-const EARLY: Duration = Duration::from_secs(10);
+const EARLY: Duration = Duration::from_secs(120);
 
-/// For how long a job is expected to repeat a report that does not arrive.
-const REPEATED_FOR: Duration = Duration::from_secs(300);
+/// So early it may come even if it could as well be a late report of the run before.
+const ALWAYS_EARLY: Duration = Duration::from_secs(10);
 
-/// How long such a report is waited for when the daemon is back, unless the grace time is shorter.
+/// A clock that is set back by more was wrong, and so is the awaited run.
+const SET_BACK: Duration = Duration::from_secs(300);
+
+/// How long a repeated report is waited for when the daemon is back, unless the grace time is shorter.
 const REPEATED_WITHIN: Duration = Duration::from_secs(60);
+
+/// How the stored text ends if a report may have been lost.
+const WAS_AWAY: &str = " away";
 
 /// The oldest run of a job that has been neither reported nor missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Awaited {
-    run: Timestamp,
+    pub(super) run: Timestamp,
+    /// Whether the daemon was away for a part of its time to report.
+    was_away: bool,
     /// When the daemon came back, if it has been away.
     resumed: Option<Timestamp>,
 }
@@ -25,24 +36,39 @@ pub(super) struct Awaited {
 impl Awaited {
     /// Earlier runs are not awaited: they may have had nobody to report to.
     pub(super) fn new(timetable: &Timetable, now: Timestamp) -> Self {
-        Self { run: timetable.next(now), resumed: None }
+        Self { run: timetable.next(now), was_away: false, resumed: None }
     }
 
     pub(super) fn encode(&self, timetable: &Timetable) -> String {
-        format!("{} {timetable}", self.run.millis())
+        format!("{} {timetable}{}", self.run.millis(), if self.was_away { WAS_AWAY } else { "" })
     }
 
     /// `None` if the text is about another schedule.
     pub(super) fn decode(timetable: &Timetable, text: &str) -> Option<Self> {
+        let (text, was_away) = text.strip_suffix(WAS_AWAY).map_or((text, false), |it| (it, true));
         let (run, _) = text.split_once(' ').filter(|(_, of)| *of == timetable.to_string())?;
-        Some(Self { run: Timestamp::from_millis(run.parse().ok()?), resumed: None })
+        let run = Timestamp::from_millis(run.parse().ok()?);
+        // In another dialect the same expression has other days.
+        let is_run =
+            !timetable.is_fixed() || timetable.next(before(run, Duration::from_secs(1))) == run;
+        is_run.then_some(Self { run, was_away, resumed: None })
     }
 
     /// A report stands for all runs that have begun.
     pub(super) fn reported(&mut self, timetable: &Timetable, now: Timestamp) {
-        if self.run <= now.after(EARLY) {
-            self.run = timetable.next(self.run.max(now));
+        if !timetable.is_fixed() {
+            *self = Self::new(timetable, now);
+        } else if self.is_near(timetable, now) {
+            *self = Self::new(timetable, self.run.max(now));
         }
+    }
+
+    /// Whether the run has begun, if only by a clock that is ahead. A report that is nearer to the deadline
+    /// of the run before is a late one of that.
+    fn is_near(&self, timetable: &Timetable, now: Timestamp) -> bool {
+        let early = self.run.since(now);
+        early <= ALWAYS_EARLY
+            || early <= EARLY && timetable.next(before(now, early + timetable.grace)) >= self.run
     }
 
     /// By when the run has to be reported.
@@ -50,26 +76,54 @@ impl Awaited {
         self.run.after(timetable.grace)
     }
 
-    /// The run whose grace time is over, if there is one.
-    pub(super) fn overdue(&self, timetable: &Timetable, now: Timestamp) -> Option<Timestamp> {
-        let patience = timetable.grace.min(REPEATED_WITHIN);
-        let may_repeat = self.resumed.is_some_and(|at| now < at.after(patience));
-        (self.deadline(timetable) <= now && !may_repeat).then_some(self.run)
+    pub(super) fn is_overdue(&self, timetable: &Timetable, now: Timestamp) -> bool {
+        let wait = timetable.grace.min(REPEATED_WITHIN);
+        let may_repeat = self.resumed.is_some_and(|at| now < at.after(wait));
+        self.deadline(timetable) <= now && !may_repeat
+    }
+
+    /// Says that the run has not been reported. `started` is when the job last said that it begins.
+    pub(super) fn missing(&self, timetable: &Timetable, started: Option<Timestamp>) -> String {
+        let (run, grace) = (timetable.local(self.run), Period::from(timetable.grace));
+        let started = started.filter(|at| *at >= self.earliest_report(timetable));
+        let remarks = [
+            started.map(|at| format!("it began at {}", timetable.local(at))),
+            self.was_away.then(|| MAY_BE_LOST.to_owned()),
+        ];
+        let text = format!("the run of {run} has not reported within {grace}");
+        remarks.into_iter().flatten().fold(text, |text, remark| text + "; " + &remark)
+    }
+
+    fn earliest_report(&self, timetable: &Timetable) -> Timestamp {
+        // With `@every`, the run is reckoned from the end of the last one, and so begins earlier.
+        before(self.run, if timetable.is_fixed() { EARLY } else { EARLY + timetable.grace })
     }
 
     /// Gives up on all runs whose grace time is over.
     pub(super) fn missed(&mut self, timetable: &Timetable, now: Timestamp) {
-        self.run = timetable.next(self.run.max(before(now, timetable.grace)));
+        let resumed = self.resumed;
+        self.run = self.first_open(timetable, now);
+        self.was_away &= resumed.is_some_and(|at| at >= self.earliest_report(timetable));
+    }
+
+    /// The first later run that may still report.
+    fn first_open(&self, timetable: &Timetable, now: Timestamp) -> Timestamp {
+        let from = if timetable.is_fixed() { before(now, timetable.grace) } else { now };
+        timetable.next(self.run.max(from))
     }
 
     /// Takes into account that no report could arrive from `since` until `now`, or that the clock has
-    /// been set by as much. Runs whose reports may be lost for good are no longer awaited.
+    /// been set by as much. Only a run whose whole time to report lies between them is no longer awaited.
     pub(super) fn resume(&mut self, timetable: &Timetable, since: Timestamp, now: Timestamp) {
-        if now.since(since) > REPEATED_FOR {
-            self.run = self.run.max(timetable.next(before(now, REPEATED_FOR)));
-        } else if since.since(now) > REPEATED_FOR {
-            self.run = timetable.next(now);
+        if since.since(now) > SET_BACK {
+            *self = Self::new(timetable, now);
+            return;
         }
+        let was_open = since <= self.deadline(timetable);
+        if since < self.run && self.deadline(timetable) <= now {
+            (self.run, self.was_away) = (self.first_open(timetable, now), false);
+        }
+        self.was_away |= was_open && self.earliest_report(timetable) <= now;
         self.resumed = Some(now);
     }
 }

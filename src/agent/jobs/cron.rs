@@ -1,4 +1,4 @@
-//! Cron schedules in a time zone.
+//! Cron expressions, as a crontab or Kubernetes reads them.
 
 use std::{cmp::Ordering, fmt, time::Duration};
 
@@ -7,33 +7,51 @@ use croner::{
     parser::{CronParser, FixedTimeRule, Year},
 };
 use jiff::{SignedDuration, Zoned, civil, tz::AmbiguousOffset};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{
-    agent::upkeep::maintenance::Zone,
-    model::{clock::Timestamp, duration::Period},
-};
+use crate::{agent::upkeep::maintenance::Zone, model::duration::Period};
 
 /// Most bytes of an expression.
 const MAX_LENGTH: usize = 256;
 
-/// The time of a run that never comes.
-const NEVER: Timestamp = Timestamp::from_millis(i64::MAX);
+const WHOLE_NAMES: &str = "sunday monday tuesday wednesday thursday friday saturday january february \
+    march april june july august september october november december";
 
-/// A cron expression that matches at some time.
+/// The program that starts a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(crate) enum Dialect {
+    /// The cron of Debian, Red Hat and the BSDs.
+    Crontab,
+    /// A `CronJob`.
+    Kubernetes,
+}
+
+/// A schedule as it is written.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Cron {
+    /// Without its zone.
     text: String,
-    parsed: croner::Cron,
+    /// That of `CRON_TZ=`.
+    pub(crate) zone: Option<Zone>,
 }
 
-/// When a job runs, and how long it may take to report.
+/// When the runs of a job begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Timetable {
-    pub(crate) cron: Cron,
-    pub(crate) zone: Zone,
-    pub(crate) grace: Duration,
+pub(super) enum Runs {
+    Calendar(Box<Calendar>),
+    /// So long after each other, from a time that is not known.
+    Every(Duration),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Calendar {
+    pattern: croner::Cron,
+    /// Whether a run is left out if the clocks skip its time, and not made up for.
+    skips_gaps: bool,
 }
 
 /// A moment for `croner`, whose own support is for another version of `jiff`.
@@ -47,56 +65,92 @@ impl TryFrom<String> for Cron {
         if text.len() > MAX_LENGTH {
             return Err(format!("a cron expression must have at most {MAX_LENGTH} bytes"));
         }
+        let mut fields = text.split_whitespace().peekable();
+        let zone = fields.next_if(|it| it.starts_with("CRON_TZ=") || it.starts_with("TZ="));
+        let zone = zone.and_then(|it| it.split_once('='));
+        let zone = zone.map(|(_, name)| name.to_owned().try_into()).transpose()?;
+        let cron = Self { text: fields.collect::<Vec<_>>().join(" "), zone };
+        // Kubernetes has all the days that a crontab has.
+        cron.runs(Some(Dialect::Kubernetes))?;
+        Ok(cron)
+    }
+}
+
+impl Cron {
+    /// Without a dialect, only the days that both have count.
+    pub(super) fn runs(&self, dialect: Option<Dialect>) -> Result<Runs, String> {
+        let invalid = |error: &dyn fmt::Display| {
+            format!(
+                "invalid cron expression, unlike `30 2 * * *`, `@daily` or `@every 1h`: {error}"
+            )
+        };
+        if let Some(period) = self.period() {
+            let period = period.parse::<Period>().map_err(|error| invalid(&error))?.get();
+            let is_long = period >= Duration::from_secs(1);
+            return is_long
+                .then_some(Runs::Every(period))
+                .ok_or_else(|| invalid(&"it is too short"));
+        }
+        let needs_both_days = match dialect {
+            Some(dialect) => self.needs_both_days(dialect),
+            None => {
+                [Dialect::Crontab, Dialect::Kubernetes].iter().any(|it| self.needs_both_days(*it))
+            }
+        };
         // Daylight saving as in Vixie cron, and `5/10` as Kubernetes reads it.
         let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard);
-        let parsed = parser.year(Year::Disallowed).sloppy_ranges(true).build().parse(&text);
-        let parsed = parsed.map_err(|error| {
-            format!("invalid cron expression, unlike `30 2 * * *` or `@daily`: {error}")
-        })?;
-        let epoch = Moment(jiff::Timestamp::UNIX_EPOCH.to_zoned(jiff::tz::TimeZone::UTC));
-        if parsed.find_next_occurrence(&epoch, false).is_err() {
-            return Err("the cron expression matches no date".to_owned());
+        let parser = parser.year(Year::Disallowed).sloppy_ranges(true).dom_and_dow(needs_both_days);
+        let pattern = parser.build().parse(&abbreviated(&self.text)).map_err(|it| invalid(&it))?;
+        let calendar = Calendar { pattern, skips_gaps: dialect == Some(Dialect::Kubernetes) };
+        match calendar.next(jiff::Timestamp::UNIX_EPOCH.to_zoned(jiff::tz::TimeZone::UTC)) {
+            Some(_) => Ok(Runs::Calendar(calendar.into())),
+            None => Err("the cron expression matches no date".to_owned()),
         }
-        Ok(Self { text: text.split_whitespace().collect::<Vec<_>>().join(" "), parsed })
+    }
+
+    /// What follows `@every`.
+    pub(crate) fn period(&self) -> Option<&str> {
+        self.text.strip_prefix("@every ")
+    }
+
+    /// Whether a crontab and Kubernetes start it on different days.
+    pub(crate) fn is_ambiguous(&self) -> bool {
+        self.needs_both_days(Dialect::Crontab) != self.needs_both_days(Dialect::Kubernetes)
+    }
+
+    /// Whether the day of the month and that of the week must both fit. That is so if the dialect takes
+    /// one of them for a wildcard; otherwise either is enough.
+    fn needs_both_days(&self, dialect: Dialect) -> bool {
+        let mut days = self.text.rsplit(' ').step_by(2).take(2);
+        days.any(|field| match dialect {
+            // `croner`'s own way to ask for both.
+            _ if field.starts_with('+') => true,
+            Dialect::Crontab => field.starts_with(['*', '?']),
+            Dialect::Kubernetes => field.split(',').any(|it| matches!(it, "*" | "*/1" | "?")),
+        })
     }
 }
 
-impl Timetable {
-    /// The first run after a moment.
-    pub(super) fn next(&self, after: Timestamp) -> Timestamp {
-        let after = jiff::Timestamp::from_second(after.millis().div_euclid(1000)).ok();
-        let after = after.map(|after| Moment(after.to_zoned(self.zone.0.clone())));
-        let next = after.and_then(|at| self.cron.parsed.find_next_occurrence(&at, false).ok());
-        next.map_or(NEVER, |next| Timestamp::from_millis(next.0.timestamp().as_millisecond()))
-    }
-
-    /// The usual time from one run to the next, for display.
-    pub(crate) fn interval(&self) -> Duration {
-        let first = self.next(Timestamp::default());
-        let runs = std::iter::successors(Some(first), |run| Some(self.next(*run)));
-        let runs: Vec<_> = runs.take(4).collect();
-        let mut gaps: Vec<_> = runs.windows(2).map(|two| two[1].since(two[0])).collect();
-        gaps.sort_unstable();
-        gaps[1]
-    }
-
-    pub(super) fn has_runs_of(&self, other: &Self) -> bool {
-        self.cron == other.cron && self.zone == other.zone
-    }
-
-    /// Says that a run has not been reported.
-    pub(super) fn missing(&self, run: Timestamp) -> String {
-        let at = jiff::Timestamp::from_millisecond(run.millis()).unwrap_or_default();
-        let at = at.to_zoned(self.zone.0.clone());
-        let (at, grace) = (at.strftime("%Y-%m-%d %H:%M:%S %Z"), Period::from(self.grace));
-        format!("the run of {at} has not reported within {grace}")
-    }
-}
-
-/// The expression and the zone.
-impl fmt::Display for Timetable {
+/// The expression without its zone.
+impl fmt::Display for Cron {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.cron.text, self.zone.0.iana_name().unwrap_or("UTC"))
+        f.write_str(&self.text)
+    }
+}
+
+/// Cuts the names of days and months to their first three letters.
+fn abbreviated(text: &str) -> String {
+    let text = text.to_lowercase();
+    WHOLE_NAMES.split(' ').fold(text, |text, name| text.replace(name, &name[..3]))
+}
+
+impl Calendar {
+    /// The first run after a moment.
+    pub(super) fn next(&self, after: Zoned) -> Option<Zoned> {
+        let next = |after: &Moment| self.pattern.find_next_occurrence(after, false).ok();
+        let is_run =
+            |at: &Moment| !self.skips_gaps || self.pattern.is_time_matching(at).unwrap_or(false);
+        std::iter::successors(next(&Moment(after)), next).find(is_run).map(|it| it.0)
     }
 }
 
@@ -141,42 +195,5 @@ impl CronDateTime for Moment {
 
     fn cmp_instant(&self, other: &Self) -> Ordering {
         self.0.timestamp().cmp(&other.0.timestamp())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The next three runs in Berlin. All times are in UTC, in 2026.
-    fn runs(cron: &str, after: &str) -> String {
-        let (cron, zone) = (cron.to_owned().try_into(), "Europe/Berlin".to_owned().try_into());
-        let timetable =
-            Timetable { cron: cron.unwrap(), zone: zone.unwrap(), grace: Duration::ZERO };
-        let after: jiff::Timestamp = format!("2026-{after}Z").parse().unwrap();
-        let mut at = Timestamp::from_millis(after.as_millisecond());
-        let next = |()| {
-            at = timetable.next(at);
-            at.to_string()[5..16].to_owned()
-        };
-        [(); 3].map(next).join(" ")
-    }
-
-    #[test]
-    fn runs_are_those_of_cron_also_when_the_clocks_change() {
-        for (cron, after, expected) in [
-            ("30 2 * * *", "06-01T00:30:00.5", "06-02T00:30 06-03T00:30 06-04T00:30"),
-            ("0 9 * * mon-fri", "06-04T12:00", "06-05T07:00 06-08T07:00 06-09T07:00"),
-            // Either kind of day is enough.
-            ("0 9 10 * 7", "06-04T12:00", "06-07T07:00 06-10T07:00 06-14T07:00"),
-            ("@monthly", "06-04T12:00", "06-30T22:00 07-31T22:00 08-31T22:00"),
-            ("5/20 * * * *", "06-04T12:00", "06-04T12:05 06-04T12:25 06-04T12:45"),
-            // There is no 02:30 on 29 March, and there are two on 25 October.
-            ("30 2 * * *", "03-28T00:00", "03-28T01:30 03-29T01:00 03-30T00:30"),
-            ("30 2,14 * * *", "10-24T22:00", "10-25T00:30 10-25T13:30 10-26T01:30"),
-            ("30 * * * *", "10-25T00:00", "10-25T00:30 10-25T01:30 10-25T02:30"),
-        ] {
-            assert_eq!(runs(cron, after), expected, "{cron}");
-        }
     }
 }

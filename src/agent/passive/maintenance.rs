@@ -1,7 +1,7 @@
 //! What the end of maintenance means for checks that cannot be probed.
 //!
-//! Silence during maintenance does not count against a time to live. An alias waits until what it
-//! follows has been probed again.
+//! Silence during maintenance does not count against a time to live, unless that is a job's. An alias
+//! waits until what it follows has been probed again.
 
 use std::time::Duration;
 
@@ -36,9 +36,10 @@ impl Engine {
     pub(super) fn maintain(&mut self, key: &CheckKey, maintenance: Maintenance, reason: ArcStr) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let ends = entry.machine.status() == Status::Maintenance && maintenance == Maintenance::Off;
+        let begins_anew = ends && !entry.check.definition.is_job();
         let silence = entry.silence().saturating_sub(unchanged_for(&entry.check));
         self.monitor.maintain(&entry.check, &mut entry.machine, maintenance, reason);
-        match entry.check.definition.probe.pushed().filter(|_| ends) {
+        match entry.check.definition.probe.pushed().filter(|_| begins_anew) {
             Some(Passive::Ttl(ttl)) => {
                 let is_alive = entry.machine.status() == Status::Passing;
                 let left = if is_alive { ttl.saturating_sub(silence) } else { ttl };

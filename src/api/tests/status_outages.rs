@@ -6,7 +6,10 @@ use super::{
     status_page::{START, has, shop},
     *,
 };
-use crate::{agent::jobs::Job, model::clock};
+use crate::{
+    agent::jobs::{Due, Job},
+    model::clock,
+};
 
 const SUMMARY: &str = "/ui/status/api/v2/summary.json";
 
@@ -140,7 +143,7 @@ async fn a_job_that_has_not_been_due_leaves_the_banners_green() {
     rig.view.jobs.configure(&[Job {
         name: "backup".into(),
         digest: String::new(),
-        timetable: None,
+        due: Due::Within(std::time::Duration::from_secs(60)),
     }]);
     has(&rig.words().await, &["1 service is up", "Data up backup unknown not due yet"]);
     has(&rig.get("/ui/").await.body, &["\"headline good\"", "1 service is up", "not due yet"]);

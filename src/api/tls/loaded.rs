@@ -38,6 +38,8 @@ fn blame(setting: &'static str) -> impl Fn(FileError) -> LoadError {
 pub(super) struct Loaded {
     pub(super) http1: Arc<ServerConfig>,
     pub(super) http2: Arc<ServerConfig>,
+    /// Like `http1`, but asks for no client certificate.
+    pub(super) anonymous: Arc<ServerConfig>,
     /// For each setting with certificates, the first of them to expire.
     pub(super) expiries: Vec<(&'static str, Expiry)>,
     pub(super) terms: Terms,
@@ -67,24 +69,29 @@ impl Loaded {
             }
             None => WebPkiClientVerifier::no_client_auth(),
         };
-        let mut server = ServerConfig::builder_with_provider(provider)
+        let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&terms.versions)
-            .expect("the terms have a curve, and cipher suites for their versions")
+            .expect("the terms have a curve, and cipher suites for their versions");
+        let mut server = builder
+            .clone()
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain, key)
             .map_err(|error| blame(KEY)(pem::unfit_key(&config.key_file, &error)))?;
+        let own = Arc::clone(&server.cert_resolver);
+        let anonymous = builder.with_no_client_auth().with_cert_resolver(own);
         if config.client_ca_file.is_some() {
             // A resumed session is not verified again, and would outlive the client's certificate.
             server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
-        let offering = |protocols: &[&str]| {
-            let mut server = server.clone();
+        let offering = |mut server: ServerConfig, protocols: &[&str]| {
             server.alpn_protocols = protocols.iter().map(|name| name.as_bytes().into()).collect();
             Arc::new(server)
         };
-        let (http1, http2) = (offering(&["http/1.1", "http/1.0"]), offering(&["h2"]));
-        Ok(Self { http1, http2, expiries, terms: terms.clone() })
+        let [http1, anonymous] =
+            [server.clone(), anonymous].map(|it| offering(it, &["http/1.1", "http/1.0"]));
+        let http2 = offering(server, &["h2"]);
+        Ok(Self { http1, http2, anonymous, expiries, terms: terms.clone() })
     }
 }
 

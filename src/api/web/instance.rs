@@ -130,6 +130,7 @@ impl CheckCard {
         let expiry = observed.certificate_expiry.as_deref().and_then(format::timestamp);
         let last = attempts.last().map(|last| chart::waterfall(&last.probe, Some(protocol)));
         let current = check.slot.current_status();
+        let took = row::timing(view, check).took().map(|it| ("Last run took", format::period(it)));
         Self {
             status: current.unwrap_or_default(),
             name: definition.name.as_ref().map(ToString::to_string),
@@ -150,7 +151,7 @@ impl CheckCard {
             published_output: output
                 .filter(|output| !output.is_empty() && Some(*output) != observed.detail.as_ref())
                 .cloned(),
-            facts: facts(check, &explained),
+            facts: took.into_iter().chain(facts(check, &explained)).collect(),
             expiry: expiry.map(|at| Expiry::new(at, check, now)),
             certificate: certificates.find_map(Option::as_ref).map(describe),
             plot: Plot::new(&check.slot.attempts()),

@@ -64,12 +64,24 @@ impl Due {
             check.slot.read_numbers().next_run
         };
         let at = Moment::new(at?, now);
-        let text = if at.at > now {
+        let mut text = if at.at > now {
             format!("next heartbeat due in {}", at.distance)
         } else {
             format!("heartbeat was due {} ago", at.distance)
         };
+        if let Some(started) = timing(view, check).started() {
+            text = format!("running for {}; {text}", Moment::new(started, now).distance);
+        }
         Some(Self { at, text })
+    }
+}
+
+/// The times of a job's runs; none for any other check.
+pub(super) fn timing(view: &DaemonView, check: &Check) -> jobs::Timing {
+    if check.definition.is_job() {
+        view.jobs.timing(check.instance.as_str())
+    } else {
+        jobs::Timing::default()
     }
 }
 

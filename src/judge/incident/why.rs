@@ -9,10 +9,13 @@ use crate::{judge::tally::without_tally, model::Reason};
 const MAX_SAID: usize = 100;
 
 /// How the outputs of heartbeats begin.
-const JOB_FAILED: &str = "the job has failed";
-const JOB_SUCCEEDED: &str = "the job has succeeded";
+pub(crate) const JOB_FAILED: &str = "the job has failed";
+pub(crate) const JOB_SUCCEEDED: &str = "the job has succeeded";
 const RUN_MISSED: &str = "the run of ";
 const TTL_EXPIRED: &str = "TTL expired";
+
+/// What is added to the silence of a job if the daemon has not been listening all the time.
+pub(crate) const MAY_BE_LOST: &str = "rollcall was away meanwhile, so a report may have been lost";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -114,7 +117,9 @@ pub(crate) fn moment(at: Millis) -> String {
 pub(crate) fn further_detail(detail: &str) -> &str {
     let last = last_output(detail).unwrap_or(detail);
     match last.split_once(": ") {
-        _ if detail.starts_with(RUN_MISSED) => "",
+        _ if detail.starts_with(RUN_MISSED) => {
+            detail.split("; ").skip(1).find(|it| *it != MAY_BE_LOST).unwrap_or_default()
+        }
         found if last.starts_with(JOB_FAILED) || last.starts_with(JOB_SUCCEEDED) => {
             found.map_or("", |(_, said)| said)
         }
@@ -128,10 +133,18 @@ fn last_output(detail: &str) -> Option<&str> {
 }
 
 fn of_heartbeat(detail: &str, last_report: Option<Millis>) -> Option<String> {
+    let predicate = of_reports(detail, last_report)?;
+    // What follows a colon are the job's own words.
+    let is_unsure = detail.split(": ").next().is_some_and(|it| it.contains(MAY_BE_LOST));
+    Some(if is_unsure { format!("{predicate} ({MAY_BE_LOST})") } else { predicate })
+}
+
+fn of_reports(detail: &str, last_report: Option<Millis>) -> Option<String> {
     let failed =
         |output: &str| {
             let rest = output.strip_prefix(JOB_FAILED)?;
-            let code = rest.strip_prefix(" with exit status ").and_then(|it| it.split(':').next());
+            let code =
+                rest.strip_prefix(" with exit status ").and_then(|it| it.split([':', ' ']).next());
             let code = code.and_then(|it| it.parse::<u8>().ok());
             Some(code.map_or("reported a failure".to_owned(), |it| {
                 format!("failed with exit code {it}")
@@ -293,6 +306,26 @@ mod tests {
                 "disk full",
             ),
             ("the job has failed".into(), None, "reported a failure", ""),
+            (
+                "the job has failed with exit status 3 after 5s: x".into(),
+                None,
+                "failed with exit code 3",
+                "x",
+            ),
+            (
+                format!("TTL expired; {MAY_BE_LOST} (last output before timeout follows): 12 rows"),
+                None,
+                "has not reported in time (rollcall was away meanwhile, so a report may have been lost)",
+                "12 rows",
+            ),
+            (
+                format!(
+                    "the run of 02:00 has not reported within 1h; it began at 02:01; {MAY_BE_LOST}"
+                ),
+                None,
+                "has not reported its run of 02:00 (rollcall was away meanwhile, so a report may have been lost)",
+                "it began at 02:01",
+            ),
             (
                 expired("the job has succeeded"),
                 two,

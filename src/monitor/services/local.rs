@@ -144,6 +144,7 @@ fn failure(check: &Check) -> Option<Failure> {
     let stats = Some(check.slot.read()).filter(|stats| stats.status == Status::Critical)?;
     let since = stats.changed.unwrap_or_else(clock::now).millis();
     let is_unconfirmed = !check.slot.is_shared()
+        && !check.definition.is_job()
         && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
     let last_passed = stats.last_success.map(Timestamp::millis);
     let failure = Failure {

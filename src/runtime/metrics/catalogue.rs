@@ -203,6 +203,15 @@ families! {
 }
 
 families! {
+    /// The families of jobs that report when they begin, in the order of the documentation.
+    JOBS:
+    JOB_DURATION = "rollcall_job_duration_seconds" Gauge Check ["service_name"]
+        "How long the latest run of a job took, from `/start` to its result.";
+    JOB_START = "rollcall_job_start_timestamp_seconds" Gauge Check ["service_name"]
+        "When the current run of a job began, in seconds since the Unix epoch. Absent once it has reported its result.";
+}
+
+families! {
     /// The families that only a daemon with objectives of its user's has, in the order of the documentation.
     OBJECTIVES:
     CHECK_SLO_CONFIGURED = "rollcall_check_slo_configured" Gauge Check ["check", "service_name"]
@@ -415,6 +424,11 @@ pub fn markdown() -> String {
          targets from these. No label holds the output of a probe.\n\n",
     );
     table(FAILURES, &mut out);
+    out.push_str(
+        "\n## Scheduled jobs\n\n\
+         A [job](recipes.md#a-scheduled-job) that reports when it begins also has these metrics.\n\n",
+    );
+    table(JOBS, &mut out);
     out.push_str("\n## With TLS\n\nA daemon whose listeners use TLS also has these metrics.\n\n");
     table(TLS, &mut out);
     out.push_str(
@@ -480,7 +494,7 @@ mod tests {
     ];
 
     fn all() -> Vec<&'static Family> {
-        [ALL, OBJECTIVES, FAILURES, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
+        [ALL, OBJECTIVES, FAILURES, JOBS, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl Heard {
         }
     }
 
-    fn message_to_pager(&mut self, message: &Value, at: Ms) {
+    pub(super) fn message_to_pager(&mut self, message: &Value, at: Ms) {
         let page = (Receiver::Pager, message["key"].as_str().unwrap());
         let is_last = message["event"] == "ended" || message["event"] == "merged";
         self.log.push(format!("{at} pager: {}", message["title"]));
@@ -134,7 +134,7 @@ impl Heard {
         }
     }
 
-    fn alert(&mut self, alert: &Value, fires: bool, at: Ms) {
+    pub(super) fn alert(&mut self, alert: &Value, fires: bool, at: Ms) {
         let labels = &alert["labels"];
         let service = labels["service_name"].as_str().unwrap();
         let key = labels["incident"].as_str().unwrap_or(service);
@@ -170,7 +170,7 @@ struct World {
     heard: Arc<Mutex<Heard>>,
 }
 
-fn duration(time: Ms) -> Duration {
+pub(super) fn duration(time: Ms) -> Duration {
     Duration::from_millis(time.unsigned_abs())
 }
 

@@ -32,15 +32,15 @@ impl Dice {
         range.start + ((x ^ (x >> 31)) >> 1).cast_signed() % (range.end - range.start)
     }
 
-    const fn seconds(&mut self, range: Span) -> Ms {
+    pub(super) const fn seconds(&mut self, range: Span) -> Ms {
         self.within(range.start * SECOND..range.end * SECOND)
     }
 
-    const fn one_in(&mut self, count: Ms) -> bool {
+    pub(super) const fn one_in(&mut self, count: Ms) -> bool {
         self.within(0..count) == 0
     }
 
-    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, all: &[T]) -> T {
         all[usize::try_from(self.within(0..1000)).unwrap() % all.len()]
     }
 }

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::{Roll, ServiceEntry};
 use crate::{
     agent::{
-        jobs::{self, Cron, Job, Timetable},
+        jobs::{Cron, Dialect, Due, Job, Timetable},
         upkeep::maintenance::Zone,
     },
     api::{
@@ -28,9 +28,8 @@ use crate::{
         scalar::ServiceNameText,
         tree::Node,
     },
-    judge::Verdict,
     model::{duration::Period, limits},
-    monitor::checks::{CheckSpec, Definition, Instance, Registration},
+    monitor::checks::{CheckSpec, Instance, Registration},
     probe::{Endpoint, Host},
 };
 
@@ -51,11 +50,16 @@ pub(crate) struct Entry {
     name: ServiceNameText,
     /// The longest time without a report, 1s to 400d. Default: none.
     ttl: Option<Period>,
-    /// When its runs begin, as in a crontab: `30 2 * * *` or `@daily`. With six fields, seconds
-    /// come first. Default: none.
+    /// When its runs begin, as in a crontab or a `CronJob`: `30 2 * * *`, `@daily` or `@every 90m`.
+    /// It may begin with `CRON_TZ=ZONE`. With six fields, seconds come first. Default: none.
     #[schemars(with = "Option<String>")]
     cron: Option<Cron>,
-    /// The time zone of `cron`, such as `Europe/Berlin` or `UTC`. Required with `cron`.
+    /// What starts the job, `crontab` or `kubernetes`, for the [schedules that they read
+    /// differently](other-checks.md#schedules). Default: none, and such a job is expected only on
+    /// the days on which both start it.
+    cron_dialect: Option<Dialect>,
+    /// The time zone of `cron`, such as `Europe/Berlin` or `UTC`. Required with `cron`, unless that
+    /// has `CRON_TZ=` or `@every`.
     #[schemars(with = "Option<String>")]
     time_zone: Option<Zone>,
     /// How long after its beginning a run may report, 1s to 400d. Required with `cron`.
@@ -116,13 +120,19 @@ fn read(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) -> Option<Job>
         return None;
     }
     let span = |key| node.entry(key).map_or_else(|| head(&node), |entry| entry.key_span.clone());
-    let (job, definition) = match entry.job() {
-        Ok(both) => both,
+    let job = match entry.job() {
+        Ok(job) => job,
         Err((key, message)) => {
             reader.report(Problem::error(message).at(reader.place(&span(key)), "here"));
             return None;
         }
     };
+    if entry.cron_dialect.is_none() && entry.cron.as_ref().is_some_and(Cron::is_ambiguous) {
+        let problem = Problem::warning("a crontab and Kubernetes start this job on different days")
+            .at(reader.place(&span("cron")), "it is expected only when both fields of days fit")
+            .help("set `cron_dialect` to `crontab` or `kubernetes`");
+        reader.report(problem);
+    }
     let (place, declared) = (reader.place(&span("name")), reader.place(&span("depends_on")));
     let Entry { name, tags, meta, depends_on, .. } = entry;
     let (instances, checks) = (Vec::new(), Vec::new());
@@ -145,37 +155,46 @@ fn read(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) -> Option<Job>
         tags: roll.interner.tags(&service.tags).into(),
         meta: Arc::new(roll.interner.meta(&service.meta).into()),
     };
-    let check = CheckSpec { definition: Arc::new(definition), endpoint: None, consul_id: None };
+    let check =
+        CheckSpec { definition: Arc::new(job.definition()), endpoint: None, consul_id: None };
     roll.add(reader, Registration { instance, checks: vec![check] }, place).then_some(job)
 }
 
 impl Entry {
-    fn job(&self) -> Result<(Job, Definition), Mistake> {
-        let (timetable, definition) = match (self.ttl, &self.cron) {
+    fn job(&self) -> Result<Job, Mistake> {
+        let due = match (self.ttl, &self.cron) {
             (Some(ttl), None) => {
-                let stray = self.grace.map(|_| "grace");
-                if let Some(key) = stray.or(self.time_zone.as_ref().map(|_| "time_zone")) {
+                let stray = [
+                    ("grace", self.grace.is_some()),
+                    ("time_zone", self.time_zone.is_some()),
+                    ("cron_dialect", self.cron_dialect.is_some()),
+                ];
+                if let Some((key, _)) = stray.into_iter().find(|(_, is_set)| *is_set) {
                     return Err((key, format!("`{key}` needs `cron`; `ttl` is the whole time")));
                 }
-                let ttl = bounded("ttl", ttl)?;
-                (None, definition(format!("Report within {}", Period::from(ttl)), ttl, [ttl; 2]))
+                Due::Within(bounded("ttl", ttl)?)
             }
-            (None, Some(cron)) => {
-                let needs = |what| ("cron", format!("`cron` needs {what}"));
-                let zone = self.time_zone.clone();
-                let zone = zone.ok_or_else(|| needs("`time_zone`, such as `UTC`"))?;
-                let grace = self.grace.ok_or_else(|| needs("`grace`: how long a run may take"))?;
-                let grace = bounded("grace", grace)?;
-                let timetable = Timetable { cron: cron.clone(), zone, grace };
-                let (name, shown) = (format!("Runs at {timetable}"), [timetable.interval(), grace]);
-                (Some(timetable), definition(name, jobs::ENDLESS, shown))
-            }
+            (None, Some(cron)) => Due::After(self.timetable(cron)?),
             (None, None) | (Some(_), Some(_)) => {
                 return Err(("cron", "a heartbeat needs exactly one of `ttl` and `cron`".into()));
             }
         };
-        let digest = self.digest()?.to_string();
-        Ok((Job { name: self.name.get().shared(), digest, timetable }, definition))
+        Ok(Job { name: self.name.get().shared(), digest: self.digest()?.to_string(), due })
+    }
+
+    fn timetable(&self, cron: &Cron) -> Result<Timetable, Mistake> {
+        let needs = |what| ("cron", format!("`cron` needs {what}"));
+        let zone = match (&self.time_zone, &cron.zone) {
+            (Some(one), Some(other)) if one != other => {
+                return Err(("time_zone", "`time_zone` is not the zone in `cron`".into()));
+            }
+            (Some(zone), _) | (None, Some(zone)) => zone.clone(),
+            (None, None) if cron.period().is_some() => Zone(jiff::tz::TimeZone::UTC),
+            (None, None) => return Err(needs("`time_zone`, such as `UTC`")),
+        };
+        let grace = self.grace.ok_or_else(|| needs("`grace`: how long a run may take"))?;
+        Timetable::new(cron, self.cron_dialect, zone, bounded("grace", grace)?)
+            .map_err(|why| ("cron", why))
     }
 
     fn digest(&self) -> Result<Digest, Mistake> {
@@ -201,9 +220,4 @@ fn bounded(key: &'static str, time: Period) -> Result<Duration, Mistake> {
     let allowed = Duration::from_secs(1)..=Duration::from_secs(MAX_DAYS * 86_400);
     let time = Some(time.get()).filter(|time| allowed.contains(time));
     time.ok_or_else(|| (key, format!("`{key}` must be between 1s and {MAX_DAYS}d")))
-}
-
-fn definition(name: String, ttl: Duration, shown: [Duration; 2]) -> Definition {
-    // Passing for the registry: nothing is overdue yet, and the first run may be a month away.
-    Definition::of_ttl(jobs::CHECK, name.into(), ttl, shown, Verdict::Passing)
 }
