@@ -38,7 +38,8 @@ pub(super) struct Args {
         long,
         value_name = "ID",
         conflicts_with_all = [
-            "timeout", "insecure", "ca", "cert", "key", "header", "expect", "body_contains"
+            "timeout", "insecure", "ca", "cert", "key", "header", "expect", "body_contains",
+            "body_excludes"
         ]
     )]
     check: Option<String>,
@@ -68,6 +69,9 @@ pub(super) struct Args {
     /// Text that the response body must contain.
     #[arg(long, value_name = "TEXT")]
     body_contains: Option<String>,
+    /// Text that the response body must not contain.
+    #[arg(long, value_name = "TEXT")]
+    body_excludes: Option<http::Excluded>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -134,6 +138,7 @@ impl Args {
             ("--header", !self.header.is_empty()),
             ("--expect", self.expect.is_some()),
             ("--body-contains", self.body_contains.is_some()),
+            ("--body-excludes", self.body_excludes.is_some()),
         ];
         let given = http_only.iter().find(|(_, given)| *given);
         match spec.tls_mut() {
@@ -173,6 +178,7 @@ impl Args {
             spec.expected_status = expected.clone();
         }
         spec.body_contains.clone_from(&self.body_contains);
+        spec.body_excludes = self.body_excludes.clone().map(Box::new);
         Ok(())
     }
 }
@@ -281,6 +287,8 @@ mod tests {
         assert_eq!(ran(&[&url, "--expect", "204"]).await.0, Exit::Usage);
         assert_eq!(ran(&[&url, "--body-contains", "hi"]).await.0, Exit::Ok);
         assert_eq!(ran(&[&url, "--body-contains", "ho"]).await.0, Exit::Usage);
+        assert_eq!(ran(&[&url, "--body-excludes", "ho"]).await.0, Exit::Ok);
+        assert_eq!(ran(&[&url, "--body-excludes", "hi"]).await.0, Exit::Usage);
         let (url, _tasks) = scripted("HTTP/1.1 429 Slow\r\ncontent-length: 0\r\n\r\n").await;
         assert_eq!(ran(&[&url]).await.0, Exit::Failure);
         assert_eq!(ran(&["gopher://h"]).await, (Exit::Usage, String::new()));

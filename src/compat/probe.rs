@@ -45,7 +45,7 @@ pub(crate) mod http {
             pub expected_headers: ExpectedHeaders,
             pub body_contains: Option<String>,
             pub body_matches: Option<Pattern>,
-            pub body_json: Vec<JsonExpectation>,
+            pub body_json: Vec<JsonExpectation> = one,
             pub follow_redirects: u8,
             pub cookies: bool,
             pub proxy: Option<Proxy>,

@@ -17,6 +17,7 @@ pub(crate) mod components;
 mod content;
 mod cookies;
 mod exchange;
+mod excluded;
 mod expected;
 mod field;
 mod guard;
@@ -61,6 +62,7 @@ pub use self::{
 };
 pub(crate) use self::{
     auth::{AuthSpec, read_secret},
+    excluded::Excluded,
     expected::ExpectedHeaders,
     redirect::Redirects,
     reported::{components_first, reported_components},
@@ -164,10 +166,14 @@ pub(crate) struct HttpSpec {
     /// Regular expression that must match somewhere in the first 64 KiB of the response body.
     /// Default: none.
     pub(crate) body_matches: Option<Pattern>,
+    /// What the response body must not contain: a text, a mapping, or a list of at most 16 of these.
+    /// A body of 64 KiB or more is not read to its end, which is a failure without `only_start`.
+    /// Default: none.
+    pub(crate) body_excludes: Option<Box<Excluded>>,
     /// Expected values in a JSON response body, selected by paths; at most 16. A body of more than
     /// 64 KiB is not parsed, which is a failure. Default: none.
     #[schemars(with = "Vec<json::Written>")]
-    pub(crate) body_json: Vec<JsonExpectation>,
+    pub(crate) body_json: Box<[JsonExpectation]>,
     /// Maximum number of redirects to follow, within the same timeout and never from https to http.
     /// A redirect that is not followed is judged by its own status. Default: 0.
     pub(crate) follow_redirects: u8,
@@ -235,7 +241,8 @@ impl Default for HttpSpec {
             expected_headers: ExpectedHeaders::new(),
             body_contains: None,
             body_matches: None,
-            body_json: Vec::new(),
+            body_excludes: None,
+            body_json: Box::default(),
             follow_redirects: 0,
             cookies: true,
             proxy: None,
@@ -378,7 +385,10 @@ impl HttpSpec {
     }
 
     fn expects_body(&self) -> bool {
-        self.body_contains.is_some() || self.body_matches.is_some() || !self.body_json.is_empty()
+        self.body_contains.is_some()
+            || self.body_matches.is_some()
+            || self.body_excludes.is_some()
+            || !self.body_json.is_empty()
     }
 
     pub(super) fn validate(&self) -> Result<(), PrepareError> {

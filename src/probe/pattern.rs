@@ -48,6 +48,11 @@ impl Pattern {
         Some(self.0.captures(text)?.get(group)?.as_bytes())
     }
 
+    /// Where the first match in `text` starts.
+    pub(super) fn start_in(&self, text: &[u8]) -> Option<usize> {
+        self.0.find(text).map(|found| found.start())
+    }
+
     /// Where the first match in `text` ends.
     fn end_in(&self, text: &[u8]) -> Option<usize> {
         self.0.find(text).map(|found| found.end())

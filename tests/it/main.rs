@@ -20,6 +20,7 @@ mod dns;
 mod doubt;
 mod durable;
 mod example;
+mod expectations;
 mod explain;
 mod exposed;
 mod fixture;

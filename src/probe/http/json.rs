@@ -1,15 +1,16 @@
 //! Expectations about the values that a `JSONPath` (RFC 9535) selects in a JSON body.
 
+mod number;
 mod path;
 mod regexp;
 
 use std::fmt;
 
 use serde::Deserializer;
-use serde_json::Value;
+use serde_json::{Number, Value};
 
-use self::path::Document;
 pub use self::path::{JsonPath, JsonPathError};
+use self::{number::Range, path::Document};
 use crate::{
     model::verbatim,
     probe::{fault::printable, pattern::Pattern},
@@ -28,19 +29,27 @@ const MAX_MATCHED: usize = 256 << 10;
 pub struct JsonExpectation {
     path: JsonPath,
     want: Want,
+    /// Whether `want` is about the lengths of the values.
+    length: bool,
+    /// Whether values may be missing or `null`.
+    optional: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 enum Want {
     Equals(Value),
+    NotEquals(Value),
     Matches(Pattern),
+    NotMatches(Pattern),
+    Within(Range),
     Exists,
     Missing,
 }
 
-/// What is expected of the values that a `JSONPath` selects. Set at most one of `equals`, `matches`
-/// and `exists`. With `equals` and `matches`, the path must select at least one value, and all
-/// selected values must match.
+/// What is expected of the values that a `JSONPath` selects. Set at most one of `equals`,
+/// `not_equals`, `matches`, `not_matches` and `exists`, or else a lower bound, an upper bound or both.
+/// Except with `exists` or `optional`, the path must select at least one value. All selected values
+/// must [be as expected](http.md#json-values).
 #[derive(Debug, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "JsonExpectation")]
@@ -54,10 +63,41 @@ pub(super) struct Written {
     #[serde(default, deserialize_with = "given")]
     #[schemars(with = "Option<Value>")]
     equals: Option<Value>,
+    /// A value that must not be there, not even in quotes: `0` also rules out `"0"`. Default: none.
+    #[serde(default, deserialize_with = "given")]
+    #[schemars(with = "Option<Value>")]
+    not_equals: Option<Value>,
     /// Regular expression that must match somewhere in a text, or in the JSON of any other value.
     /// Default: none.
     #[serde(default)]
     matches: Option<Pattern>,
+    /// Regular expression that must match nowhere in a text, or in the JSON of any other value.
+    /// Default: none.
+    #[serde(default)]
+    not_matches: Option<Pattern>,
+    /// The value must be a greater number, with or without quotes. Default: none.
+    #[serde(default, deserialize_with = "number::bound")]
+    #[schemars(with = "Option<Number>")]
+    greater_than: Option<Number>,
+    /// The value must be this number or a greater one, with or without quotes. Default: none.
+    #[serde(default, deserialize_with = "number::bound")]
+    #[schemars(with = "Option<Number>")]
+    at_least: Option<Number>,
+    /// The value must be a smaller number, with or without quotes. Default: none.
+    #[serde(default, deserialize_with = "number::bound")]
+    #[schemars(with = "Option<Number>")]
+    less_than: Option<Number>,
+    /// The value must be this number or a smaller one, with or without quotes. Default: none.
+    #[serde(default, deserialize_with = "number::bound")]
+    #[schemars(with = "Option<Number>")]
+    at_most: Option<Number>,
+    /// Compare the number of items of a list, members of an object or characters of a text, instead of
+    /// the value. Any other value fails. Default: false.
+    #[serde(default)]
+    length: bool,
+    /// Also pass if the value is missing. Default: false.
+    #[serde(default)]
+    optional: bool,
     /// With `true`, the path must select something; with `false`, it must select nothing. Default:
     /// true.
     #[serde(default)]
@@ -93,31 +133,67 @@ impl JsonValues {
 impl JsonExpectation {
     fn unmet(&self, body: &Document) -> Option<String> {
         let path = printable(self.path.as_str().as_bytes(), SHOWN);
-        let is_written = matches!(self.want, Want::Matches(_));
-        let selected = match self.path.select(body, is_written) {
+        let reads_text = self.want.reads_text() && !self.length;
+        let mut selected = match self.path.select(body, reads_text) {
             Ok(selected) => selected,
             Err(refused) => return Some(format!("{path} {refused}")),
         };
-        if let (Want::Matches(_), true) = (&self.want, written_len(&selected) > MAX_MATCHED) {
+        if reads_text && written_len(&selected) > MAX_MATCHED {
             return Some(format!("{path} selects more than {MAX_MATCHED} bytes"));
         }
-        let wrong = match (&self.want, selected.first()) {
-            (Want::Missing, None) | (Want::Exists, Some(_)) => return None,
-            (Want::Missing, first) => first,
-            (Want::Exists | Want::Equals(_) | Want::Matches(_), None) => None,
-            (Want::Equals(expected), Some(_)) => {
-                Some(selected.iter().find(|value| !is_same(value, expected))?)
-            }
-            (Want::Matches(pattern), Some(_)) => {
-                Some(selected.iter().find(|value| !is_match(pattern, value))?)
-            }
-        };
-        let seen = match wrong {
-            Some(value) => printable(value.to_string().as_bytes(), SHOWN),
-            None => "missing".to_owned(),
+        selected.retain(|value| !(self.optional && value.is_null()));
+        let seen = if selected.is_empty() && !self.optional && self.want != Want::Missing {
+            "is missing".to_owned()
+        } else {
+            selected.into_iter().find_map(|value| self.wrong(value))?
         };
         let expected = printable(self.want.to_string().as_bytes(), SHOWN);
-        Some(format!("{path} is {seen}; expected {expected}"))
+        Some(format!("{path} {seen}; expected {expected}"))
+    }
+
+    /// Describes a value that is not as expected.
+    fn wrong(&self, value: &Value) -> Option<String> {
+        let shown = || printable(value.to_string().as_bytes(), SHOWN);
+        if !self.length {
+            return (!self.want.is_met(value)).then(|| format!("is {}", shown()));
+        }
+        let length = match value {
+            Value::String(text) => text.chars().count(),
+            Value::Array(items) => items.len(),
+            Value::Object(members) => members.len(),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {
+                return Some(format!("is {}, which has no length", shown()));
+            }
+        };
+        (!self.want.is_met(&length.into())).then(|| format!("has a length of {length}"))
+    }
+}
+
+impl Want {
+    fn is_met(&self, value: &Value) -> bool {
+        match self {
+            Self::Equals(expected) => is_same(value, expected),
+            Self::NotEquals(unwanted) => !is_alike(value, unwanted),
+            Self::Matches(pattern) => is_match(pattern, value),
+            Self::NotMatches(pattern) => !is_match(pattern, value),
+            Self::Within(range) => range.contains(value),
+            Self::Exists => true,
+            Self::Missing => false,
+        }
+    }
+
+    /// Whether it may search or parse all of a value's text.
+    fn reads_text(&self) -> bool {
+        !matches!(self, Self::Equals(_) | Self::Exists | Self::Missing)
+    }
+
+    /// Whether it can be about a length.
+    fn is_numeric(&self) -> bool {
+        match self {
+            Self::Equals(value) | Self::NotEquals(value) => value.is_u64(),
+            Self::Within(_) => true,
+            Self::Matches(_) | Self::NotMatches(_) | Self::Exists | Self::Missing => false,
+        }
     }
 }
 
@@ -125,7 +201,10 @@ impl fmt::Display for Want {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Equals(value) => write!(f, "{value}"),
+            Self::NotEquals(value) => write!(f, "anything but {value}"),
             Self::Matches(pattern) => write!(f, "{pattern:?}"),
+            Self::NotMatches(pattern) => write!(f, "no {pattern:?}"),
+            Self::Within(range) => write!(f, "{range}"),
             Self::Exists => f.write_str("a value"),
             Self::Missing => f.write_str("none"),
         }
@@ -136,14 +215,31 @@ impl TryFrom<Written> for JsonExpectation {
     type Error = &'static str;
 
     fn try_from(written: Written) -> Result<Self, &'static str> {
-        let want = match (written.equals, written.matches, written.exists) {
-            (Some(value), None, None) => Want::Equals(value),
-            (None, Some(pattern), None) => Want::Matches(pattern),
-            (None, None, None | Some(true)) => Want::Exists,
-            (None, None, Some(false)) => Want::Missing,
-            _ => return Err("only one of `equals`, `matches` and `exists` can be given"),
-        };
-        Ok(Self { path: written.path, want })
+        let range = Range::new(
+            [written.greater_than, written.at_least],
+            [written.less_than, written.at_most],
+        )?;
+        let wants = [
+            written.equals.map(Want::Equals),
+            written.not_equals.map(Want::NotEquals),
+            written.matches.map(Want::Matches),
+            written.not_matches.map(Want::NotMatches),
+            range.map(Want::Within),
+            written.exists.map(|exists| if exists { Want::Exists } else { Want::Missing }),
+        ];
+        let mut wants = wants.into_iter().flatten();
+        let want = wants.next().unwrap_or(Want::Exists);
+        if wants.next().is_some() {
+            return Err("only one of `equals`, `not_equals`, `matches`, `not_matches`, `exists` \
+                        and a range can be given");
+        }
+        if written.length && !want.is_numeric() {
+            return Err("`length` needs a bound, or a whole number in `equals` or `not_equals`");
+        }
+        if written.optional && matches!(want, Want::Exists | Want::Missing) {
+            return Err("`optional` needs something to compare the value with");
+        }
+        Ok(Self { path: written.path, want, length: written.length, optional: written.optional })
     }
 }
 
@@ -154,10 +250,19 @@ fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D:
 
 fn is_same(value: &Value, expected: &Value) -> bool {
     match (value, expected) {
-        (Value::Number(a), Value::Number(b)) if a.is_f64() || b.is_f64() => {
-            a.as_f64() == b.as_f64()
-        }
+        (Value::Number(a), Value::Number(b)) => number::compare(a, b).is_eq(),
         (value, expected) => value == expected,
+    }
+}
+
+/// Whether two values are the same, or one is the other in quotes.
+fn is_alike(a: &Value, b: &Value) -> bool {
+    let spells =
+        |text: &str, value: &Value| verbatim::parse(text).is_ok_and(|spelt| is_same(&spelt, value));
+    match (a.as_str(), b.as_str()) {
+        (Some(text), None) => spells(text, b),
+        (None, Some(text)) => spells(text, a),
+        (Some(_), Some(_)) | (None, None) => is_same(a, b),
     }
 }
 

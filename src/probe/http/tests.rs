@@ -22,6 +22,7 @@ mod bodies;
 mod components;
 mod dialect;
 mod echoes;
+mod excluded;
 mod frames;
 mod h2;
 mod heads;

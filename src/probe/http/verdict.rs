@@ -149,6 +149,10 @@ fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> 
         && !holds(&|body| pattern.is_match(body))
     {
         mismatch("match", pattern.as_str())
+    } else if let Some(excluded) = &spec.body_excludes
+        && let Some(unmet) = excluded.unmet(&text, body, is_cut)
+    {
+        unmet
     } else if spec.body_json.is_empty() {
         return Ok(());
     } else if is_cut {
