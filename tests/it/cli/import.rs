@@ -96,12 +96,6 @@ external-endpoints: [{ name: Nightly Backup, token: potato }]
 
 #[test]
 fn conditions_mean_what_they_mean_in_gatus() {
-    let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let target = Daemon::start(other.path(), None);
-    let body = r#"{"status":"UP","id":1,"code":"7","on":true,"a-b":[{"v":"1.2"}],"none":[],"no":"",
-            "nil":null,"share":1.0,"deep":{"in":[null,{"x":[1]}]}}"#;
-    target.send("PUT", "/v1/kv/json", body);
-    target.send("PUT", "/v1/kv/text", " a.b\nOK\n");
     let cases = [
         ("json", "[BODY].status == UP", true),
         ("json", "[BODY].status == U", false),
@@ -132,6 +126,55 @@ fn conditions_mean_what_they_mean_in_gatus() {
         ("absent", "[CONNECTED] == true", true),
         ("absent", "[STATUS] < 400", false),
     ];
+    assert_verdicts(&cases);
+}
+
+#[test]
+fn negations_and_comparisons_mean_what_they_mean_in_gatus() {
+    assert_verdicts(&[
+        ("json", "[BODY].status != DOWN", true),
+        ("json", "[BODY].status != UP", false),
+        ("json", "[BODY].id != 1", false),
+        ("json", "[BODY].code != 7", false),
+        ("json", "[BODY].on != false", true),
+        ("json", "[BODY].error != true", true),
+        ("json", "[BODY].status != any(DOWN, UP)", false),
+        ("json", "[BODY].status != pat(D*)", true),
+        ("json", "[BODY].id < 1", false),
+        ("json", "[BODY].id <= 1", true),
+        ("json", "[BODY].code > 6", true),
+        ("json", "8 <= [BODY].code", false),
+        ("json", "[BODY].load <= 2", true),
+        ("json", "[BODY].load > 2", false),
+        ("json", "[BODY].load < 2.9", false),
+        ("json", "[BODY].debt >= 0", true),
+        ("json", "[BODY].debt < 0", false),
+        ("json", "[BODY].nil < 5", true),
+        ("json", "[BODY].lost > 0", false),
+        ("json", "len([BODY].none) == 0", true),
+        ("json", "len([BODY].a-b) == 0", false),
+        ("json", "len([BODY].lost) == 0", false),
+        ("json", "len([BODY].deep.in) >= 2", true),
+        ("json", "len([BODY].status) < 2", false),
+        ("text", "[BODY] != pat(*OK*)", false),
+        ("text", "[BODY] != pat(*error*)", true),
+        ("text", "[BODY] != pat(*a*K)", false),
+        ("text", "[BODY] != OK", true),
+        ("text", "len([BODY]) > 0", true),
+        ("list", "[BODY] != []", false),
+        ("list", "len([BODY]) > 0", false),
+    ]);
+}
+
+/// Converts and runs conditions, each with the name of its body and whether it holds.
+fn assert_verdicts(cases: &[(&str, &str, bool)]) {
+    let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let target = Daemon::start(other.path(), None);
+    let body = r#"{"status":"UP","id":1,"code":"7","on":true,"a-b":[{"v":"1.2"}],"none":[],"no":"",
+            "nil":null,"share":1.0,"load":2.5,"debt":-0.5,"deep":{"in":[null,{"x":[1]}]}}"#;
+    target.send("PUT", "/v1/kv/json", body);
+    target.send("PUT", "/v1/kv/text", " a.b\nOK\n");
+    target.send("PUT", "/v1/kv/list", "[]");
     let endpoints = cases.iter().enumerate().map(|(at, (key, condition, _))| {
         let url = format!("http://{}/v1/kv/{key}?raw", target.http);
         json!({ "name": format!("c{at:02}"), "url": url, "interval": "5s", "conditions": [condition] })
@@ -139,7 +182,8 @@ fn conditions_mean_what_they_mean_in_gatus() {
     let gatus = json!({ "endpoints": endpoints.collect::<Vec<_>>() });
     fs::write(folder.path().join("config.yaml"), gatus.to_string()).unwrap();
     let ran = run(folder.path(), "import gatus config.yaml -o rollcall.yml");
-    assert!(ran.err.starts_with("converted 28 of 28 endpoints\nchanged:\n"), "{}", ran.err);
+    let all = format!("converted {0} of {0} endpoints\nchanged:\n", cases.len());
+    assert!(ran.err.starts_with(&all), "{}", ran.err);
 
     let daemon = Daemon::start(folder.path(), Some(&folder.path().join("rollcall.yml")));
     wait_for("all have a status", || {

@@ -2,10 +2,13 @@
 //!
 //! Gatus compares text: `[BODY].id == 1` holds for the number and for the string.
 
-use std::{collections::BTreeSet, fmt::Write as _, ops::Range, time::Duration};
+mod value;
+
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use serde_json::{Map, Value, json};
 
+pub(super) use self::value::json_path;
 use super::Kind;
 use crate::model::duration::Period;
 
@@ -15,8 +18,8 @@ const OPERATORS: [&str; 6] = ["==", "!=", "<=", ">=", ">", "<"];
 /// The statuses that a response can end with.
 const STATUSES: Range<u16> = 200..1000;
 
-/// Most values of `body_json`.
-const MAX_JSON: usize = 16;
+/// Most entries of `body_json`, and of `body_excludes`.
+const MAX_ENTRIES: usize = 16;
 
 /// What the conditions of an endpoint ask for.
 #[derive(Debug)]
@@ -26,6 +29,7 @@ pub(super) struct Conditions {
     /// Settings of the protocol.
     probe: Map<String, Value>,
     json: Vec<Value>,
+    excluded: Vec<Value>,
     pub(super) latency: Option<Duration>,
     /// How long the certificate must still be valid.
     pub(super) certificate: Option<Duration>,
@@ -43,6 +47,7 @@ impl Conditions {
             statuses: STATUSES.collect(),
             probe: Map::new(),
             json: Vec::new(),
+            excluded: Vec::new(),
             latency: None,
             certificate: None,
             notes: Vec::new(),
@@ -81,18 +86,34 @@ impl Conditions {
         if !self.json.is_empty() {
             settings.insert("body_json".to_owned(), self.json.clone().into());
         }
+        if !self.excluded.is_empty() {
+            settings.insert("body_excludes".to_owned(), self.excluded.clone().into());
+        }
         settings
     }
 
     /// Where the check's result can differ from that of the conditions.
     pub(super) fn changes(&self) -> Vec<String> {
         let has = |keys: &[&str]| keys.iter().any(|key| self.probe.contains_key(*key));
+        let json_has = |key: &str| self.json.iter().any(|entry| entry.get(key).is_some());
         let is_dns = self.kind == Kind::Dns;
         let all = [
             (self.hold_unanswered, "it fails without an answer, which its conditions would allow"),
             (
                 !self.json.is_empty() || has(&["body_contains", "body_matches"]),
                 "conditions see the first 64 KiB of the body, and longer JSON fails",
+            ),
+            (
+                self.excluded.iter().any(|entry| entry.get("only_start").is_none()),
+                "a body of 64 KiB or more fails, unless `body_excludes` is given `only_start`",
+            ),
+            (
+                json_has("optional"),
+                "a body that is not JSON fails, as does anything but a number in `<` and `>`",
+            ),
+            (
+                json_has("length"),
+                "len() counts items, members or characters, and fails for a number",
             ),
             (has(&["answer_matches"]), "[BODY] is compared with every record, not only the last"),
             (
@@ -110,7 +131,8 @@ impl Conditions {
     /// Adds a condition; `None` if it has no equivalent.
     fn add(&mut self, left: &str, operator: &str, right: &str) -> Option<()> {
         let is_http = matches!(self.kind, Kind::Http | Kind::Https);
-        let has_certificate = matches!(self.kind, Kind::Https | Kind::Tls | Kind::Starttls);
+        let has_certificate = is_http || matches!(self.kind, Kind::Tls | Kind::Starttls);
+        let may_exclude = is_http && self.excluded.len() < MAX_ENTRIES;
         match (&*left.to_ascii_uppercase(), operator, right) {
             ("[CONNECTED]", "==", "true") | ("[CONNECTED]", "!=", "false") => {}
             ("[STATUS]", "==", "0") if self.kind == Kind::Ssh => {}
@@ -128,8 +150,13 @@ impl Conditions {
                 self.set("expected_rcodes", alternatives(right).into())?;
             }
             ("[BODY]", "==", _) => self.body(right)?,
-            _ if is_http && self.json.len() < MAX_JSON => {
-                self.json.push(json(left, operator, right)?);
+            ("[BODY]", "!=", _) if may_exclude => self.excluded.push(exclusion(right)?),
+            ("LEN([BODY])", ..) if may_exclude && value::is_not_empty(operator, right) => {
+                // Of a list, Gatus counts the items.
+                self.excluded.push(json!({ "matches": r"^(?:\[\s*\])?$", "only_start": true }));
+            }
+            _ if is_http && self.json.len() < MAX_ENTRIES => {
+                self.json.push(value::expectation(left, operator, right)?);
             }
             _ => return None,
         }
@@ -157,10 +184,8 @@ impl Conditions {
         Some(())
     }
 
-    /// Gatus trims the body before it compares.
     fn body(&mut self, right: &str) -> Option<()> {
-        let inner = call("pat", right).and_then(|it| it.strip_prefix('*')?.strip_suffix('*'));
-        let part = inner.filter(|it| !it.is_empty() && !it.contains(['*', '?', '[', '\\']));
+        let part = part(right);
         let (contains, matches) = match self.kind {
             Kind::Http | Kind::Https => ("body_contains", "body_matches"),
             Kind::Tcp | Kind::Tls | Kind::Udp | Kind::Websocket => ("expect", "expect_matches"),
@@ -174,9 +199,33 @@ impl Conditions {
         match part {
             Some(part) if self.set(contains, part.into()).is_some() => Some(()),
             Some(_) => self.set(matches, literal(part?)?.into()),
-            None => self.set(matches, format!(r"^\s*{}\s*$", expression(right)?).into()),
+            None => self.set(matches, whole_body(right)?.into()),
         }
     }
+}
+
+/// An entry of `body_excludes`.
+fn exclusion(right: &str) -> Option<Value> {
+    if let Some(part) = part(right) {
+        return Some(part.into());
+    }
+    let mut entry = json!({ "matches": whole_body(right)? });
+    if call("pat", right).is_none() {
+        // The start of a long body is enough to tell it from a short text.
+        entry["only_start"] = true.into();
+    }
+    Some(entry)
+}
+
+/// The text in `pat(*text*)`.
+fn part(value: &str) -> Option<&str> {
+    let inner = call("pat", value)?.strip_prefix('*')?.strip_suffix('*');
+    inner.filter(|it| !it.is_empty() && !it.contains(['*', '?', '[', '\\']))
+}
+
+/// The regular expression for a body that equals a value. Gatus trims the body before it compares.
+fn whole_body(value: &str) -> Option<String> {
+    Some(format!(r"^\s*{}\s*$", expression(value)?))
 }
 
 /// The placeholder, the operator and the value, whichever way round they are written.
@@ -200,8 +249,9 @@ fn split(condition: &str) -> Option<(&str, &str, &str)> {
 fn holds_unanswered((left, operator, right): (&str, &str, &str)) -> bool {
     match (&*left.to_ascii_uppercase(), operator, right) {
         ("[STATUS]" | "[RESPONSE_TIME]", "<" | "<=" | "!=", _) => true,
-        (_, "==", "false") | (_, "!=", "true") => call("has", left).is_some(),
-        _ => false,
+        ("[BODY]", "!=", _) => !right.is_empty(),
+        (_, "==", "false") | (_, "!=", "true") if call("has", left).is_some() => true,
+        _ => value::expectation(left, operator, right).is_some_and(|it| it["optional"] == true),
     }
 }
 
@@ -242,67 +292,6 @@ fn expression(value: &str) -> Option<String> {
     }
     let all: Vec<_> = alternatives(value).into_iter().map(literal).collect::<Option<_>>()?;
     Some(if all.len() == 1 { all.concat() } else { format!("(?:{})", all.join("|")) })
-}
-
-/// An entry of `body_json`.
-fn json(left: &str, operator: &str, right: &str) -> Option<Value> {
-    if let Some(path) = call("has", left) {
-        let wanted: bool = right.parse().ok().filter(|_| matches!(operator, "==" | "!="))?;
-        let (parent, path) = json_paths(path).filter(|(parent, path)| parent != path)?;
-        // For Gatus, null is no value. A filter can only choose among the children of something.
-        let path = format!("{parent}[?@ == {path} && @ != null]");
-        return Some(json!({ "path": path, "exists": wanted == (operator == "==") }));
-    }
-    if let Some(path) = call("len", left) {
-        let is_not_empty = matches!((operator, right), (">" | "!=", "0") | (">=", "1"));
-        // Of the bare body, Gatus takes the length as text.
-        let path = json_path(path).filter(|path| is_not_empty && path != "$")?;
-        // Anything but the empty string, the empty list and null.
-        let matches = r"^(?:[^\[n]|\[[^\]]|n(?:$|[^u]|u(?:$|[^l]|l(?:$|[^l]|l[\s\S]))))";
-        return Some(json!({ "path": path, "matches": matches }));
-    }
-    let path = json_path(left).filter(|_| operator == "==")?;
-    if call("pat", right).is_some() {
-        return Some(json!({ "path": path, "matches": format!("^{}$", expression(right)?) }));
-    }
-    if call("any", right).is_none() && serde_json::from_str::<Value>(right).is_err() {
-        return Some(json!({ "path": path, "equals": right }));
-    }
-    // Gatus prints 1.0 as 1, and null not at all.
-    let printed = |value: &str| {
-        let fraction = if value.parse::<i64>().is_ok() { r"(?:\.0)?" } else { "" };
-        Some(literal(value).filter(|_| value != "null")? + fraction)
-    };
-    let all: Vec<_> = alternatives(right).into_iter().map(printed).collect::<Option<_>>()?;
-    Some(json!({ "path": path, "matches": format!("^(?:{})$", all.join("|")) }))
-}
-
-/// `[BODY].a-b[0].c` in the syntax of RFC 9535.
-pub(super) fn json_path(placeholder: &str) -> Option<String> {
-    json_paths(placeholder).map(|(_, path)| path)
-}
-
-/// The path of the value's parent, and its own.
-fn json_paths(placeholder: &str) -> Option<(String, String)> {
-    let (name, rest) = placeholder.split_at_checked("[BODY]".len())?;
-    let mut path = name.eq_ignore_ascii_case("[BODY]").then(|| "$".to_owned())?;
-    let mut parent = path.len();
-    for part in rest.split('.').filter(|part| !part.is_empty()) {
-        let (key, indexes) = part.split_at(part.find('[').unwrap_or(part.len()));
-        let is_word = key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
-        parent = path.len();
-        if is_word && !key.starts_with(|c: char| c.is_ascii_digit()) {
-            path.extend((!key.is_empty()).then_some([".", key]).into_iter().flatten());
-        } else {
-            write!(path, "[{}]", Value::from(key)).ok()?;
-        }
-        if !indexes.bytes().all(|b| b.is_ascii_digit() || b"[]".contains(&b)) {
-            return None;
-        }
-        parent = indexes.rfind('[').map_or(parent, |at| path.len() + at);
-        path.push_str(indexes);
-    }
-    Some((path[..parent].to_owned(), path))
 }
 
 /// A set of statuses as `expected_status` takes it.

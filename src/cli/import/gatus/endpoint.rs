@@ -1,11 +1,14 @@
 //! Converts an endpoint of Gatus to a service with one instance.
 
+mod certificate;
+
 use std::{net::IpAddr, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
+pub(super) use self::certificate::Certificate;
 use super::{
     Client, Endpoint, Kind, Settings, Switch, alerting::Alerts, condition::Conditions, set,
     status_page, tags, texts, variable, variables,
@@ -37,6 +40,7 @@ struct Converter<'a> {
 pub(super) struct Step {
     pub(super) http: Settings,
     pub(super) instance: Option<Value>,
+    pub(super) certificate: Option<Certificate>,
     pub(super) timeout: Duration,
     pub(super) notes: Vec<String>,
     pub(super) changes: Vec<String>,
@@ -65,15 +69,15 @@ pub(super) fn step(id: &str, endpoint: &Endpoint) -> Result<Step, String> {
     set(&mut http, "cookies", Some(false));
     let lost = [
         (conditions.latency.is_some(), "[RESPONSE_TIME] of a step"),
-        (conditions.certificate.is_some(), "[CERTIFICATE_EXPIRATION] of a step"),
         (converter.dial().is_some(), "`client.dns-resolver` and `client.network` of a step"),
     ];
     converter.notes.extend(lost.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
     converter.note_others();
     let instance = converter.instance(id);
+    let certificate = conditions.certificate.and_then(|left| converter.certificate(left));
     let Converter { client, mut notes, changes, .. } = converter;
     let timeout = duration("client.timeout", client.timeout.as_deref(), &mut notes);
-    Ok(Step { http, instance, timeout: timeout.unwrap_or(TIMEOUT), notes, changes })
+    Ok(Step { http, instance, certificate, timeout: timeout.unwrap_or(TIMEOUT), notes, changes })
 }
 
 fn kind(endpoint: &Endpoint, url: &str) -> Result<Kind, String> {
@@ -152,24 +156,15 @@ impl<'a> Converter<'a> {
             Some(_) | None => probe.into(),
         };
         let title = endpoint.name.as_deref().map_or_else(|| name.to_owned(), variables);
-        let check = |key: &str, probe: Value, settings| Check {
-            name: title.clone(),
-            probe: Map::from_iter([(key.to_owned(), probe)]),
-            settings,
-        };
-        let mut checks = vec![check(key, probe, settings.clone())];
-        match conditions.certificate {
-            Some(left) if instance.is_some() => {
-                settings.remove("critical_latency");
-                // It fails in an outage too, so it must alert and recover with the other check.
-                if alerts.is_empty() {
-                    let interval = interval.max(CERTIFICATE_INTERVAL);
-                    set(&mut settings, "interval", Some(period(interval)));
-                }
-                checks.push(check("certificate", self.certificate(left).into(), settings));
+        let probe = Map::from_iter([(key.to_owned(), probe)]);
+        let mut checks = vec![Check { name: title.clone(), probe, settings: settings.clone() }];
+        if let Some(certificate) = conditions.certificate.and_then(|left| self.certificate(left)) {
+            settings.remove("critical_latency");
+            // It fails in an outage too, so it must alert and recover with the other check.
+            if alerts.is_empty() {
+                set(&mut settings, "interval", Some(period(interval.max(CERTIFICATE_INTERVAL))));
             }
-            Some(_) => self.notes.push("[CERTIFICATE_EXPIRATION] of a variable host".to_owned()),
-            None => {}
+            checks.push(certificate.check(title, settings, instance.as_ref()));
         }
         self.note_others();
         let labels = texts(endpoint.extra_labels.as_ref());
@@ -216,13 +211,24 @@ impl<'a> Converter<'a> {
 
     /// The host and port of the URL; `None` if an HTTP check has to find them in its URL.
     fn instance(&self, id: &str) -> Option<Value> {
-        let rest = self.url.split_once("://").map_or(&*self.url, |(_, rest)| rest);
-        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        let authority = authority.rsplit('@').next().unwrap_or_default();
         let has_url = matches!(self.kind, Kind::Http | Kind::Https | Kind::Websocket);
-        if has_url && authority.contains("${") {
+        if has_url && self.authority().contains("${") {
             return None;
         }
+        let mut instance = Settings::from_iter([("id".to_owned(), id.into())]);
+        instance.extend(self.place());
+        Some(instance.into())
+    }
+
+    fn authority(&self) -> &str {
+        let rest = self.url.split_once("://").map_or(&*self.url, |(_, rest)| rest);
+        let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+        authority.rsplit('@').next().unwrap_or_default()
+    }
+
+    /// The `address` of the URL, and its `port` if that is known.
+    fn place(&self) -> Settings {
+        let authority = self.authority();
         let is_bare = authority.ends_with(']') || authority.parse::<IpAddr>().is_ok();
         let split = authority.rsplit_once(':').filter(|_| !is_bare);
         let (host, port) = split.map_or((authority, None), |(host, port)| (host, Some(port)));
@@ -241,11 +247,10 @@ impl<'a> Converter<'a> {
             | Kind::Grpc
             | Kind::Grpcs => None,
         };
-        let mut instance = Settings::new();
-        set(&mut instance, "id", Some(id));
-        set(&mut instance, "address", Some(host.trim_matches(['[', ']'])));
-        set(&mut instance, "port", port.or(default.map(Value::from)));
-        Some(instance.into())
+        let mut place = Settings::new();
+        set(&mut place, "address", Some(host.trim_matches(['[', ']'])));
+        set(&mut place, "port", port.or(default.map(Value::from)));
+        place
     }
 
     /// The settings of time, and the interval.
@@ -440,15 +445,6 @@ impl<'a> Converter<'a> {
             set(&mut dns, "type", Some(variables(&query.query_type)));
         }
         dns
-    }
-
-    fn certificate(&self, left: Duration) -> Settings {
-        let mut certificate = Settings::new();
-        set(&mut certificate, "warning_before", Some(period(left)));
-        set(&mut certificate, "critical_before", Some(period(left)));
-        set(&mut certificate, "starttls", (self.kind == Kind::Starttls).then_some("smtp"));
-        set(&mut certificate, "tls", Some(self.tls()).filter(|tls| !tls.is_empty()));
-        certificate
     }
 
     fn note_others(&mut self) {

@@ -14,7 +14,7 @@ use super::{
     Endpoint, Entry, Others, Settings, Switch,
     alerting::Alerts,
     condition::json_path,
-    endpoint::{self, duration, period},
+    endpoint::{self, Certificate, duration, period},
     scalar, set, tags, texts, variables,
 };
 use crate::cli::import::{Check, Service};
@@ -72,12 +72,15 @@ impl Suite {
         let mut context = Context { initial: &self.context, stored, takes, lacking: None };
         let (mut steps, mut instances, mut longest) = (Vec::new(), Vec::new(), Duration::ZERO);
         let (mut notes, mut changes) = (BTreeSet::new(), BTreeSet::new());
+        let mut certificates = Vec::<Certificate>::new();
         for (index, written) in self.steps().enumerate() {
             let step = endpoint::step(&entry.name, &context.apply(written)?)?;
             context.takes.push(Settings::new());
             let stored = texts(written.store.as_ref());
             context.stored.extend(stored.map(|(key, of)| (key.as_str(), (index, of.trim()))));
             instances.extend(step.instance.filter(|_| index == 0));
+            let certificate = step.certificate.filter(|it| !certificates.contains(it));
+            certificates.extend(certificate);
             longest = longest.saturating_add(step.timeout);
             notes.extend(step.notes);
             changes.extend(step.changes);
@@ -103,12 +106,17 @@ impl Suite {
         set(&mut settings, "timeout", Some(period(timeout)));
         let name = self.name.as_deref().map_or_else(|| entry.name.clone(), variables);
         let probe = Map::from_iter([("steps".to_owned(), steps.into())]);
+        let mut checks = vec![Check { name: name.clone(), probe, settings: settings.clone() }];
+        for (number, certificate) in (1_usize..).zip(certificates) {
+            set(&mut settings, "id", Some(format!("certificate-{number}")));
+            checks.push(certificate.check(name.clone(), settings.clone(), instances.first()));
+        }
         Ok(Service {
             name: entry.name.clone(),
             tags: tags(self.group.as_deref()),
             meta: Map::new(),
             instances,
-            checks: vec![Check { name, probe, settings }],
+            checks,
         })
     }
 }

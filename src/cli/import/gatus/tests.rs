@@ -41,10 +41,10 @@ fn what_has_no_equivalent_is_named() {
         "[DOMAIN_EXPIRATION] > 720h",
         "[RESPONSE_TIME] > 5",
         "[BODY].a == [BODY].b",
-        "[BODY].a != down",
-        "[BODY].load < 5",
-        "len([BODY].a) == 8",
-        "[BODY] != pat(*error*)",
+        "[BODY].a != null",
+        "[BODY].uptime > 5m",
+        "len([BODY]) == 8",
+        "[BODY] != pat(*error [1-9]*)",
         "[BODY] == pat([a-z]*)",
         "[STATUS] == ${CODE}",
         "[STATUS]==200",
@@ -56,7 +56,7 @@ fn what_has_no_equivalent_is_named() {
         assert_eq!(notes, [format!("the condition `{condition}`")]);
         assert_eq!(service, with_conditions(&["[STATUS] == 204"]).0);
     }
-    let (service, _) = with_conditions(&["[BODY].a != down"]);
+    let (service, _) = with_conditions(&["[BODY].a != null"]);
     assert_eq!(service["checks"][0]["http"].get("expected_status"), None, "not any status");
     let (_, notes) = with_conditions(&["[BODY] == pat(*a*)"; 3]);
     assert_eq!(notes, ["the condition `[BODY] == pat(*a*)`"], "there is room for two");
@@ -73,6 +73,35 @@ fn what_has_no_equivalent_is_named() {
     ] {
         assert_eq!(converted(keys), (Value::Null, vec![format!("left out: {why}")]));
     }
+}
+
+#[test]
+fn a_certificate_is_checked_where_the_url_leads() {
+    let conditions = "conditions: ['[STATUS] == 200', '[CERTIFICATE_EXPIRATION] > 48h']";
+    for (url, place) in [
+        ("https://a.example/", json!([null, null])),
+        ("https://app.$DOMAIN/health", json!(["app.${DOMAIN}", 443])),
+        ("https://$HOST:8443", json!(["${HOST}", 8443])),
+        ("http://a.example/", json!(["a.example", 443])),
+    ] {
+        let (service, notes) = converted(&format!("url: '{url}', {conditions}"));
+        let check = &service["checks"][1];
+        assert_eq!(check["certificate"]["critical_before"], "2d", "{url}");
+        assert_eq!(json!([check["address"], check["port"]]), place, "{url}");
+        assert_eq!(notes, [""; 0], "{url}");
+    }
+    for url in ["$URL", "http://a.example:8080/"] {
+        let (service, notes) = converted(&format!("url: '{url}', {conditions}"));
+        assert_eq!(service["checks"][1], Value::Null, "{url}");
+        assert!(notes[0].starts_with("[CERTIFICATE_EXPIRATION]: "), "{notes:?}");
+    }
+    let steps = ["a", "a", "b"].map(|host| format!("{{ url: 'https://{host}/', {conditions} }}"));
+    let import = file(&format!("suites: [{{ name: s, endpoints: [{}] }}]", steps.join(", ")));
+    let checks = &import.entries[0].service.as_ref().unwrap().checks;
+    let hosts: Vec<_> = checks.iter().map(|check| check.settings.get("address")).collect();
+    assert_eq!(hosts, [None, None, Some(&json!("b"))]);
+    assert_ne!(checks[1].settings["id"], checks[2].settings["id"]);
+    assert!(checks[1..].iter().all(|check| check.probe.contains_key("certificate")));
 }
 
 #[test]
@@ -240,6 +269,7 @@ fn conditions_that_work_differently_are_listed() {
         ("[STATUS] < 300", Some("it fails without an answer")),
         ("[BODY] == pat(*a*)", Some("conditions see the first 64 KiB")),
         ("[BODY].a == b", Some("conditions see the first 64 KiB")),
+        ("len([BODY]) > 0", None),
     ] {
         let import =
             file(&format!("endpoints: [{{ url: 'http://a/', conditions: ['{condition}'] }}]"));
