@@ -134,7 +134,7 @@ fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
         shell.current_dir(folder.path()).env("TOKEN", TOKEN).env("no_proxy", "*").spawn().unwrap();
     let metric =
         |name| daemon.metric(&format!("rollcall_job_{name}_seconds{{service_name=\"backup\"}}"));
-    let page = || daemon.get("/ui/instance?id=backup").text().to_owned();
+    let page = || daemon.get("/ui/instance?id=backup").text();
     wait_for("it has begun", || metric("start_timestamp").is_some());
     assert!(page().contains("running for"));
     assert_eq!((said(&daemon, "backup").as_str(), metric("duration")), ("passing", None));

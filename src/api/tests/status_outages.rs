@@ -143,7 +143,7 @@ async fn a_job_that_has_not_been_due_leaves_the_banners_green() {
     rig.view.jobs.configure(&[Job {
         name: "backup".into(),
         digest: String::new(),
-        due: Due::Within(std::time::Duration::from_secs(60)),
+        due: Due::Within(Duration::from_secs(60)),
     }]);
     has(&rig.words().await, &["1 service is up", "Data up backup unknown not due yet"]);
     has(&rig.get("/ui/").await.body, &["\"headline good\"", "1 service is up", "not due yet"]);
