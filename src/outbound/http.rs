@@ -29,6 +29,7 @@ mod dial;
 pub(crate) mod exchange;
 mod forwarded;
 pub(crate) mod headers;
+mod redirect;
 mod retry;
 #[cfg(test)]
 mod tests;
@@ -189,6 +190,46 @@ impl Destination {
         self.url.set_path(&path);
         self
     }
+
+    /// Reads the credentials for every request, so that they may rotate.
+    fn request(
+        &self,
+        method: Method,
+        mut headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<Request<Full<Bytes>>, Error> {
+        headers.extend(headers::read(&self.headers).map_err(Error::Transport)?);
+        if let Some(auth) = &self.auth {
+            let value = auth.header().map_err(|error| Error::transport(&error))?;
+            let mut value = HeaderValue::try_from(value).map_err(|e| Error::transport(&e))?;
+            value.set_sensitive(true);
+            headers.insert(header::AUTHORIZATION, value);
+        }
+        let mut request = Request::builder()
+            .method(method)
+            .uri(self.url.as_str())
+            .header(header::USER_AGENT, format!("rollcall/{}", build::VERSION))
+            .body(Full::new(body))
+            .map_err(|error| Error::transport(&error))?;
+        request.headers_mut().extend(headers);
+        Ok(request)
+    }
+
+    async fn attempt(
+        &self,
+        pool: &Pool,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, Error> {
+        let forwarder = self.forwarder();
+        forwarder.map(|proxy| proxy.address(request.headers_mut())).transpose()?;
+        let response = pool.request(request).await.map_err(|error| {
+            // The outermost error only says that it is the client's.
+            let text = with_causes(error.source().unwrap_or(&error));
+            if error.is_connect() { Error::Connect(text) } else { Error::Transport(text) }
+        })?;
+        forwarder.map(|proxy| proxy.admitted(response.status())).transpose()?;
+        Ok(response)
+    }
 }
 
 /// A client for one destination.
@@ -198,6 +239,8 @@ pub(crate) struct Client {
     name: String,
     /// With the time when it was made.
     pool: Mutex<(Pool, Instant)>,
+    /// For where a redirect leads.
+    proxies: Proxies,
     breaker: Breaker,
 }
 
@@ -209,7 +252,7 @@ impl Client {
         let name = outbound.unique_name(&destination.url.origin().ascii_serialization());
         let pool = Mutex::new((destination.pool(), Instant::now()));
         let breaker = Breaker::new(outbound.of(&name), Error::is_transient);
-        Self { destination, name, pool, breaker }
+        Self { destination, name, pool, proxies: outbound.proxies.clone(), breaker }
     }
 
     /// A client for notifications. They are retried one by one, so only an outage of the whole
@@ -250,7 +293,8 @@ impl Client {
         body: Bytes,
     ) -> Result<Response<Bytes>, Error> {
         self.call(|| async {
-            let request = self.request(method.clone(), headers.clone(), body.clone())?;
+            let request =
+                self.destination.request(method.clone(), headers.clone(), body.clone())?;
             let response = self.attempt(request).await?;
             if !response.status().is_success() {
                 return Err(self.refusal(response.status(), response.headers(), String::new()));
@@ -287,7 +331,7 @@ impl Client {
         let (headers, body) = (HeaderMap::from_iter([json]), Bytes::from(body));
         self.ready().await;
         self.call(|| async {
-            let request = self.request(Method::POST, headers.clone(), body.clone())?;
+            let request = self.destination.request(Method::POST, headers.clone(), body.clone())?;
             let (head, answer) = self.attempt(request).await?.into_parts();
             // The status decides: a body that breaks off must not make a delivery count as failed.
             let text = self.excerpt(answer).await;
@@ -297,6 +341,10 @@ impl Client {
             Err(self.refusal(head.status, &head.headers, text))
         })
         .await
+    }
+
+    async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {
+        self.destination.attempt(&self.pool(), request).await
     }
 
     fn refusal(&self, status: StatusCode, headers: &HeaderMap, reason: String) -> Error {
@@ -329,45 +377,6 @@ impl Client {
             text = text.replace(secret, "[hidden]");
         }
         printable::line(&text.chars().take(MAX_REASON).collect::<String>()).into_owned()
-    }
-
-    /// Reads the credentials for every request, so that they may rotate.
-    fn request(
-        &self,
-        method: Method,
-        mut headers: HeaderMap,
-        body: Bytes,
-    ) -> Result<Request<Full<Bytes>>, Error> {
-        headers.extend(headers::read(&self.destination.headers).map_err(Error::Transport)?);
-        if let Some(auth) = &self.destination.auth {
-            let value = auth.header().map_err(|error| Error::transport(&error))?;
-            let mut value = HeaderValue::try_from(value).map_err(|e| Error::transport(&e))?;
-            value.set_sensitive(true);
-            headers.insert(header::AUTHORIZATION, value);
-        }
-        let mut request = Request::builder()
-            .method(method)
-            .uri(self.destination.url.as_str())
-            .header(header::USER_AGENT, format!("rollcall/{}", build::VERSION))
-            .body(Full::new(body))
-            .map_err(|error| Error::transport(&error))?;
-        request.headers_mut().extend(headers);
-        Ok(request)
-    }
-
-    async fn attempt(
-        &self,
-        mut request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Error> {
-        let forwarder = self.destination.forwarder();
-        forwarder.map(|proxy| proxy.address(request.headers_mut())).transpose()?;
-        let response = self.pool().request(request).await.map_err(|error| {
-            // The outermost error only says that it is the client's.
-            let text = with_causes(error.source().unwrap_or(&error));
-            if error.is_connect() { Error::Connect(text) } else { Error::Transport(text) }
-        })?;
-        forwarder.map(|proxy| proxy.admitted(response.status())).transpose()?;
-        Ok(response)
     }
 }
 

@@ -42,7 +42,8 @@ impl Client {
         let unsent = |error| Unanswered { error, is_sent: false };
         let base = self.destination.url.as_str().trim_end_matches('/');
         let uri = format!("{base}{}", call.path).parse::<Uri>();
-        let mut request = self.request(call.method, call.headers, call.body).map_err(unsent)?;
+        let mut request =
+            self.destination.request(call.method, call.headers, call.body).map_err(unsent)?;
         *request.uri_mut() = uri.map_err(|error| unsent(Error::transport(&error)))?;
         match timeout(call.timeout, self.attempt(request)).await {
             Ok(Ok(response)) if self.is_gateway_failure(response.status()) => {

@@ -2,8 +2,7 @@
 
 use std::{fs, io::Read as _, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
-use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use http::{HeaderMap, HeaderName, HeaderValue, header};
 use tokio::task::spawn_blocking;
 
 use super::{
@@ -87,9 +86,9 @@ async fn fetch(client: &Client, refresh: Duration) -> Part {
         (header::ACCEPT, HeaderValue::from_static("application/json")),
         (interval, refresh.as_secs().into()),
     ]);
-    let response = client.send(Method::GET, headers, Bytes::new()).await;
-    let response = response.map_err(|error| format!("{}: {error}", client.name()))?;
-    format::json(response.body()).map_err(|problem| format!("{}: {problem}", client.name()))
+    let body = client.get_following(&headers).await;
+    let body = body.map_err(|error| format!("{}: {error}", client.name()))?;
+    format::json(&body).map_err(|problem| format!("{}: {problem}", client.name()))
 }
 
 /// A file that a wildcard no longer matches is gone, with its targets. A file that is named in full

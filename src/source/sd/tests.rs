@@ -180,3 +180,26 @@ fn a_url_gives_an_http_check_its_scheme_and_path() {
         "https://a/health https://a/x?y=1 https://a/z http://b:81/x http://c/health https://b:81/x"
     );
 }
+
+#[tokio::test]
+async fn a_list_behind_a_redirect_is_read() {
+    use axum::{Router, response::Redirect, routing::get};
+
+    use crate::{outbound::proxy, probe::tls, runtime::metrics::Daemon};
+
+    let router = Router::new()
+        .route("/sd", get(async || Redirect::permanent("/sd/")))
+        .route("/sd/", get(async || r#"[{ "targets": ["a:1"] }]"#));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/sd", listener.local_addr().unwrap());
+    let origin = Origin::Url(Destination::new(&url, None, &tls::Spec::default()).unwrap().into());
+    let list = List { origin, refresh: Duration::from_secs(60), template: template(None) };
+    let outbound = Outbound::new(&proxy::Config::default(), &Daemon::new()).unwrap();
+    let (mut reader, none) = (Reader::new(&list, &outbound), Contents::new());
+    let (contents, problem) = tokio::select! {
+        ended = axum::serve(listener, router).into_future() => panic!("{ended:?}"),
+        read = Box::pin(reader.read(&none)) => read,
+    };
+    assert_eq!(problem, None);
+    assert_eq!(instances(None, &contents).0, ["nodes nodes-a-1.nodes a:1 rollcall_source=sd"]);
+}
