@@ -154,7 +154,7 @@ impl Membership {
     }
 
     /// Why this daemon is kept out: another has its name, or etcd refuses it or is full.
-    pub(super) fn exclusion(&self) -> Option<String> {
+    pub(crate) fn exclusion(&self) -> Option<String> {
         self.0.exclusion.lock().clone()
     }
 

@@ -186,6 +186,8 @@ fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
     register(&twin, "web-2");
     wait_for("it says so", || twin.process.log().contains("has this node's name"));
     assert_eq!(twin.metric("rollcall_cluster_joined"), Some(0.0));
+    wait_for("it lists the other", || members(&twin) == ["a alive", "b alive"]);
+    assert_eq!(twin.json("/v1/agent/self")["Member"]["Status"], 4);
     assert_eq!(b.json("/v1/catalog/service/web").as_array().unwrap().len(), 1);
     assert_eq!(a.metric("rollcall_cluster_joins_total"), Some(1.0));
     twin.stop();
