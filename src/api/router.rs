@@ -60,9 +60,25 @@ pub(crate) fn monitoring_router(
     let (routes, rules) =
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
-    let text = "this port serves only /metrics, /-/healthy and /-/ready\n";
-    let routes = routes.fallback(async move || ApiError::not_found(text));
-    middleware::around(routes, &app).with_state(app)
+    middleware::around(routes.fallback(not_monitoring), &app).with_state(app)
+}
+
+/// Leads from `/ui/` to the status page, if there is one; otherwise names what `listen.metrics` serves.
+async fn not_monitoring(State(app): State<Arc<App>>, uri: Uri) -> Response {
+    let has_page = app.view.services.status_page.page().config.is_enabled();
+    match uri.path() {
+        "/ui" if has_page => Redirect::to("ui/status/").into_response(),
+        "/ui/" if has_page => Redirect::to("status/").into_response(),
+        _ => {
+            let has_probe =
+                app.view.reload.blackbox.load().settings.listeners.contains(&Listener::Metrics);
+            let page = if has_page { "the status page at /ui/status/, " } else { "" };
+            let probe = if has_probe { "/probe, " } else { "" };
+            let text =
+                format!("this port serves only {page}{probe}/metrics, /-/healthy and /-/ready\n");
+            ApiError::not_found(text).into_response()
+        }
+    }
 }
 
 /// What `heartbeat_listen` serves.

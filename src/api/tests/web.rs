@@ -223,7 +223,9 @@ async fn the_public_port_shows_the_chosen_services_and_nothing_about_them() {
     let badge = public("/ui/status.svg?service=shop").await;
     assert_eq!(badge.header("content-type"), "image/svg+xml");
     assert!(badge.body.contains("<title>shop: degraded</title>"), "{}", badge.body);
-    for uri in ["/ui/", "/ui/status.svg?service=api", "/ui/badge.svg?service=zoo", "/ui/changes"] {
+    for uri in
+        ["/ui/catalog", "/ui/status.svg?service=api", "/ui/badge.svg?service=zoo", "/ui/changes"]
+    {
         assert_eq!(public(uri).await.status, 404, "{uri}");
     }
     let tag = public("/ui/assets/style.css").await.header("etag").to_owned();
@@ -231,6 +233,27 @@ async fn the_public_port_shows_the_chosen_services_and_nothing_about_them() {
         let request = Request::get(format!("/ui/assets/{file}"));
         assert_eq!(send(&rig, request, &[("if-none-match", &tag)], "").await.status, status);
     }
+}
+
+#[tokio::test]
+async fn the_public_port_leads_to_its_status_page_if_it_has_one() {
+    let rig = outage().await;
+    let public = async |uri: &str| {
+        let router = router::monitoring_router(rig.view.clone(), &rig.limits, rig.stop.clone());
+        answered(router, Request::get(uri).body(Body::empty()).unwrap()).await
+    };
+    let without = public("/ui/").await;
+    assert_eq!(without.status, 404);
+    assert!(without.body.contains("serves only /metrics"), "{}", without.body);
+    show_publicly(&rig, &["zoo"]);
+    for (uri, location) in [("/ui", "ui/status/"), ("/ui/", "status/")] {
+        let answer = public(uri).await;
+        assert_eq!(answer.status, 303, "{uri}");
+        assert_eq!(answer.header("location"), location);
+    }
+    let unknown = public("/").await;
+    assert_eq!(unknown.status, 404);
+    assert!(unknown.body.contains("the status page at /ui/status/"), "{}", unknown.body);
 }
 
 #[tokio::test(start_paused = true)]
