@@ -34,7 +34,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 pub(crate) struct Window {
     /// Its name, which is shown as the reason. Required.
     pub(crate) name: String,
-    /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`. Default: every day.
+    /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`, or their whole
+    /// names, in any case. Default: every day.
     #[serde(default)]
     #[schemars(with = "Option<Vec<String>>")]
     days: Option<Vec<Day>>,
@@ -59,18 +60,10 @@ pub(crate) struct Window {
     pub(crate) mute_only: bool,
 }
 
-/// In the order of [`civil::Weekday::to_monday_zero_offset`].
+/// A day of the week. Monday is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Day {
-    Mon,
-    Tue,
-    Wed,
-    Thu,
-    Fri,
-    Sat,
-    Sun,
-}
+#[serde(try_from = "String")]
+struct Day(i8);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -86,6 +79,21 @@ pub(crate) struct Zone(pub(crate) TimeZone);
 pub(crate) struct Occurrence {
     pub(crate) start: Timestamp,
     pub(crate) end: Timestamp,
+}
+
+impl TryFrom<String> for Day {
+    type Error = String;
+
+    /// Three letters or more of the name count, so `Tues` and `Thurs` do too.
+    fn try_from(text: String) -> Result<Self, String> {
+        let names = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+        let start = text.to_ascii_lowercase();
+        let found =
+            names.iter().zip(0..).find(|(it, _)| start.len() >= 3 && it.starts_with(&start));
+        found.map(|(_, number)| Self(number)).ok_or_else(|| {
+            format!("unknown day `{text}`; expected one of `mon` to `sun`, or a whole name")
+        })
+    }
 }
 
 impl TryFrom<String> for TimeOfDay {
@@ -161,7 +169,7 @@ impl Window {
 
     /// Monday is 0.
     fn begins_on(&self, weekday: i8) -> bool {
-        self.days.as_ref().is_none_or(|days| days.iter().any(|day| *day as i8 == weekday))
+        self.days.as_ref().is_none_or(|days| days.iter().any(|day| day.0 == weekday))
     }
 
     /// The longest time from one start to the next.
@@ -256,6 +264,21 @@ mod tests {
         assert_eq!(occurrence(&late, "11-23T09:00"), "11-30T07:00 11-30T09:00");
         let early = json!({"days": ["mon"], "start": "00:15", "time_zone": "Asia/Kolkata"});
         assert_eq!(occurrence(&early, "11-22T19:00"), "11-22T18:45 11-22T19:45");
+    }
+
+    #[test]
+    fn a_day_has_its_whole_or_short_name_in_any_case() {
+        let days = |names: Value| read(&json!({ "days": names })).map(|it| it.days.unwrap());
+        let week: Vec<_> = (0..7).map(Day).collect();
+        for names in [
+            json!(["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"]),
+            json!(["mon", "Tues", "WED", "thurs", "FRIDAY", "Sat", "sunday"]),
+        ] {
+            assert_eq!(days(names).unwrap(), week);
+        }
+        for wrong in ["", "mo", "month", "Mondays"] {
+            assert!(days(json!([wrong])).unwrap_err().contains("unknown day"), "{wrong}");
+        }
     }
 
     #[test]
