@@ -12,7 +12,8 @@ use super::{
     print_json,
 };
 use crate::{
-    api::native::maintenance::{Entry, PATH, Report},
+    agent::upkeep::maintenance::Zone,
+    api::native::maintenance::{Entry, PATH, Report, WindowEntry},
     model::duration::Period,
     runtime::printable,
 };
@@ -147,7 +148,11 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
     } else {
         let row = |entry: Entry| {
             let instance = entry.instance.or_else(|| Some(NODE.to_owned()));
-            let cells = [entry.service, instance, entry.until, entry.by, entry.reason];
+            // The reason that a window gives is its name.
+            let window = entry.reason.as_ref().filter(|_| entry.by.as_deref() == Some("window"));
+            let window = windows.iter().find(|it| Some(&it.name) == window);
+            let until = entry.until.map(|end| window.and_then(|it| local(it, &end)).unwrap_or(end));
+            let cells = [entry.service, instance, until, entry.by, entry.reason];
             cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
         };
         let rows: Vec<_> = current.into_iter().map(row).collect();
@@ -158,13 +163,20 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
         let gap = if at == 0 { "\n" } else { "" };
         let state = if window.open { "is open since" } else { "opens at" };
         let effect = if window.mute_only { "; it only mutes alerts and messages" } else { "" };
-        writeln!(
-            out,
-            "{gap}window {} {state} {}, until {}{effect}",
-            window.name, window.start, window.end
-        )?;
+        let [start, end] =
+            [&window.start, &window.end].map(|at| local(window, at).unwrap_or_else(|| at.clone()));
+        let zone = window.time_zone.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        writeln!(out, "{gap}window {} {state} {start}, until {end}{zone}{effect}", window.name)?;
     }
     Ok(Exit::Ok)
+}
+
+/// A moment as the clocks in a window's time zone show it, with their offset; `None` if the zone is
+/// unknown.
+fn local(window: &WindowEntry, moment: &str) -> Option<String> {
+    let Zone(zone) = Zone::try_from(window.time_zone.clone()?).ok()?;
+    let moment: jiff::Timestamp = moment.parse().ok()?;
+    Some(moment.display_with_offset(zone.to_offset(moment)).to_string())
 }
 
 #[cfg(test)]
@@ -201,6 +213,30 @@ mod tests {
         let (exit, out, asked) = testing::run(&arguments, &[(404, "")]).await;
         assert_eq!((exit.is_err(), &*out), (true, ""));
         assert_eq!(asked, ["PUT /v1/rollcall/maintenance/web-1?enable=true&for=2h"]);
+    }
+
+    #[tokio::test]
+    async fn a_window_is_listed_in_its_own_time_zone() {
+        let report = r#"{
+            "current": [
+                {"instance": "db-1", "by": "window", "reason": "backup", "until": "2026-10-25T02:30:00Z"},
+                {"instance": "db-2", "by": "operator", "reason": "backup", "until": "2026-10-25T04:00:00Z"}],
+            "windows": [
+                {"name": "backup", "open": true, "time_zone": "Europe/Berlin",
+                 "start": "2026-10-24T23:30:00Z", "end": "2026-10-25T02:30:00Z"},
+                {"name": "old", "open": false,
+                 "start": "2026-10-26T01:00:00Z", "end": "2026-10-26T02:00:00Z"}]}"#;
+        let (exit, out, _) = testing::run(&["maint", "ls"], &[(200, report)]).await;
+        assert_eq!(exit, Ok(Exit::Ok));
+        let words = out.split_whitespace().collect::<Vec<_>>().join(" ");
+        for expected in [
+            "db-1 2026-10-25T03:30:00+01:00 window",
+            "db-2 2026-10-25T04:00:00Z operator",
+            "since 2026-10-25T01:30:00+02:00, until 2026-10-25T03:30:00+01:00 (Europe/Berlin)",
+            "old opens at 2026-10-26T01:00:00Z, until 2026-10-26T02:00:00Z",
+        ] {
+            assert!(words.contains(expected), "{expected} in {out}");
+        }
     }
 
     #[test]

@@ -72,6 +72,7 @@ fn an_outage_shows_again_after_a_duration_and_a_kill_and_after_a_window() {
     assert!(run(&daemon, "explain db-1", true).contains("critical during the maintenance, then"));
     wait_for("failures show", || run(&daemon, "ls", true).contains("probes: connection_refused; "));
     assert!(run(&daemon, "maint ls", true).contains("window backup is open since"));
+    assert!(run(&daemon, "maint ls", true).contains(":00+00:00 (UTC)"));
     fs::write(&file, services).unwrap();
     run(&daemon, "reload", true);
     wait_for("the operator's is left", || statuses(&daemon) == ["critical", "maintenance"]);

@@ -63,6 +63,9 @@ pub(crate) struct WindowEntry {
     pub(crate) mute_only: bool,
     pub(crate) start: String,
     pub(crate) end: String,
+    /// That of its schedule; `start` and `end` are in UTC. Older daemons do not tell it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time_zone: Option<String>,
 }
 
 pub(super) fn routes() -> Routes {
@@ -92,7 +95,8 @@ async fn list(asked: ApiRequest) -> Json<Report> {
         let next = window.occurrence(now)?;
         let [start, end] = [next.start, next.end].map(|at| End::at(at).to_string());
         let (name, mute_only) = (window.name.clone(), window.mute_only);
-        Some(WindowEntry { name, open: next.start <= now, mute_only, start, end })
+        let time_zone = window.zone_name().map(str::to_owned);
+        Some(WindowEntry { name, open: next.start <= now, mute_only, start, end, time_zone })
     });
     Json(Report { current, windows: windows.collect() })
 }

@@ -130,6 +130,11 @@ impl Window {
             && (self.tags.is_empty() || self.tags.iter().any(has))
     }
 
+    /// The name of its time zone.
+    pub(crate) fn zone_name(&self) -> Option<&str> {
+        self.time_zone.0.iana_name()
+    }
+
     /// Whether its `services` have this one.
     pub(crate) fn names(&self, service: &str) -> bool {
         pattern::any_matches(&self.services, service)
