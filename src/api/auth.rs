@@ -35,6 +35,7 @@ pub(super) mod rule;
 mod tests;
 pub(crate) mod token;
 
+pub(super) use self::{audit::AuditLine, caller::Denied, role::Resource};
 pub use self::{
     browser::AllowedHost,
     config::{ClientCertificate, Config, RoleConfig, Token},
@@ -43,7 +44,6 @@ pub use self::{
     token::Digest,
 };
 pub(crate) use self::{caller::Caller, dns::Permitted, policy::validate_name};
-pub(super) use self::{caller::Denied, role::Resource};
 
 use self::{audit::Audit, identities::Identities};
 

@@ -88,7 +88,7 @@ impl Params {
     }
 
     /// The value of `?enable=`, which is required.
-    fn enable(&self) -> ApiResult<bool> {
+    pub(super) fn enable(&self) -> ApiResult<bool> {
         match self.get("enable") {
             None | Some("") => Err(ApiError::bad("Missing value for enable")),
             Some(text) => truth(text)

@@ -61,7 +61,7 @@ pub(super) fn routes() -> Routes {
         .route("/ui/badge.svg", get(READ_CHECKS, badge::of_visible))
         .route("/ui/changes", get(READ_CHECKS, changes))
         .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))
-        .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES.logged(), action::maintain))
+        .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES, action::maintain))
         .route("/ui/acknowledgement", on(Method::POST, WRITE_CHECKS.logged(), action::acknowledge))
 }
 

@@ -156,3 +156,44 @@ fn the_log_names_identities_and_a_token_appears_nowhere_but_in_its_file() {
         assert!(lines.iter().any(is_it), "{expected}");
     }
 }
+
+#[test]
+fn the_log_says_whether_maintenance_is_turned_on_or_off() {
+    let folder = tempfile::tempdir().unwrap();
+    let (token, config) = (folder.path().join("ops"), folder.path().join("rollcall.yml"));
+    fs::write(&token, format!("ops-{MARK}")).unwrap();
+    let tokens = json!([{"name": "ops", "role": "admin", "token_file": token}]);
+    fs::write(&config, json!({"auth": {"tokens": tokens}}).to_string()).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    let web = r#"{"Name": "web", "Check": {"TTL": "1h"}}"#;
+    let mut expected = Vec::new();
+    for (line, body, said) in [
+        ("PUT /v1/agent/service/register?replace-existing-checks", web, ""),
+        ("PUT /v1/agent/service/maintenance/web?enable=true", "", "on"),
+        ("PUT /v1/agent/service/maintenance/web?enable=0", "", "off"),
+        ("PUT /v1/rollcall/maintenance/web?enable=true&for=1h", "", "on"),
+        ("PUT /v1/agent/service/register?replace-existing-checks", web, "off web"),
+        ("POST /ui/maintenance", "id=web&enable=true", "on web"),
+        ("POST /ui/maintenance", "id=web&enable=false", "off web"),
+        ("PUT /v1/agent/maintenance?enable=true", "", "on"),
+        ("PUT /v1/agent/check/deregister/_node_maintenance", "", "off"),
+        ("PUT /v1/rollcall/maintenance?enable=false", "", "off"),
+    ] {
+        let mut headers = format!("X-Consul-Token: ops-{MARK}");
+        if line.contains("/ui/") {
+            headers += "\r\nHost: 127.0.0.1\r\nSec-Fetch-Site: same-origin";
+        }
+        let answer = exchange(&daemon, line, &headers, body);
+        assert!(matches!(&answer[9..12], "200" | "303"), "{line}: {answer}");
+        let request = line.split('?').next().unwrap();
+        expected.extend((!said.is_empty()).then(|| format!("ops {request} {said}")));
+    }
+    daemon.process.signal(Signal::TERM);
+    let log = daemon.ended().log;
+    let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let said = lines.filter(|line| line["message"] == "Operator request").map(|line| {
+        let fields = ["identity", "request", "maintenance", "instance"];
+        fields.iter().filter_map(|name| line[*name].as_str()).collect::<Vec<_>>().join(" ")
+    });
+    assert_eq!(said.collect::<Vec<_>>(), expected);
+}

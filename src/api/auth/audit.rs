@@ -4,18 +4,21 @@
 //! still work. No line has a token or a query.
 
 use std::{
+    convert::Infallible,
     net::IpAddr,
     num::NonZeroU32,
     sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
 
+use axum::extract::FromRequestParts;
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use http::{Extensions, Method, Uri, request::Parts};
 use ipnet::IpNet;
 use tracing::{field::display, info, warn};
 
-use super::{Caller, Denied};
-use crate::api::limits::nonzero;
+use super::{Caller, Denied, caller::cut};
+use crate::api::{limits::nonzero, peer::Peer};
 
 /// The target of the log's lines, for filters.
 const TARGET: &str = "rollcall::audit";
@@ -78,10 +81,52 @@ impl Audit {
     }
 }
 
-/// Logs an operator's request.
-pub(super) fn operated(caller: &Caller, client: Option<IpAddr>, request: &str) {
-    let (identity, client) = (identity(caller), client.map(display));
-    info!(target: TARGET, identity, client, request, "Operator request");
+/// The line for an operator's request, which is written only if access control is on. The gate writes
+/// it for a `logged` rule. Handlers that change maintenance do so themselves, since only they know
+/// which way.
+#[derive(Debug, Default)]
+pub(in crate::api) struct AuditLine {
+    caller: Caller,
+    client: Option<IpAddr>,
+    method: Method,
+    uri: Uri,
+}
+
+impl AuditLine {
+    pub(super) fn of(method: &Method, uri: &Uri, extensions: &Extensions) -> Self {
+        let client = extensions.get::<Peer>().map(|peer| peer.0);
+        Self { caller: Caller::of(extensions), client, method: method.clone(), uri: uri.clone() }
+    }
+
+    /// Logs a request for maintenance with its `enable`, if valid. `instance` is for a path that
+    /// does not name it.
+    pub(in crate::api) fn maintenance(&self, enable: Option<bool>, instance: Option<&str>) {
+        self.write(enable.map(|is_on| if is_on { "on" } else { "off" }), instance);
+    }
+
+    /// Logs a request that has ended maintenance without `enable`.
+    pub(in crate::api) fn maintenance_ended(&self, instance: Option<&str>) {
+        self.write(Some("off"), instance);
+    }
+
+    pub(super) fn write(&self, maintenance: Option<&str>, instance: Option<&str>) {
+        if !self.caller.is_checked() {
+            return;
+        }
+        let (identity, client) = (identity(&self.caller), self.client.map(display));
+        let request = format!("{} {}", self.method, cut(self.uri.path()));
+        let instance = instance.map(cut);
+        let (request, instance) = (request.as_str(), instance.as_deref());
+        info!(target: TARGET, identity, client, request, maintenance, instance, "Operator request");
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for AuditLine {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self::of(&parts.method, &parts.uri, &parts.extensions))
+    }
 }
 
 fn identity(caller: &Caller) -> &str {

@@ -17,9 +17,8 @@ use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body::Body as _;
 
 use super::{
-    Access, Caller, Denied, Level, audit,
+    Access, AuditLine, Caller, Denied, Level, audit,
     browser::{Site, is_browser},
-    caller::cut,
     rule::{PUBLIC, Rule, Rules},
 };
 use crate::{
@@ -72,9 +71,8 @@ impl Gate {
         if let Err(denied) = self.admit(&asked, rule, &request) {
             return self.turn_away(asked, request, denied).boxed();
         }
-        if rule.is_logged && asked.caller.is_checked() {
-            let text = format!("{} {}", asked.method, cut(request.uri().path()));
-            audit::operated(&asked.caller, asked.client, &text);
+        if rule.is_logged {
+            AuditLine::of(request.method(), request.uri(), request.extensions()).write(None, None);
         }
         self.attend(asked, rule, handle(request)).boxed()
     }

@@ -19,7 +19,10 @@ use crate::{
         upkeep::maintenance::Request,
     },
     api::{
-        auth::rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
+        auth::{
+            AuditLine,
+            rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
+        },
         error::{ApiError, ApiResult},
         native::maintenance::set_if_shared,
         offload::Shown as _,
@@ -42,13 +45,13 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .route("/v1/agent/service/{*id}", get(READ_SERVICES, service::service))
         .route("/v1/agent/health/service/id/{*id}", get(READ_SERVICES, health::by_id))
-        .route("/v1/agent/service/maintenance/{*id}", put(WRITE_SERVICES.logged(), maintain))
+        .route("/v1/agent/service/maintenance/{*id}", put(WRITE_SERVICES, maintain))
         .or_missing("Missing service ID")
         .route("/v1/agent/health/service/name/{*name}", get(READ_SERVICES, health::by_name))
         .or_missing("Missing service Name")
         .route("/v1/agent/checks", get(READ_CHECKS, checks))
         .route("/v1/agent/services", get(READ_SERVICES, services))
-        .route("/v1/agent/maintenance", put(WRITE_OWN_NODE.logged(), maintain_node))
+        .route("/v1/agent/maintenance", put(WRITE_OWN_NODE, maintain_node))
         .merge(own::routes())
         .merge(control::routes())
 }
@@ -79,7 +82,8 @@ async fn services(asked: ApiRequest) -> ApiResult {
     Ok(app.offload.run(rows.size().saturating_mul(asked.effort()), answer).await)
 }
 
-async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+async fn maintain(Path(id): Path<String>, asked: ApiRequest, audit: AuditLine) -> ApiResult<()> {
+    audit.maintenance(asked.params.enable().ok(), None);
     asked.caller.require_own_instance(&asked.app.view, &id)?;
     let request = asked.params.maintenance_reason(NO_SERVICE_REASON)?.map(Request::without_end);
     if set_if_shared(&asked.app.view, &asked.caller, &id, request.as_ref()).await? {
@@ -94,7 +98,12 @@ async fn maintain(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     })
 }
 
-async fn maintain_node(State(app): State<Arc<App>>, params: Params) -> ApiResult<()> {
+async fn maintain_node(
+    State(app): State<Arc<App>>,
+    params: Params,
+    audit: AuditLine,
+) -> ApiResult<()> {
+    audit.maintenance(params.enable().ok(), None);
     let reason = params.maintenance_reason(NO_NODE_REASON)?;
     app.view.maintenance.set(&[ArcStr::new()], reason.map(Request::without_end)).await?;
     Ok(())

@@ -22,9 +22,12 @@ use serde::Deserialize;
 
 use super::codec::decode;
 use crate::{
-    agent::register::{Refused, Terms},
+    agent::{
+        NODE_MAINTENANCE, SERVICE_MAINTENANCE,
+        register::{Refused, Terms},
+    },
     api::{
-        auth::{Caller, Denied, Level, Resource},
+        auth::{AuditLine, Caller, Denied, Level, Resource},
         error::{ApiError, ApiResult},
         owner::token,
         params::Params,
@@ -92,7 +95,11 @@ impl FromRequestParts<Arc<App>> for RegisterOptions {
 }
 
 /// `PUT /v1/agent/service/register`.
-pub(super) async fn service(options: RegisterOptions, body: Bytes) -> ApiResult<()> {
+pub(super) async fn service(
+    options: RegisterOptions,
+    audit: AuditLine,
+    body: Bytes,
+) -> ApiResult<()> {
     let RegisterOptions { app, replaces_checks, token, caller } = options;
     let terms = Terms { replaces_checks, respects_owner: false, token };
     let definition = register(&app, &caller, body, terms).await?;
@@ -101,7 +108,11 @@ pub(super) async fn service(options: RegisterOptions, body: Bytes) -> ApiResult<
         && let Some(id) = definition.instance_id()
         && !app.view.maintenance.is_planned(id.as_str())
     {
+        let was_out = app.view.check_table.maintenance(&id).is_some();
         Box::pin(app.view.agent.end_instance_maintenance(id.as_str())).await?;
+        if was_out {
+            audit.maintenance_ended(Some(id.as_str()));
+        }
     }
     Ok(())
 }
@@ -175,9 +186,17 @@ pub(super) async fn check(asked: ApiRequest, body: Bytes) -> ApiResult<()> {
 }
 
 /// `PUT /v1/agent/check/deregister/:id`.
-pub(super) async fn deregister_check(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+pub(super) async fn deregister_check(
+    Path(id): Path<String>,
+    asked: ApiRequest,
+    audit: AuditLine,
+) -> ApiResult<()> {
     asked.caller.require_own_check(&asked.app.view, &id)?;
-    Ok(asked.app.view.agent.deregister_check(&id).await?)
+    asked.app.view.agent.deregister_check(&id).await?;
+    if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) {
+        audit.maintenance_ended(None);
+    }
+    Ok(())
 }
 
 /// `PUT /v1/agent/check/pass/:id`.

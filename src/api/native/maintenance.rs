@@ -13,7 +13,7 @@ use crate::{
         upkeep::maintenance::{End, Reason, Request, State},
     },
     api::{
-        auth::{Caller, Level, Resource, rule},
+        auth::{AuditLine, Caller, Level, Resource, rule},
         error::{ApiError, ApiResult},
         params::Params,
         request::ApiRequest,
@@ -69,10 +69,9 @@ pub(crate) struct WindowEntry {
 }
 
 pub(super) fn routes() -> Routes {
-    let node = rule::WRITE_OWN_NODE.logged();
     Routes::new()
-        .route(PATH, get(rule::READ_CHECKS, list).on(Method::PUT, node, set_node))
-        .route(&format!("{PATH}/{{*name}}"), put(rule::WRITE_SERVICES.logged(), set))
+        .route(PATH, get(rule::READ_CHECKS, list).on(Method::PUT, rule::WRITE_OWN_NODE, set_node))
+        .route(&format!("{PATH}/{{*name}}"), put(rule::WRITE_SERVICES, set))
 }
 
 async fn list(asked: ApiRequest) -> Json<Report> {
@@ -101,13 +100,19 @@ async fn list(asked: ApiRequest) -> Json<Report> {
     Json(Report { current, windows: windows.collect() })
 }
 
-async fn set_node(asked: ApiRequest) -> ApiResult<Json<Vec<Entry>>> {
+async fn set_node(asked: ApiRequest, audit: AuditLine) -> ApiResult<Json<Vec<Entry>>> {
+    audit.maintenance(asked.params.enable().ok(), None);
     let (view, request) =
         (&asked.app.view, request(&asked.params, asked.params.get("for"), NO_NODE_REASON)?);
     Ok(Json(entries(view, view.maintenance.set(&[ArcStr::new()], request).await?)))
 }
 
-async fn set(Path(name): Path<String>, asked: ApiRequest) -> ApiResult<Json<Vec<Entry>>> {
+async fn set(
+    Path(name): Path<String>,
+    asked: ApiRequest,
+    audit: AuditLine,
+) -> ApiResult<Json<Vec<Entry>>> {
+    audit.maintenance(asked.params.enable().ok(), None);
     let view = &asked.app.view;
     let caught_up = view.catalog().catch_up().await;
     let (own, shared) = instances(&asked, &name)?;

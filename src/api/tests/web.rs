@@ -6,6 +6,7 @@ use regex::Regex;
 use super::*;
 use crate::{
     api::{
+        auth::AuditLine,
         state::App,
         web::{action, badge, directory::Directory, instance, overview, service},
     },
@@ -202,7 +203,8 @@ async fn a_service_that_is_not_visible_leaves_no_trace() {
         http::HeaderValue::from_static("same-origin"),
     )]);
     for (id, status) in [("zoo-1", 404), ("api-1", 403)] {
-        let answer = action::maintain(reader(), headers.clone(), format!("id={id}&enable=true"));
+        let form = format!("id={id}&enable=true");
+        let answer = action::maintain(reader(), AuditLine::default(), headers.clone(), form);
         assert_eq!(read(answer.await).await.0, status);
     }
 }

@@ -11,7 +11,7 @@ use super::{directory::Directory, filter::Filter, page::Problem};
 use crate::{
     agent::maintain::{NO_SERVICE_REASON, Unmaintained},
     api::{
-        auth::Resource,
+        auth::{AuditLine, Resource},
         error::ApiError,
         native::{
             acknowledgement::{self, Draft},
@@ -65,9 +65,12 @@ pub(super) async fn recheck(
 /// Starts the maintenance of an instance, for the time in `for` if there is one, or ends it.
 pub(in crate::api) async fn maintain(
     directory: Directory,
+    audit: AuditLine,
     headers: HeaderMap,
     body: String,
 ) -> Result<Redirect, Problem> {
+    let sent = Params::parse(Some(&body));
+    audit.maintenance(sent.enable().ok(), sent.get("id"));
     let (form, listed) = submitted(&directory, Resource::Services, &headers, &body)?;
     let time = form.get("for").filter(|time| !time.is_empty());
     let request = maintenance::request(&form, time, NO_SERVICE_REASON)?;
