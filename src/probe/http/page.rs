@@ -27,8 +27,6 @@ static ELEMENT: LazyLock<Regex> = LazyLock::new(|| {
 static TAG: LazyLock<Regex> =
     LazyLock::new(|| regex(r#"<[a-zA-Z/!](?:"[^"<]*"|'[^'<]*'|[^<>])*>"#));
 
-static ENTITY: LazyLock<Regex> = LazyLock::new(|| regex("&(#?[0-9A-Za-z]{1,8});"));
-
 /// The end of a detail, `; page: "…"` or `; body: "…"`, with at most `limit` bytes between the quotes.
 pub(in crate::probe) fn quote(body: &[u8], limit: usize) -> String {
     match title(&String::from_utf8_lossy(body)) {
@@ -70,28 +68,9 @@ fn gap(tag: &Captures<'_>) -> &'static str {
 
 /// A text on one line, with its entities decoded; `None` if it is blank.
 fn plain(html: &str) -> Option<String> {
-    let text = ENTITY.replace_all(html, |entity: &Captures<'_>| {
-        character(&entity[1]).map_or_else(|| entity[0].to_owned(), String::from)
-    });
+    let text = htmlize::unescape(html);
     let words: Vec<_> = text.split_whitespace().collect();
     (!words.is_empty()).then(|| words.join(" "))
-}
-
-/// What an entity stands for. Other names stay as they are, since a detail shows only ASCII.
-fn character(entity: &str) -> Option<char> {
-    match &*entity.to_ascii_lowercase() {
-        "amp" => Some('&'),
-        "lt" => Some('<'),
-        "gt" => Some('>'),
-        "quot" => Some('"'),
-        "apos" => Some('\''),
-        "nbsp" => Some(' '),
-        other => {
-            let number = other.strip_prefix('#')?;
-            let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |hex| (hex, 16));
-            char::from_u32(u32::from_str_radix(digits, radix).ok()?)
-        }
-    }
 }
 
 fn regex(pattern: &str) -> Regex {
@@ -116,7 +95,7 @@ mod tests {
             ("<HTML><HEAD><TITLE>Service Unavailable</TITLE>", "Service Unavailable"),
             ("<?xml version=\"1.0\"?><!-- c --><html><title id='a>b'>Down</title >", "Down"),
             ("<title>&lt;a&gt;&nbsp;&amp;lt; &#39;&#x41;&#0; <b></title>", "<a> &lt; 'A? <b>"),
-            ("<title>caf\u{e9} &euro; &#xd800; R&D</title>", "caf? &euro; &#xd800; R&D"),
+            ("<title>caf\u{e9} &euro; &#xd800; R&D</title>", "caf? ? ? R&D"),
             ("<html><body><h1>503 Service Unavailable</h1>\nNo server", "503 Service Unavailable"),
             ("<title> </title><h1 class=a><b>Back</b><br/>soon</h1><h1>No</h1>", "Back soon"),
             ("<body><script>'<title>No</title>'</script><h1>Yes</h1>", "Yes"),

@@ -1,6 +1,8 @@
 //! Takes values from the response of a step. Its faults never quote the response.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
+
+use percent_encoding::percent_decode_str;
 
 use super::values::{Name, Values};
 use crate::{
@@ -32,6 +34,23 @@ pub(super) struct Take {
     /// Regular expression whose first group is taken, or its whole match if it has no group. Default:
     /// none; the whole text is taken.
     matches: Option<Pattern>,
+    /// How to decode what is taken, once and after `matches`: `html` for character references such as
+    /// `&#43;`, `url` for percent-encoding such as `%3D`. Default: `none`.
+    decode: Decode,
+}
+
+/// The encoding that is removed from a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+enum Decode {
+    /// The value stays as it is.
+    #[default]
+    None,
+    /// Character references, as a browser reads them in an attribute.
+    Html,
+    /// Percent-encoding. A `+` stays a `+`.
+    Url,
 }
 
 /// Takes all values that are there. The fault is about the first that is not.
@@ -43,16 +62,31 @@ pub(super) fn all(
     let mut json = None;
     let mut result = Ok(());
     for (name, take) in takes {
-        match take.value(response, &mut json) {
-            Ok(value) => values.set(name, &value),
-            Err(problem) => {
-                let reason = if take.header.is_some() { Reason::Header } else { Reason::Body };
-                let detail = format!("cannot take `{}`: {problem}", name.as_str());
-                result = result.and(Err(Fault::new(reason, detail)));
+        let taken = take.value(response, &mut json).and_then(|found| {
+            if take.decode != Decode::None {
+                values.hide(&found);
             }
+            take.decode.apply(&found).map(|value| values.set(name, &value))
+        });
+        if let Err(problem) = taken {
+            let reason = if take.header.is_some() { Reason::Header } else { Reason::Body };
+            let detail = format!("cannot take `{}`: {problem}", name.as_str());
+            result = result.and(Err(Fault::new(reason, detail)));
         }
     }
     result
+}
+
+impl Decode {
+    fn apply(self, text: &str) -> Result<Cow<'_, str>, String> {
+        match self {
+            Self::None => Ok(text.into()),
+            Self::Html => Ok(htmlize::unescape_attribute(text)),
+            Self::Url => percent_decode_str(text)
+                .decode_utf8()
+                .map_err(|_| "it is not UTF-8 once it is decoded".to_owned()),
+        }
+    }
 }
 
 impl Take {

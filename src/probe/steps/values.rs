@@ -1,11 +1,12 @@
 //! The values of one probe, and how they get into a request.
 //!
 //! A target chooses them, so each is escaped for its place: it cannot add a segment to a path, a line
-//! to the head, or a field to a form or to JSON.
+//! to the head, or a field to a form or to JSON. No escape makes `..` harmless in a path, so that is
+//! refused.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use regex::{Captures, Regex};
 
 use crate::{
@@ -22,6 +23,9 @@ const NAME: &str = "[A-Za-z_][A-Za-z0-9_]*";
 
 /// Maximum length of the name of a value.
 const MAX_NAME: usize = 40;
+
+/// How many times the proxies and the server behind them are taken to decode a path, at most.
+const MAX_DECODINGS: usize = 4;
 
 /// `{{name}}` or `{{ name }}`.
 static IN_TEXT: LazyLock<Regex> =
@@ -88,6 +92,12 @@ pub(super) fn placeholders(spec: &HttpSpec) -> Vec<&str> {
 
 impl Values {
     pub(super) fn set(&mut self, name: &Name, value: &str) {
+        self.hide(value);
+        self.by_name.insert(name.0.clone(), value.to_owned());
+    }
+
+    /// Keeps a value out of messages, as it is and as a request may carry it.
+    pub(super) fn hide(&mut self, value: &str) {
         self.secrets.add(value.as_bytes());
         for escape in [Escape::Percent, Escape::Json] {
             let escaped = escape.apply(value);
@@ -95,7 +105,6 @@ impl Values {
                 self.secrets.add(escaped.as_bytes());
             }
         }
-        self.by_name.insert(name.0.clone(), value.to_owned());
     }
 
     pub(super) fn secrets(&self) -> &Secrets {
@@ -108,6 +117,7 @@ impl Values {
         spec: &HttpSpec,
         instance: &Endpoint,
     ) -> Result<StepRequest, Fault> {
+        self.refuse_dot_segments(spec.path().as_str())?;
         let path = self.insert(&IN_PATH, spec.path().as_str(), Escape::Percent);
         let path = path.parse().map_err(|_| Fault::ours("the path cannot be sent"))?;
         let url =
@@ -129,12 +139,41 @@ impl Values {
         Ok(StepRequest { url, headers, body })
     }
 
+    /// Judges each segment that has a value as a whole, since the text around it may supply a dot.
+    fn refuse_dot_segments(&self, path_and_query: &str) -> Result<(), Fault> {
+        let path = path_and_query.split('?').next().unwrap_or_default();
+        for segment in path.split('/') {
+            if let Some(found) = IN_PATH.captures(segment)
+                && has_dot_segment(&self.insert(&IN_PATH, segment, Escape::Percent))
+            {
+                let name = &found[1];
+                let detail = format!("not sent: with `{name}`, the path has a segment `.` or `..`");
+                return Err(Fault::new(Reason::Body, detail));
+            }
+        }
+        Ok(())
+    }
+
     fn insert(&self, placeholder: &Regex, text: &str, escape: Escape) -> String {
         let value = |found: &Captures<'_>| {
             escape.apply(self.by_name.get(&found[1]).map_or("", String::as_str)).into_owned()
         };
         placeholder.replace_all(text, value).into_owned()
     }
+}
+
+/// Whether a server may find `.` or `..` as a segment in this part of a path. Some decode before they
+/// split, take `\` for `/`, drop white space, or end a segment early, as Tomcat does at `;`.
+fn has_dot_segment(part: &str) -> bool {
+    let mut decoded = part.as_bytes().to_vec();
+    for _ in 0..MAX_DECODINGS {
+        decoded = percent_decode(&decoded).collect();
+    }
+    decoded.retain(|byte| !byte.is_ascii_whitespace());
+    decoded.split(|byte| b"/\\".contains(byte)).any(|segment| {
+        let name = segment.split(|byte| b";?#\0".contains(byte)).next().unwrap_or_default();
+        matches!(name, b"." | b"..")
+    })
 }
 
 impl Escape {

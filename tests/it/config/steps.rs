@@ -42,6 +42,7 @@ fn each_mistake_in_steps_gets_one_message() {
         (&format!("{{ http: /, take: {{ a: {{}} }} }}, {uses}"), "at most 64 places"),
         ("{ http: '/{{a}}', take: { a: {} } }", "`{{a}}` is neither in `secret_files` nor taken"),
         ("{ http: 'http://{{a}}.example/' }", "{{a}}.example"),
+        ("{ http: /, take: { a: { decode: base64 } } }", "base64"),
         ("{ http: /, take: { a-b: {} } }", "the name of a value has"),
         ("{ http: /, take: { a: { json: $.a, header: A } } }", "either `json` or `header`"),
         ("{ http: /, take: { a: { json: a } } }, { http: '/{{a}}' }", "invalid JSONPath"),
