@@ -1,23 +1,24 @@
 //! Finds the failing components in the body of a health endpoint.
 //!
-//! Pure: bytes in, components out. The JSON formats differ mostly in their words, so one walk reads
-//! them all, whatever the `Content-Type`. JSON is parsed a level at a time, so a target cannot choose
+//! Pure: bytes in, components out. Most JSON formats differ only in their words, so one walk reads
+//! them, whatever the `Content-Type`. JSON is parsed a level at a time, so a target cannot choose
 //! how deep the stack grows, and nothing is built of what healthy components say.
 //!
 //! Components are in `components` or `details` (Spring Boot, nested), `checks` (MicroProfile,
 //! `application/health+json`), `entries` or `results` (ASP.NET Core), `details` or `error`
 //! (Terminus), or in lines such as `[-]etcd failed` (Kubernetes). One is named if its status is
-//! `down`, `out_of_service`, `fatal`, `unhealthy`, `fail`, `failed`, `error`, `degraded`, `warn` or
-//! `warning`. In JSON, the overall status must be one of these too.
+//! a word for [`Severity`]. In JSON, the overall status must be such a word too; the formats that
+//! have none are in [`flat`].
+
+mod flat;
+mod object;
 
 #[cfg(test)]
 pub(super) mod tests;
 
-use std::collections::BTreeMap;
-
-use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use self::object::{Object, parse};
 use crate::probe::fault::printable;
 
 /// Maximum number of names in the path of a component. Deeper ones are shown by their ancestor.
@@ -36,9 +37,20 @@ pub(super) const MAX_MESSAGE: usize = 100;
 /// Terminus, older Spring and older `health+json`; Terminus.
 const LISTS: [&str; 6] = ["components", "entries", "results", "checks", "details", "error"];
 
-/// Where a component, or its data, says what is wrong; the most telling first.
-const MESSAGES: [&str; 7] =
-    ["error", "message", "output", "reason", "rootCause", "description", "exception"];
+/// The words for a component that does not work. The last three are those of `django-health-check`.
+const DOWN: [&str; 11] = [
+    "down",
+    "out_of_service",
+    "fatal",
+    "unhealthy",
+    "fail",
+    "failed",
+    "error",
+    "crashed",
+    "unavailable",
+    "unexpected result",
+    "unknown error",
+];
 
 /// A component that a target reports as not well. All of it is printable ASCII, but it may echo
 /// what the check has sent: secrets are still to be hidden.
@@ -49,6 +61,18 @@ pub(crate) struct Component {
     /// In the target's word: `DOWN`, `Degraded`, `fail`.
     pub(crate) status: String,
     pub(crate) message: Option<String>,
+}
+
+impl Component {
+    /// From what a target wrote; `None` without a name.
+    fn named(name: &str, status: &str, message: Option<&str>) -> Option<Self> {
+        let message = message.map(str::trim).filter(|text| !text.is_empty());
+        (!name.is_empty()).then(|| Self {
+            name: printable(name.as_bytes(), MAX_NAME),
+            status: status.to_owned(),
+            message: message.map(|text| printable(text.as_bytes(), MAX_MESSAGE)),
+        })
+    }
 }
 
 /// The failing components of a body.
@@ -68,6 +92,7 @@ pub(crate) fn failing(body: &[u8]) -> Failing {
         Ok(text) if text.starts_with("[+]") || text.starts_with("[-]") => {
             text.lines().filter_map(of_line).collect()
         }
+        Ok(text) if text.starts_with('[') => flat::of_array(text).unwrap_or_default(),
         Ok(_) | Err(_) => Vec::new(),
     };
     found.sort_by_key(|component| Severity::of(&component.status));
@@ -88,7 +113,7 @@ impl Severity {
     /// `None` unless the word is known to be bad: Spring's `UNKNOWN`, for one, fails nothing.
     fn of(status: &str) -> Option<Self> {
         let is_among = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(status));
-        if is_among(&["down", "out_of_service", "fatal", "unhealthy", "fail", "failed", "error"]) {
+        if is_among(&DOWN) {
             Some(Self::Down)
         } else {
             is_among(&["degraded", "warn", "warning"]).then_some(Self::Degraded)
@@ -100,16 +125,17 @@ impl Severity {
 fn of_line(line: &str) -> Option<Component> {
     let (name, rest) = line.strip_prefix("[-]")?.split_once(' ')?;
     let (status, message) = rest.split_once(':').unwrap_or((rest, ""));
-    let message = Some(message.trim()).filter(|text| !["", "reason withheld"].contains(text));
-    (status == "failed" && !name.is_empty()).then(|| Component {
-        name: printable(name.as_bytes(), MAX_NAME),
-        status: status.to_owned(),
-        message: message.map(|text| printable(text.as_bytes(), MAX_MESSAGE)),
-    })
+    let message = Some(message).filter(|text| text.trim() != "reason withheld");
+    Component::named(name, status, message).filter(|_| status == "failed")
 }
 
 fn of_json(text: &str) -> Option<Vec<Component>> {
     let root: Object<'_> = serde_json::from_str(text).ok()?;
+    of_lists(&root).or_else(|| flat::of_object(&root))
+}
+
+/// The failing components in the first list that has any, if the overall status is a bad one.
+fn of_lists(root: &Object<'_>) -> Option<Vec<Component>> {
     root.bad_status()?;
     let lists = LISTS.iter().map(|key| match root.get(key) {
         Some(checks) if *key == "checks" => of_microprofile(checks),
@@ -123,10 +149,9 @@ fn of_microprofile(checks: Vec<&RawValue>) -> Vec<Component> {
     let of_check = |check: &RawValue| {
         let check: Object<'_> = parse(check)?;
         let status = check.bad_status()?;
-        let name = printable(check.text("name")?.as_bytes(), MAX_NAME);
         let data = check.object("data");
         let message = check.message().or_else(|| data.message()).or_else(|| data.sentence());
-        Some(Component { name, status, message })
+        Component::named(&check.text("name")?, &status, message.as_deref())
     };
     checks.into_iter().filter_map(of_check).collect()
 }
@@ -134,7 +159,7 @@ fn of_microprofile(checks: Vec<&RawValue>) -> Vec<Component> {
 /// The failing ones of components that are listed by name, at this depth.
 fn of_list(list: &Object<'_>, parents: &str, depth: usize) -> Vec<Component> {
     let mut found = Vec::new();
-    for (name, &value) in list.0.iter().filter(|(name, _)| !name.is_empty()) {
+    for (name, value) in list.members().filter(|(name, _)| !name.is_empty()) {
         // `health+json` has an array for each name, with an entry for each node.
         let is_array = value.get().starts_with('[');
         let entries = if is_array { parse(value).unwrap_or_default() } else { vec![value] };
@@ -163,68 +188,7 @@ fn of_entry(entry: &Object<'_>, path: &str, depth: usize) -> Vec<Component> {
     if !found.iter().any(|child| Severity::of(&child.status) <= severity) {
         let message = details.message().or_else(|| entry.message());
         let message = message.or_else(|| entry.object("data").message());
-        found.push(Component { name: path.to_owned(), status, message });
+        found.extend(Component::named(path, &status, message.as_deref()));
     }
     found
-}
-
-/// One level of a JSON object.
-#[derive(Default, Deserialize)]
-struct Object<'a>(#[serde(borrow)] BTreeMap<String, &'a RawValue>);
-
-fn parse<'a, T: Deserialize<'a>>(value: &'a RawValue) -> Option<T> {
-    serde_json::from_str(value.get()).ok()
-}
-
-impl<'a> Object<'a> {
-    fn get<T: Deserialize<'a>>(&self, key: &str) -> Option<T> {
-        parse(self.0.get(key).copied()?)
-    }
-
-    /// Empty if there is none.
-    fn object(&self, key: &str) -> Self {
-        self.get(key).unwrap_or_default()
-    }
-
-    /// `None` if it is blank.
-    fn text(&self, key: &str) -> Option<String> {
-        self.get::<String>(key).filter(|text| !text.trim().is_empty())
-    }
-
-    /// The status, if it is a bad one. MicroProfile 1 calls it `state`, and `outcome` at the top.
-    fn bad_status(&self) -> Option<String> {
-        let status = ["status", "state", "outcome"].iter().find_map(|key| self.text(key));
-        status.filter(|status| Severity::of(status).is_some())
-    }
-
-    fn message(&self) -> Option<String> {
-        let text = MESSAGES.iter().find_map(|key| self.text(key))?;
-        Some(printable(without_class(text.trim()).as_bytes(), MAX_MESSAGE))
-    }
-
-    /// The first value of several words, with its key. Quarkus has a key for each data source or
-    /// channel, whose value is `UP`, `PONG`, `[OK] …` or what is wrong.
-    fn sentence(&self) -> Option<String> {
-        self.0.keys().find_map(|key| {
-            let text = self.text(key)?;
-            let text = text.trim();
-            let cause = text.strip_prefix("Unable to execute the validation check");
-            let cause = cause.and_then(|rest| rest.split_once(": ")).map_or(text, |(_, why)| why);
-            (text.contains(' ') && !text.starts_with("[OK]"))
-                .then(|| printable(format!("{key}: {cause}").as_bytes(), MAX_MESSAGE))
-        })
-    }
-}
-
-/// A message without the class of a Java exception, which would fill a line by itself. Before a
-/// single word the class stays, without its package: `UnknownHostException: redis`.
-fn without_class(text: &str) -> &str {
-    let Some((class, rest)) = text.split_once(": ") else { return text };
-    let is_class =
-        !class.contains(' ') && (class.ends_with("Exception") || class.ends_with("Error"));
-    match class.rfind('.').filter(|_| is_class) {
-        Some(_) if rest.contains(' ') => rest,
-        Some(dot) => &text[dot + 1..],
-        None => text,
-    }
 }

@@ -12,6 +12,16 @@ pub(in crate::probe::http) const SPRING: &str = include_str!("recorded/spring.js
 /// The same, with `Accept: application/vnd.spring-boot.actuator.v2+json`.
 const SPRING_V2: &str = include_str!("recorded/spring-v2.json");
 
+/// Recorded from `?format=json` of django-health-check 3.18.3 and 4.8.0, with a database that cannot be opened.
+const DJANGO_3: &str = include_str!("recorded/django-3.json");
+const DJANGO_4: &str = include_str!("recorded/django-4.json");
+
+/// Recorded from the handler of hellofresh/health-go 5.5.5, with one check of three passing.
+const HEALTH_GO: &str = include_str!("recorded/health-go.json");
+
+/// Written by `HealthCheckModule` of Dropwizard Metrics 4.2.30, which serves `/healthcheck`.
+const DROPWIZARD: &str = include_str!("recorded/dropwizard.json");
+
 fn of_text(body: &str) -> Vec<String> {
     let line = |Component { name, status, message }| match message {
         Some(message) => format!("{name}|{status}|{message}"),
@@ -94,6 +104,91 @@ fn asp_net_lists_the_unhealthy_before_the_degraded() {
 }
 
 #[test]
+fn asp_net_is_read_in_pascal_case_and_with_numbers() {
+    for [unhealthy, degraded, healthy] in
+        [[0, 1, 2].map(Value::from), ["Unhealthy", "Degraded", "Healthy"].map(Value::from)]
+    {
+        let thrown = json!({ "ClassName": "System.Exception", "Message": "Login failed." });
+        let mut body = json!({ "Status": unhealthy, "TotalDuration": "00:00:00.22", "Entries": {
+            "Cache": { "Status": degraded, "Description": "slow", "Exception": null, "Data": {} },
+            "Self": { "Status": healthy, "Description": "Fine", "Data": { "Status": 0 } },
+            "Sql": { "Status": unhealthy, "Description": null, "Exception": thrown, "Tags": [] },
+        } });
+        assert_eq!(of(&body), ["Sql|Unhealthy|Login failed.", "Cache|Degraded|slow"]);
+        body["Status"] = healthy;
+        assert_eq!(of(&body), [""; 0]);
+    }
+    let camel =
+        json!({ "status": 1, "totalDuration": "00:00:01", "entries": { "a": { "status": 1 } } });
+    assert_eq!(of(&camel), ["a|Degraded"]);
+}
+
+#[test]
+fn dropwizard_is_read_on_both_of_its_ports() {
+    let expected = ["postgres|unhealthy|Connection refused", "queue|unhealthy|1200 jobs wait"];
+    assert_eq!(of_text(DROPWIZARD), expected);
+    let thrown = json!({ "healthy": false, "error": { "message": "refused", "stack": [] } });
+    let older = json!({ "db": thrown, "deadlocks": { "healthy": true, "message": "none" } });
+    assert_eq!(of(&older), ["db|unhealthy|refused"]);
+    let single = json!({ "db": { "healthy": false, "timestamp": "2026-01-01T00:00:00.000Z" } });
+    assert_eq!(of(&single), ["db|unhealthy"]);
+    let views = json!([
+        { "name": "cache", "healthy": false, "type": "READY", "critical": false },
+        { "name": "deadlocks", "healthy": true, "type": "ALIVE", "critical": true },
+        { "name": "db", "healthy": false, "type": "READY", "critical": true },
+    ]);
+    assert_eq!(of(&views), ["db|unhealthy", "cache|unhealthy"]);
+}
+
+#[test]
+fn django_begins_a_text_with_the_kind_of_its_error() {
+    assert_eq!(of_text(DJANGO_3), ["DatabaseBackend|unavailable|Database error"]);
+    assert_eq!(of_text(DJANGO_4), ["Database/default|Unavailable|unable to open database file"]);
+    let older = json!({
+        "Cache backend: default": "unexpected result: Cache key does not match",
+        "DiskUsage": "warning: 95% used\nwarning: again",
+        "Queue": "idle: no jobs",
+    });
+    let expected = [
+        "Cache backend/default|unexpected result|Cache key does not match",
+        "DiskUsage|warning|95% used warning: again",
+    ];
+    assert_eq!(of(&older), expected);
+    let newer = json!({ "DNS(hostname='web-1')": "Unknown Error: unknown error", "Mail()": "OK" });
+    assert_eq!(of(&newer), ["DNS|Unknown Error|unknown error"]);
+}
+
+#[test]
+fn health_go_lists_only_its_failures() {
+    let expected =
+        ["postgres|failed|connection refused", "rabbitmq|failed|Timeout during health check"];
+    assert_eq!(of_text(HEALTH_GO), expected);
+    assert_eq!(of_text(&HEALTH_GO.replace("Unavailable", "Partially Available")), expected);
+    assert_eq!(of_text(&HEALTH_GO.replace("Unavailable", "OK")), [""; 0]);
+}
+
+#[test]
+fn laravel_has_no_overall_status() {
+    let result = |name: &str, status: &str, message: &str| json!({ "name": name, "label": "A label", "notificationMessage": message, "shortSummary": "91%", "status": status, "meta": [] });
+    let results = [
+        result("Cache", "ok", ""),
+        result("UsedDiskSpace", "warning", ""),
+        result("Database", "failed", "Could not connect"),
+        result("Backups", "skipped", ""),
+        result("Redis", "crashed", "No driver"),
+    ];
+    let by_index: Value = (0..).map(|n: u8| n.to_string()).zip(results.clone()).collect();
+    let expected = [
+        "Database|failed|Could not connect",
+        "Redis|crashed|No driver",
+        "UsedDiskSpace|warning|91%",
+    ];
+    for results in [json!(results), by_index] {
+        assert_eq!(of(&json!({ "finishedAt": 1_638_879_833, "checkResults": results })), expected);
+    }
+}
+
+#[test]
 fn terminus_says_it_twice_and_is_heard_once() {
     let (up, redis) =
         (json!({ "status": "up" }), json!({ "status": "down", "message": "refused" }));
@@ -141,6 +236,19 @@ fn other_bodies_name_nothing() {
         r#"{"status":503,"error":"Service Unavailable"}"#,
         r#"{"status":"error","results":[{"name":"job","status":"failed"}]}"#,
         r#"{"components":{"db":{"status":"DOWN"}}}"#,
+        r#"{"status":0,"entries":{"order":{"status":0}}}"#,
+        r#"{"status":0,"totalDuration":3,"entries":{"a":{"status":2},"b":{"status":404}}}"#,
+        r#"{"status":"error","timestamp":1,"failures":{"email":"is required"}}"#,
+        r#"{"status":"Unavailable","failures":{"email":"is required"}}"#,
+        r#"{"error":"Unavailable: try again later"}"#,
+        r#"{"Status":"OK","Message":"Warning: this API is deprecated"}"#,
+        r#"{"DatabaseBackend":"working","Cache(alias='default')":"OK"}"#,
+        r#"{"error":{"healthy":false,"message":"of the whole"}}"#,
+        r#"{"node":{"healthy":false},"request":{"id":1}}"#,
+        r#"{"checkResults":[{"name":"lint","status":"failed"}]}"#,
+        r#"[{"name":"plant","healthy":false}]"#,
+        "[]",
+        "{}",
         &SPRING[..SPRING.len() - 1],
     ] {
         assert_eq!(failing(body.as_bytes()), Failing::default(), "{body}");
