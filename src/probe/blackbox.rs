@@ -44,11 +44,10 @@ use self::{address::Lookup, series::Series};
 use super::{
     Endpoint, PrepareError, ProbeType,
     fault::Fault,
-    oauth2::{Tokens, is_refusal},
+    oauth2::{Bearer, Tokens},
     secrets::Secrets,
     trace::Trace,
 };
-use crate::model::Phase;
 
 /// The modules of one file, by name. Clones share them.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -258,19 +257,18 @@ impl Module {
             return prepared.probe(params, None, found, trace).await;
         };
         // The exporter asks for a token each time, so one that was revoked must not fail a probe.
-        let mut may_repeat = true;
+        let mut bearer = Bearer::new(tokens, params.target, trace).await?;
         loop {
-            let token = Box::pin(tokens.get(trace)).await?;
-            let result = prepared.probe(params, Some(token.header()), found, trace).await;
-            if !(may_repeat && is_refusal(&result, trace) && tokens.refuse(&token)) {
+            let token = bearer.credentials().header();
+            let mut result = prepared.probe(params, Some(token), found, trace).await;
+            if !bearer.repeats(&mut result, trace).await {
                 let mut secrets = Secrets::default();
                 tokens.add_secrets(&mut secrets);
+                bearer.credentials().add_secrets(&mut secrets);
                 return result.map_err(|it| Fault { detail: secrets.hide(&it.detail), ..it });
             }
-            (may_repeat, *found) = (false, Findings::default());
+            *found = Findings::default();
             (trace.dial, trace.pinned) = (None, None);
-            trace.begin_again();
-            trace.enter(Phase::Resolve);
         }
     }
 

@@ -185,7 +185,7 @@ impl Network {
         let deadline = trace.deadline();
         // A failing token server says nothing about the target's connections.
         if let Some(tokens) = target.probe.tokens()
-            && Box::pin(tokens.get(&trace)).await.is_err()
+            && Box::pin(tokens.refresh(&trace)).await.is_err()
         {
             return Ok(None);
         }

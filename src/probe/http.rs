@@ -13,6 +13,7 @@
 
 mod auth;
 mod body;
+mod challenge;
 pub(crate) mod components;
 mod content;
 mod cookies;
@@ -71,6 +72,7 @@ pub(crate) use self::{
 };
 pub(super) use self::{
     auth::{CredentialSource, Credentials},
+    challenge::{lacks_scope, names_scope},
     cookies::Jar,
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},

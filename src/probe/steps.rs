@@ -253,23 +253,21 @@ impl Session {
             self.values.set(name, &value);
         }
         let request = self.values.request(&step.http, instance)?;
-        let tokens = prepared.http.credentials().and_then(CredentialSource::tokens);
-        let mut may_repeat = true;
-        let response = loop {
-            let token = match tokens {
-                Some(tokens) => Some((tokens, tokens.get(trace).await?)),
-                None => None,
-            };
-            let response = http::ask_step(&prepared.http, &request, &mut self.jar, trace).await?;
-            let is_refused = may_repeat && oauth2::is_refusal(&response.verdict, trace);
-            if !token.is_some_and(|(tokens, token)| is_refused && tokens.refuse(&token)) {
-                break response;
-            }
-            may_repeat = false;
-            trace.begin_again();
+        let mut bearer = match prepared.http.credentials().and_then(CredentialSource::tokens) {
+            Some(tokens) => Some(oauth2::Bearer::new(tokens, instance, trace).await?),
+            None => None,
         };
-        // Also from a response that is not as expected, whose fault may quote the values.
-        let taken = take::all(&step.take, &response, &mut self.values);
-        response.verdict.and(taken)
+        loop {
+            let response = http::ask_step(&prepared.http, &request, &mut self.jar, trace).await;
+            let mut result = response.and_then(|response| {
+                // Also from a response that is not as expected, whose fault may quote the values.
+                let taken = take::all(&step.take, &response, &mut self.values);
+                response.verdict.and(taken)
+            });
+            let Some(bearer) = &mut bearer else { return result };
+            if !bearer.repeats(&mut result, trace).await {
+                return result;
+            }
+        }
     }
 }

@@ -65,6 +65,17 @@ pub(super) struct Trace {
     received: bool,
     /// The current step of a dialogue.
     pub(super) step: u8,
+    pub(super) clue: Clue,
+}
+
+/// What the responses say about a token, beyond the last status. Whoever reads it resets it first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Clue {
+    None,
+    /// A redirect was followed.
+    Redirected,
+    /// The token is valid, but lacks a right.
+    LacksScope,
 }
 
 impl Trace {
@@ -92,6 +103,7 @@ impl Trace {
             dropped: 0,
             received: false,
             step: 0,
+            clue: Clue::None,
         }
     }
 

@@ -43,5 +43,5 @@ pub(super) fn prepare(written: &OAuth2) -> Result<Tokens, Unusable> {
         proxy: proxy.prepare()?,
     };
     let tls = client::prepare(&written.tls_config)?;
-    Ok(Tokens::new(&spec)?.with_tls(tls))
+    Ok(Tokens::with_tls(&spec, tls)?)
 }

@@ -16,6 +16,7 @@ use percent_encoding::{CONTROLS, percent_encode};
 
 use super::{
     body::After,
+    challenge,
     expected::{self, ExpectedHeaders},
     repair::repair,
     sniff,
@@ -62,6 +63,8 @@ pub(super) struct Head {
     pub(super) retry_after: Option<Box<str>>,
     /// Whether the target accepts no further request on this connection.
     pub(super) closes: bool,
+    /// Whether it is a 403 with `insufficient_scope`.
+    pub(super) lacks_scope: bool,
 }
 
 /// What a redirect says.
@@ -299,6 +302,8 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
         unmet: expected::unmet(terms.expected, headers),
         retry_after: None,
         closes: false,
+        lacks_scope: status == 403
+            && challenge::lacks_scope(headers.iter().map(|header| (header.name, header.value))),
     };
     for header in headers {
         if is(header.name.as_bytes(), b"Location") {
@@ -379,7 +384,7 @@ pub(super) fn is_redirect(status: u16) -> bool {
 
 /// The statuses with which `Retry-After` means that the target wants to be left alone for a while;
 /// with others it concerns the requested resource.
-fn is_busy(status: u16) -> bool {
+pub(super) fn is_busy(status: u16) -> bool {
     matches!(status, 429 | 503)
 }
 

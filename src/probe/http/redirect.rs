@@ -29,7 +29,7 @@ use crate::{
         endpoint::{Endpoint, Host},
         fault::Fault,
         secrets,
-        trace::Trace,
+        trace::{Clue, Trace},
         url::{HttpUrl, Scheme, UrlError},
     },
 };
@@ -287,6 +287,7 @@ impl<'a> Walk<'a> {
         let mut outgoing = self.outgoing(&fields);
         outgoing.request.credentials = credentials.as_deref();
         trace.earlier_hop = trace.most_urgent();
+        trace.clue = Clue::Redirected;
         session::ask(probe, outgoing, trace).await
     }
 }

@@ -17,7 +17,11 @@ use super::{
     verdict,
     whole::{self, Download, Response},
 };
-use crate::probe::{HttpUrl, fault::Fault, trace::Trace};
+use crate::probe::{
+    HttpUrl,
+    fault::Fault,
+    trace::{Clue, Trace},
+};
 
 /// What a step sends instead of the URL, headers and body of its probe.
 pub(in crate::probe) struct StepRequest {
@@ -83,6 +87,7 @@ async fn follow(
         let refusal = match redirect.map(|redirect| walk.step(redirect, head.status)) {
             Some(Ok(())) => {
                 redirects += 1;
+                trace.clue = Clue::Redirected;
                 continue;
             }
             Some(Err(refusal)) => Some(refusal),

@@ -11,7 +11,7 @@ use crate::{
         fault::{DETAIL_LEN, Fault, printable},
         pattern::contains,
         secrets::Secrets,
-        trace::Trace,
+        trace::{Clue, Trace},
     },
 };
 
@@ -86,7 +86,11 @@ impl Probe {
 pub(super) fn judge(spec: &HttpSpec, answer: &Received, trace: &mut Trace) -> Result<(), Fault> {
     let wish = answer.head.retry_after.as_deref();
     trace.ask_again = wish.and_then(|text| retry_after::wait(text, clock::now()));
-    judge_answer(spec, answer, &mut trace.buffer)
+    let result = judge_answer(spec, answer, &mut trace.buffer);
+    if result.is_err() && answer.head.lacks_scope {
+        trace.clue = Clue::LacksScope;
+    }
+    result
 }
 
 /// What is wrong with a response that has another status than expected.

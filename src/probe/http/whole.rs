@@ -3,6 +3,8 @@
 //! Connections, redirects and framing are those of every HTTP probe. The body is counted as it
 //! arrives, and kept only if the caller asks for it. The body of a redirect is not read.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{HeaderMap, header};
 use tokio::io::AsyncWriteExt as _;
@@ -15,12 +17,18 @@ use super::{
     head::{self, Body, Framing, Head, Scan, Terms},
     redirect::{Site, Walk, names_host},
     request::{Destination, Headers, Request},
+    retry_after,
     session::{self, HttpConnection, Outgoing, Stream},
 };
 use crate::{
-    model::{Answer, Phase, Reason},
+    model::{Answer, Phase, Reason, clock},
     probe::{
-        Host, HttpUrl, bodies::Reservation, fault::Fault, resolve, tls, trace::Trace, url::Scheme,
+        Host, HttpUrl,
+        bodies::Reservation,
+        fault::Fault,
+        resolve, tls,
+        trace::{Clue, Trace},
+        url::Scheme,
     },
 };
 
@@ -68,6 +76,12 @@ pub(in crate::probe) struct Summary {
 }
 
 impl Summary {
+    /// How long a busy server wants to be left alone.
+    pub(in crate::probe) fn retry_after(&self) -> Option<Duration> {
+        let wish = self.fields.get(header::RETRY_AFTER).filter(|_| head::is_busy(self.status))?;
+        retry_after::wait(wish.to_str().ok()?, clock::now())
+    }
+
     pub(super) fn announced(fields: &HeaderMap) -> Option<u64> {
         fields.get(header::CONTENT_LENGTH)?.to_str().ok()?.trim().parse().ok()
     }
@@ -123,12 +137,16 @@ pub(in crate::probe) async fn download(
         let sink = &mut Sink { download, response, room: usize::MAX };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;
         let head = result.map_err(|fault| if redirects > 0 { walk.blame(fault) } else { fault })?;
+        if head.lacks_scope {
+            trace.clue = Clue::LacksScope;
+        }
         let Some(redirect) = head.redirect else { return Ok(()) };
         redirects += 1;
         response.redirects = redirects;
         if redirects > download.most_redirects || walk.step(&redirect, head.status).is_err() {
             return Ok(());
         }
+        trace.clue = Clue::Redirected;
         // Another port of the host may be open on another of its addresses.
         if names_host(&redirect.location) {
             trace.pinned = None;

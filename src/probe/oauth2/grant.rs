@@ -1,5 +1,7 @@
 //! The request for a token, and its response (RFC 6749, 4.4 and 5).
 
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 use url::form_urlencoded;
@@ -11,8 +13,8 @@ use crate::{
     probe::{
         Close, PrepareError,
         fault::{Fault, printable},
-        http::{self, Download, HeaderValue, Headers, HttpSpec, Response},
-        secrets::Secrets,
+        http::{self, Download, HeaderValue, Headers, HttpSpec, Response, Summary},
+        secrets::{self, Secrets},
         tls,
         trace::Trace,
         url::Scheme,
@@ -93,8 +95,13 @@ impl Client {
         Self { http: self.http.with_tls(tls), ..self }
     }
 
-    pub(super) fn spec(&self) -> &Spec {
-        &self.spec
+    /// What messages call the server.
+    pub(super) fn server(&self) -> String {
+        format!("the OAuth2 token server {}", secrets::hide_in_url(self.spec.token_url.to_string()))
+    }
+
+    pub(super) fn secret(&self) -> Arc<String> {
+        self.secret.get()
     }
 
     pub(super) fn request(&self) -> &HttpSpec {
@@ -109,7 +116,8 @@ impl Client {
         secrets.add_query(&format!("?{}", self.form(None)));
     }
 
-    /// Asks for a token. Unless a way of authenticating is known to be `accepted`, tries both.
+    /// Asks for a token. Unless a way of authenticating is known to be `accepted`, tries both. Leaves
+    /// the status and `Retry-After` of the last response in the trace.
     pub(super) async fn ask(
         &self,
         accepted: &mut Option<Authentication>,
@@ -170,6 +178,7 @@ impl Client {
                 return Err(Fault { detail: self.http.secrets().hide(&fault.detail), ..fault });
             }
         }
+        trace.ask_again = response.summary.as_ref().and_then(Summary::retry_after);
         let status = response.summary.map_or(0, |summary| summary.status);
         Ok(Reply { status, json: verbatim::parse(&response.body).unwrap_or_default() })
     }
@@ -205,6 +214,7 @@ impl PartialEq for Client {
     fn eq(&self, other: &Self) -> bool {
         self.spec == other.spec
             && self.http == other.http
+            && self.http.verifies() == other.http.verifies()
             && self.secret.get() == other.secret.get()
     }
 }

@@ -1,13 +1,17 @@
 //! When a token is fetched, what is sent for it, and what is said of a server that gives none.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::*;
+use super::{supply::usable_for, *};
 use crate::probe::{
     ProbeSpec, Prober,
     testing::{self, PATIENCE, Server, ask, denied_listener, hold, replying, response, verdict},
 };
+
+mod quota;
 
 const SECRET: &str = "hunter2 hunter2";
 
@@ -67,17 +71,27 @@ async fn a_token_is_shared_and_kept_until_it_expires() {
     assert_eq!(usable_for(Some(4)), Duration::from_secs(2));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_target_that_refuses_every_token_does_not_flood_the_server() {
-    let tokens = Tokens::new(&testing::spec(settings("127.0.0.1:1".parse().unwrap()))).unwrap();
-    let issue = |token| tokens.keep(token, Instant::now() + Duration::from_secs(600));
-    let first = issue("first");
-    assert!(tokens.refuse(&first) && tokens.known().is_none());
-    let second = issue("second");
-    assert!(tokens.refuse(&first), "a probe that is late gets the new one");
-    assert!(!tokens.refuse(&second) && tokens.known().is_some());
-    tokio::time::advance(REFUSAL_PAUSE).await;
-    assert!(tokens.refuse(&second) && tokens.known().is_none());
+    let (server, api) = (issuer(json!(600)).await, Server::answering(response(401, "", "")).await);
+    let target = check(&settings(server.address), &api);
+    for (seconds, tokens) in [(0, 2), (0, 2), (10, 3), (0, 3)] {
+        skip(seconds).await;
+        assert_eq!(verdict(&ask(&target).await), "failure status 401");
+        assert_eq!(server.connections(), tokens);
+    }
+}
+
+#[tokio::test]
+async fn a_probe_that_is_late_gets_the_token_that_has_replaced_its_own() {
+    let server = issuer(json!(600)).await;
+    let status = |request: &str| if request.contains("token-2") { 200 } else { 401 };
+    let (api, _) = replying(move |request, _| response(status(request), "", "")).await;
+    let target = check(&settings(server.address), &api);
+    for observation in join_all((0..8).map(|_| ask(&target))).await {
+        assert_eq!(verdict(&observation), "success 200");
+    }
+    assert_eq!(server.connections(), 2);
 }
 
 #[tokio::test]

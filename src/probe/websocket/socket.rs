@@ -25,10 +25,10 @@ use crate::{
     model::{Answer, Phase, Reason},
     probe::{
         fault::{Fault, printable},
-        http::{Authority, Headers, page, status_name},
+        http::{Authority, Headers, lacks_scope, page, status_name},
         resolve::{self, Acknowledge, Close},
         tls,
-        trace::Trace,
+        trace::{Clue, Trace},
         url::{HttpUrl, Scheme},
     },
 };
@@ -101,6 +101,10 @@ pub(in crate::probe) async fn open(
         Err(Error::Http(response)) => {
             let status = response.status().as_u16();
             trace.answer = Answer::Http(status);
+            let headers = response.headers().iter();
+            if lacks_scope(headers.map(|(name, value)| (name.as_str(), value.as_bytes()))) {
+                trace.clue = Clue::LacksScope;
+            }
             let is_plain = !response.headers().contains_key(http::header::TRANSFER_ENCODING);
             Err(refused(status, response.body().as_deref().filter(|_| is_plain)))
         }
