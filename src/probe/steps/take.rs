@@ -62,13 +62,13 @@ pub(super) fn all(
     let mut json = None;
     let mut result = Ok(());
     for (name, take) in takes {
-        let taken = take.value(response, &mut json).and_then(|found| {
+        let kept = take.value(response, &mut json).and_then(|found| {
             if take.decode != Decode::None {
                 values.hide(&found);
             }
             take.decode.apply(&found).map(|value| values.set(name, &value))
         });
-        if let Err(problem) = taken {
+        if let Err(problem) = kept {
             let reason = if take.header.is_some() { Reason::Header } else { Reason::Body };
             let detail = format!("cannot take `{}`: {problem}", name.as_str());
             result = result.and(Err(Fault::new(reason, detail)));
