@@ -13,7 +13,10 @@ use tokio::{
 };
 use tracing::warn;
 
-use self::awaited::Awaited;
+use self::{
+    awaited::Awaited,
+    gap::{Gap, Reading},
+};
 pub(crate) use self::{
     cron::{Cron, Dialect},
     report::{Outcome, Report, Timing},
@@ -31,6 +34,7 @@ use crate::{
 
 mod awaited;
 mod cron;
+mod gap;
 mod report;
 mod timetable;
 
@@ -54,9 +58,6 @@ const EVERY: Duration = Duration::from_secs(1);
 
 /// How often [`RUNNING`] is stored, besides whenever an awaited run begins.
 const STORE_EVERY: Duration = Duration::from_secs(60);
-
-/// With a longer time between two rounds, the daemon was suspended or the clock was set.
-const INTERRUPTION: Duration = Duration::from_secs(10);
 
 /// A job, as configured.
 #[derive(Debug, Clone, PartialEq)]
@@ -118,6 +119,16 @@ impl Job {
         }
     }
 
+    /// Its stored times, without the beginning of a run that has been overtaken by the next.
+    fn timing(&self, tables: &Tables, now: Timestamp) -> Timing {
+        stored_timing(tables, &self.name).unless(|started| match &self.due {
+            Due::Within(ttl) => started.after(*ttl) < now,
+            Due::After(runs) => {
+                runs.next(started.after(awaited::EARLY)).max(started.after(runs.grace)) < now
+            }
+        })
+    }
+
     fn check_id(&self) -> String {
         format!("{}:{CHECK}", self.name)
     }
@@ -131,6 +142,7 @@ impl Jobs {
         let stopped = stopped.map_or(now, Timestamp::from_millis);
         let table = table(jobs, |job, timetable| {
             let mut awaited = Awaited::decode(timetable, note(&tables, AWAITED, &job.name)?)?;
+            awaited.adapt(timetable, stopped);
             awaited.resume(timetable, stopped, now);
             Some(Arc::new(Mutex::new(awaited)))
         });
@@ -146,7 +158,7 @@ impl Jobs {
         let before = self.table();
         self.table.send_replace(table(jobs, |job, timetable| {
             let known = before.get(&job.name)?;
-            let is_same = known.job.timetable()?.has_runs_of(timetable);
+            let is_same = known.job.timetable()?.is_written_as(timetable);
             known.awaited.clone().filter(|_| is_same)
         }));
     }
@@ -177,7 +189,10 @@ impl Jobs {
     }
 
     pub(crate) fn timing(&self, name: &str) -> Timing {
-        timing(&self.agent.local.store.read(), name)
+        let watched = self.table().get(name).cloned();
+        watched
+            .map(|it| it.job.timing(&self.agent.local.store.read(), clock::now()))
+            .unwrap_or_default()
     }
 
     /// The jobs that have reported a beginning, in the order of their names.
@@ -185,14 +200,14 @@ impl Jobs {
         let (table, tables) = (self.table(), self.agent.local.store.read());
         let names =
             tables.notes(TIMING).filter_map(|it| table.get_key_value(&it.name[TIMING.len()..]));
-        names.map(|(name, _)| (name.clone(), timing(&tables, name))).collect()
+        names.map(|(name, it)| (name.clone(), it.job.timing(&tables, clock::now()))).collect()
     }
 
     /// Records that a run begins, which changes neither the status nor a deadline. Returns once it is on disk.
     pub(crate) async fn start(&self, watched: &Watched) -> Result<(), Refused> {
         let (name, now) = (&watched.job.name, clock::now());
         let written = self.agent.local.store.write(|tx| {
-            put_timing(tx, name, timing(tx, name).begun(now));
+            put_timing(tx, name, stored_timing(tx, name).begun(now));
             Ok(())
         });
         written.await.map_err(Refused::Forgettable)
@@ -209,8 +224,8 @@ impl Jobs {
             awaited.reported(timetable, now);
             scheduled = Some((timetable, awaited));
         }
-        let before = self.timing(name);
-        let (after, took) = before.ended(now);
+        let before = stored_timing(&self.agent.local.store.read(), name);
+        let (after, took) = self.timing(name).ended(now);
         let (id, output) = (watched.job.check_id(), report.output(took));
         self.agent.heartbeats.record(&id, report.status(), &output).await?;
         let written = self.agent.local.store.write(|tx| {
@@ -218,7 +233,7 @@ impl Jobs {
                 put(tx, format!("{AWAITED}{name}"), awaited.encode(timetable));
             }
             // The next run may have begun meanwhile.
-            if after != before && timing(tx, name) == before {
+            if after != before && stored_timing(tx, name) == before {
                 put_timing(tx, name, after);
             }
             Ok(())
@@ -231,19 +246,18 @@ impl Jobs {
         self.agent.reconciler.configured().await;
         self.excuse(self.absence).await;
         let mut changes = self.table.subscribe();
-        let (mut last, mut stored) = (clock::now(), None::<Timestamp>);
+        let (mut last, mut stored) = (Reading::now(), None::<Timestamp>);
         loop {
-            if changes.has_changed().unwrap_or(false) {
-                stored = None;
-            }
-            let (table, now) = (Arc::clone(&changes.borrow_and_update()), clock::now());
-            let interrupted = Some(last).filter(|last| apart(*last, now) > INTERRUPTION);
-            if let Some(since) = interrupted {
+            let is_reloaded = changes.has_changed().unwrap_or(false);
+            let (table, reading) = (Arc::clone(&changes.borrow_and_update()), Reading::now());
+            let (now, gap) = (reading.wall, reading.gap_since(last));
+            if let Some(Gap::Absence(since)) = gap {
                 self.excuse(now.since(since)).await;
             }
-            let mut is_due = stored.is_none_or(|stored| apart(stored, now) >= STORE_EVERY);
+            let is_recent = |stored: Timestamp| stored <= now && now.since(stored) < STORE_EVERY;
+            let mut is_due = is_reloaded || !stored.is_some_and(is_recent);
             for watched in table.values() {
-                let run = self.look(watched, interrupted, now).await;
+                let run = self.look(watched, (gap, is_reloaded), now).await;
                 // After a kill it must be known that the daemon has seen a part of this run's time.
                 is_due |= stored < run && run <= Some(now);
             }
@@ -259,7 +273,7 @@ impl Jobs {
                 drop(changes.changed().await);
                 stored = None;
             }
-            last = clock::now();
+            last = Reading::now();
             sleep(EVERY).await;
         }
     }
@@ -268,21 +282,38 @@ impl Jobs {
     async fn excuse(&self, absence: Duration) {
         let table = self.table();
         let all = table.values().map(|watched| &watched.job);
-        let excused = all.filter(|job| matches!(job.due, Due::Within(ttl) if ttl <= absence));
-        self.agent.heartbeats.renew(&excused.map(Job::check_id).collect::<Vec<_>>()).await;
+        let excused = all.filter_map(|job| match job.due {
+            Due::Within(ttl) if ttl <= absence => Some((job.check_id(), ttl)),
+            Due::Within(_) | Due::After(_) => None,
+        });
+        let (ids, ttls): (Vec<_>, Vec<_>) = excused.unzip();
+        self.agent.heartbeats.renew(&ids).await;
+        let written = self.agent.local.store.write(|tx| {
+            for (id, ttl) in ids.iter().zip(ttls) {
+                self.agent.ttl_clock.store(tx, id, ttl);
+            }
+            Ok::<_, WriteError>(())
+        });
+        // It holds until the next restart anyway, and `store_all` warns of a full disk.
+        drop(written.await);
     }
 
     /// Fails a job whose run is overdue. Returns the run that is awaited then, if it has a schedule.
     async fn look(
         &self,
         watched: &Watched,
-        interrupted: Option<Timestamp>,
+        (gap, is_reloaded): (Option<Gap>, bool),
         now: Timestamp,
     ) -> Option<Timestamp> {
         let (name, (timetable, awaited)) = (&watched.job.name, watched.scheduled()?);
         let mut awaited = awaited.lock().await;
-        if let Some(since) = interrupted {
-            awaited.resume(timetable, since, now);
+        match gap {
+            Some(Gap::Absence(since)) => awaited.resume(timetable, since, now),
+            Some(Gap::ClockSet(since)) => awaited.set_clock(timetable, since, now),
+            None => {}
+        }
+        if is_reloaded {
+            awaited.adapt(timetable, now);
         }
         if awaited.is_overdue(timetable, now) {
             let output = awaited.missing(timetable, self.timing(name).started());
@@ -346,7 +377,7 @@ fn note<'a>(tables: &'a Tables, prefix: &str, job: &str) -> Option<&'a str> {
     tables.note(&format!("{prefix}{job}")).map(|note| note.text.as_str())
 }
 
-fn timing(tables: &Tables, job: &str) -> Timing {
+fn stored_timing(tables: &Tables, job: &str) -> Timing {
     note(tables, TIMING, job).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
@@ -367,8 +398,4 @@ fn retain(tx: &mut Tx<'_>, prefix: &str, is_kept: impl Fn(&str) -> bool) {
     for name in gone {
         tx.delete(Key::Note(name));
     }
-}
-
-fn apart(one: Timestamp, other: Timestamp) -> Duration {
-    one.since(other).max(other.since(one))
 }

@@ -252,7 +252,10 @@ impl Engine {
         check.slot.judged(&machine);
         let key = check.key();
         // A check that comes with a verdict has it from before a restart.
-        let was_away = was_away.unwrap_or(machine.verdict() != Verdict::Unknown);
+        let was_away = was_away.unwrap_or_else(|| {
+            machine.verdict() != Verdict::Unknown
+                || self.agent.ttl_clock.has_recalled(&check.public_id())
+        });
         let entry = Entry { check: Arc::clone(check), machine, alarm: None, was_away };
         self.entries.insert(key.clone(), entry);
         match pushed {

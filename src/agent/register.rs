@@ -123,7 +123,8 @@ impl Agent {
         Validated { row, checks }: Validated<'_>,
         terms: Terms,
     ) -> Result<Put, Refused> {
-        self.spare_job(&row.id)?;
+        // Another instance of its service would outvote it.
+        self.spare_job(&row.id).and_then(|()| self.spare_job(&row.name))?;
         let existing = tx.instance(&self.local.node, &row.id).cloned();
         let node = tx.node(&self.local.node).cloned().unwrap_or_default();
         let is_other = |existing: &&Service| !rows::same_owner(&node, existing, &row);

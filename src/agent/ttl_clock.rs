@@ -75,6 +75,11 @@ impl TtlClock {
         ttl.saturating_sub(silent).max(ttl.min(SHORT))
     }
 
+    /// Whether a check is from before the start, and has not run since.
+    pub(super) fn has_recalled(&self, check: &str) -> bool {
+        self.state.lock().before.contains_key(check)
+    }
+
     /// Reads how long checks had been silent when the daemon stopped.
     pub(super) fn recall(&self, tx: &Tx<'_>, node: &str) {
         let uptime = time(tx, UPTIME).unwrap_or_default();

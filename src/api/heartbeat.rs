@@ -98,7 +98,8 @@ async fn start_of(log: &mut BodyDataStream) -> Vec<u8> {
 /// How a run has ended; `None` if it begins. A failure in the path or in the query prevails.
 fn outcome(result: Option<&str>, params: &Params) -> ApiResult<Option<Outcome>> {
     // As scripts for Uptime Kuma and for Gatus say it.
-    let is_up = |it: &str| ["", "up", "ok", "0"].iter().any(|up| it.eq_ignore_ascii_case(up));
+    let is_up =
+        |it: &str| ["", "up", "ok", "success", "0"].iter().any(|up| it.eq_ignore_ascii_case(up));
     let is_success = params.all("status").all(is_up)
         && params.all("success").all(|it| it.is_empty() || truth(it) == Some(true));
     let result = result.unwrap_or("0");

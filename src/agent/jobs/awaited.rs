@@ -9,13 +9,13 @@ use crate::{
 };
 
 /// A report that comes this long before a run counts for it, since the job's clock may be ahead.
-const EARLY: Duration = Duration::from_secs(120);
+pub(super) const EARLY: Duration = Duration::from_secs(120);
 
 /// So early it may come even if it could as well be a late report of the run before.
 const ALWAYS_EARLY: Duration = Duration::from_secs(10);
 
-/// A clock that is set back by more was wrong, and so is the awaited run.
-const SET_BACK: Duration = Duration::from_secs(300);
+/// A clock that is set by more was wrong, and so is the awaited run.
+const WRONG_CLOCK: Duration = Duration::from_secs(300);
 
 /// How long a repeated report is waited for when the daemon is back, unless the grace time is shorter.
 const REPEATED_WITHIN: Duration = Duration::from_secs(60);
@@ -48,10 +48,19 @@ impl Awaited {
         let (text, was_away) = text.strip_suffix(WAS_AWAY).map_or((text, false), |it| (it, true));
         let (run, _) = text.split_once(' ').filter(|(_, of)| *of == timetable.to_string())?;
         let run = Timestamp::from_millis(run.parse().ok()?);
-        // In another dialect the same expression has other days.
-        let is_run =
-            !timetable.is_fixed() || timetable.next(before(run, Duration::from_secs(1))) == run;
-        is_run.then_some(Self { run, was_away, resumed: None })
+        Some(Self { run, was_away, resumed: None })
+    }
+
+    /// Takes into account that the dialect, and so the days of the runs, may have changed at `now`.
+    pub(super) fn adapt(&mut self, timetable: &Timetable, now: Timestamp) {
+        if !timetable.is_fixed() {
+            return;
+        }
+        if timetable.next(before(self.run, Duration::from_secs(1))) != self.run {
+            self.run = timetable.next(now);
+        }
+        // A run that begins sooner may have been reported already.
+        self.run = self.run.min(timetable.next(now.after(EARLY)));
     }
 
     /// A report stands for all runs that have begun.
@@ -112,12 +121,22 @@ impl Awaited {
         timetable.next(self.run.max(from))
     }
 
-    /// Takes into account that no report could arrive from `since` until `now`, or that the clock has
-    /// been set by as much. Only a run whose whole time to report lies between them is no longer awaited.
+    /// Takes into account that the clock has been set from `since` to `now`. Runs in between have reported by
+    /// the wrong clock.
+    pub(super) fn set_clock(&mut self, timetable: &Timetable, since: Timestamp, now: Timestamp) {
+        if since.since(now) > WRONG_CLOCK {
+            self.run = timetable.next(now);
+        } else if now.since(since) > WRONG_CLOCK {
+            self.run = self.run.max(timetable.next(before(now, WRONG_CLOCK)));
+        }
+        self.resumed = Some(now);
+    }
+
+    /// Takes into account that no report could arrive from `since` until `now`. Only a run whose whole time
+    /// to report lies between them is no longer awaited.
     pub(super) fn resume(&mut self, timetable: &Timetable, since: Timestamp, now: Timestamp) {
-        if since.since(now) > SET_BACK {
-            *self = Self::new(timetable, now);
-            return;
+        if now < since {
+            return self.set_clock(timetable, since, now);
         }
         let was_open = since <= self.deadline(timetable);
         if since < self.run && self.deadline(timetable) <= now {

@@ -84,6 +84,15 @@ impl Timing {
         Self { started_millis: Some(now.millis()), ..self }
     }
 
+    /// Forgets a beginning whose end has not been reported, if no report can belong to it any more.
+    pub(super) fn unless(self, is_over: impl Fn(Timestamp) -> bool) -> Self {
+        if self.started().is_some_and(is_over) {
+            Self { started_millis: None, ..self }
+        } else {
+            self
+        }
+    }
+
     /// The times after the end of a run, and how long that has taken, if its beginning is known.
     pub(super) fn ended(self, now: Timestamp) -> (Self, Option<Duration>) {
         let took = self.started_millis.and_then(|at| u64::try_from(now.millis() - at).ok());

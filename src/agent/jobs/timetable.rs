@@ -52,8 +52,9 @@ impl Timetable {
         gaps[1]
     }
 
-    pub(super) fn has_runs_of(&self, other: &Self) -> bool {
-        self.runs == other.runs && self.zone == other.zone
+    /// Whether both have the same expression and zone, whatever their dialects.
+    pub(super) fn is_written_as(&self, other: &Self) -> bool {
+        self.cron == other.cron && self.zone == other.zone
     }
 
     /// A moment in its zone, for people.

@@ -178,10 +178,12 @@ async fn a_time_to_live_begins_anew_only_after_an_absence_that_is_as_long() {
     let expired = format!(
         "critical TTL expired; {MAY_BE_LOST} (last output before timeout follows): the job has succeeded"
     );
-    for (away, is_well, is_over) in [(20.0, 85.0, 88.0), (70.0, 174.0, 176.0)] {
+    for (away, is_well, is_over) in [(20.0, 85.0, 88.0), (70.0, 174.0, 177.0)] {
         let (watch, _clock) = Watch::of(within_an_hour()).await;
         until(0, 45.0).await;
         let watch = watch.killed_for(away, within_an_hour()).await;
+        wait(1.0).await;
+        let watch = watch.killed_for(0.0, within_an_hour()).await;
         assert_eq!(watch.at(0, is_well).await, WELL);
         assert_eq!(watch.at(0, is_over).await, expired);
     }
@@ -239,14 +241,23 @@ async fn with_every_the_next_run_is_reckoned_from_the_last_report() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_of_another_dialect_is_not_awaited_after_a_restart() {
+async fn another_dialect_brings_its_own_days_by_a_reload_and_by_a_restart() {
     // The first day is a Thursday.
     let job = |dialect| job_in(Some(dialect), "0 1 */2 * mon", 10);
-    for (dialect, expected) in
-        [(Dialect::Kubernetes, missed("01:00")), (Dialect::Crontab, WELL.to_owned())]
-    {
-        let (watch, _clock) = Watch::of(job(Dialect::Kubernetes)).await;
-        assert_eq!(watch.killed_for(0.1, job(dialect)).await.at(1, 10.1).await, expected);
+    for (from, to, expected) in [
+        (Dialect::Crontab, Dialect::Kubernetes, missed("01:00")),
+        (Dialect::Kubernetes, Dialect::Crontab, WELL.to_owned()),
+    ] {
+        for restarts in [true, false] {
+            let (mut watch, _clock) = Watch::of(job(from)).await;
+            wait(2.0).await;
+            if restarts {
+                watch = watch.killed_for(0.1, job(to)).await;
+            } else {
+                watch.jobs.configure(&[job(to)]);
+            }
+            assert_eq!(watch.at(1, 10.1).await, expected);
+        }
     }
 }
 
@@ -265,6 +276,9 @@ async fn a_beginning_is_no_result_and_gives_the_next_one_its_duration() {
     assert_eq!(watch.at(2, 10.1).await, missed("02:00") + "; it began at 1970-01-01 02:00:30 UTC");
     let timing = watch.jobs.timing("backup");
     assert_eq!((timing.took().unwrap().as_secs(), timing.started().is_some()), (150, true));
+    until(3, 1.0).await;
+    watch.report().await;
+    assert_eq!(watch.at(3, 2.0).await, WELL, "that beginning was of another run");
     watch.jobs.configure(&[]);
     wait(2.0).await;
     assert_eq!(watch.rig.store.read().notes("job-timing/").count(), 0);
@@ -277,7 +291,8 @@ async fn a_client_can_neither_remove_nor_replace_a_job() {
     for refused in [
         rig.agent.deregister("backup").await,
         rig.agent.deregister_check("backup:heartbeat").await,
-        rig.put(json!({"Name": "backup"})).await,
+        rig.put(json!({"ID": "backup", "Name": "other"})).await,
+        rig.put(json!({"ID": "other", "Name": "backup"})).await,
         rig.put_check(json!({"Name": "backup:heartbeat", "TTL": "1000h"})).await,
     ] {
         assert!(refused.unwrap_err().to_string().contains("is a scheduled job"));

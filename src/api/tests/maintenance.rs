@@ -75,7 +75,7 @@ async fn consuls_routes_take_over_from_a_window_and_end_it() {
             {"instance": "db-1", "service": "db", "by": "operator", "reason": "disk"},
             {"instance": "db-3", "service": "db", "by": "window", "reason": "backup", "until": end},
         ],
-        "windows": [{"name": "backup", "open": true, "start": "2026-11-20T13:30:00Z", "end": end}],
+        "windows": [{"name": "backup", "open": true, "start": "2026-11-20T13:30:00Z", "end": end, "time_zone": "UTC"}],
     });
     assert_eq!(rig.get(PATH).await.json(), expected);
     rig.view.maintenance.round().await;

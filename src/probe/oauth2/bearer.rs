@@ -1,6 +1,6 @@
 //! A probe's use of a token: it reports how the target has taken it, and may get a second one.
 
-use std::{hash::Hash, sync::Arc};
+use std::{hash::Hash, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
@@ -17,6 +17,9 @@ use crate::{
         trace::{Clue, Trace},
     },
 };
+
+/// From this wait for the next token on, a fault mentions it: the target may have been repaired since.
+const LONG_WAIT: Duration = Duration::from_secs(60);
 
 /// The token of one probe, or of one of its steps.
 pub(in crate::probe) struct Bearer<'a> {
@@ -56,8 +59,12 @@ impl<'a> Bearer<'a> {
         let (evidence, now) = (Evidence::of(result, trace), Instant::now());
         let since = self.tokens.standings.lock().observe(self.target, evidence, now);
         let (Some(since), Err(fault)) = (since, result) else { return false };
-        let is_due = refusal::due(&self.token, since) <= now;
-        if self.has_repeated || !(is_due || self.supply.has_replaced(&self.token)) {
+        let due = refusal::due(&self.token, since, evidence).max(self.supply.budgeted(&self.token));
+        if self.has_repeated || !(due <= now || self.supply.has_replaced(&self.token)) {
+            if self.token.issued + LONG_WAIT < due && now < due {
+                let end = fault.detail.find("; ").unwrap_or(fault.detail.len());
+                fault.detail.insert_str(end, "; a new token is put off, to spare the quota");
+            }
             return false;
         }
         trace.enter(Phase::Resolve);

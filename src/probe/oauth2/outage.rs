@@ -19,8 +19,11 @@ const MAX_PAUSE: u64 = 300;
 /// The shortest pause after a 429 without `Retry-After`.
 const BUSY_PAUSE: Duration = Duration::from_secs(30);
 
-/// The longest `Retry-After` that is followed, in seconds.
+/// The longest `Retry-After` of a 429 that is followed, in seconds.
 const MAX_RETRY_AFTER: u64 = 86_400;
+
+/// The same for a 503, whose server can only guess when it is back.
+const MAX_UNAVAILABLE: u64 = 900;
 
 /// The latest of a server's failures in a row.
 pub(super) struct Outage {
@@ -54,7 +57,8 @@ impl Outage {
         if is_busy && trace.ask_again.is_none() {
             pause = pause.max(BUSY_PAUSE);
         }
-        let asked = trace.ask_again.unwrap_or_default().min(Duration::from_secs(MAX_RETRY_AFTER));
+        let most = Duration::from_secs(if is_busy { MAX_RETRY_AFTER } else { MAX_UNAVAILABLE });
+        let asked = trace.ask_again.unwrap_or_default().min(most);
         Self {
             outcome: fault.outcome,
             detail: fault.detail.clone(),
@@ -111,6 +115,7 @@ mod tests {
         assert_eq!(requests(429, None, 7).await, [0, 30, 90, 210, 450, 750, 1050]);
         assert_eq!(requests(429, Some(5), 3).await, [0, 5, 10]);
         assert_eq!(requests(503, Some(900), 3).await, [0, 900, 1800]);
+        assert_eq!(requests(503, Some(86_400), 2).await, [0, 900]);
         assert_eq!(requests(429, Some(u64::MAX), 2).await, [0, 86_400]);
     }
 

@@ -27,9 +27,13 @@ use crate::{
 /// The shortest time for which the replacement of a refused token is kept, in seconds.
 const MIN_PAUSE: u64 = 10;
 
-/// The longest time for which a refused token is kept, in seconds. That makes 180 tokens in 30 days;
-/// Auth0's free plan has 1,000.
-const MAX_PAUSE: u64 = 4 * 3600;
+/// The longest time for which a refused token is kept, in seconds. So long a repaired service may
+/// stay critical. That makes 720 tokens in 30 days; Auth0's free plan has 1,000.
+const MAX_PAUSE: u64 = 3600;
+
+/// The shortest time for which a token is kept that lacks a scope. Another one helps only once somebody
+/// has granted that.
+const SCOPE_PAUSE: Duration = Duration::from_secs(300);
 
 /// A target that refuses again sooner than this after it has accepted has a relapse.
 const CALM: Duration = Duration::from_secs(180);
@@ -47,6 +51,8 @@ const MAX_TARGETS: usize = 10_000;
 pub(super) enum Evidence {
     Accepted,
     Refused,
+    /// It is valid, but not enough.
+    LacksScope,
     /// The target is down or busy.
     None,
 }
@@ -79,11 +85,11 @@ impl Evidence {
         let lacks_scope =
             || trace.clue == Clue::LacksScope || http::names_scope(fault.detail.as_bytes());
         match trace.answer {
-            Answer::Http(403) if lacks_scope() => Self::Accepted,
+            Answer::Http(403) if lacks_scope() => Self::LacksScope,
             Answer::Http(401 | 403 | 301..=303 | 307 | 308) => Self::Refused,
+            // It may be a login page, and that may limit how often it is asked.
+            Answer::Http(..500) if trace.clue == Clue::Redirected => Self::Refused,
             Answer::Http(429 | 500..) | Answer::None => Self::None,
-            // It may be a login page.
-            Answer::Http(_) if trace.clue == Clue::Redirected => Self::Refused,
             Answer::Http(_) | Answer::Grpc(_) => Self::Accepted,
         }
     }
@@ -104,7 +110,7 @@ impl Standings {
         let is_known = self.known.contains_key(&key);
         let standing = self.known.get_mut(&key).unwrap_or(&mut self.strangers);
         match evidence {
-            Evidence::Refused => return Some(standing.refuse(now)),
+            Evidence::Refused | Evidence::LacksScope => return Some(standing.refuse(now)),
             Evidence::None => return None,
             Evidence::Accepted => standing.accepting_since = standing.accepting_since.or(Some(now)),
         }
@@ -131,8 +137,9 @@ impl Standing {
 }
 
 /// When a token is to be replaced for a target that has been refusing `since` then.
-pub(super) fn due(token: &Token, since: Instant) -> Instant {
+pub(super) fn due(token: &Token, since: Instant, evidence: Evidence) -> Instant {
     let least = match token.occasion {
+        _ if evidence == Evidence::LacksScope => SCOPE_PAUSE,
         Occasion::Expiry => Duration::ZERO,
         Occasion::Refusal => Duration::from_secs(MIN_PAUSE),
     };

@@ -1,11 +1,12 @@
 //! One shared token, and the fetching of the next.
 //!
 //! The probe that needs a new token fetches it, within its own deadline, while the others that need
-//! one wait. A token is only ever given up for a new one, so it stays in use while the server fails.
+//! one wait. One that is only about to expire is renewed in the background. A token is only ever given
+//! up for a new one, so it stays in use while the server fails.
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     grant::{Authentication, Client},
@@ -24,6 +25,11 @@ const MAX_MARGIN: Duration = Duration::from_secs(60);
 /// The longest time after which a token is replaced, in seconds.
 const MAX_LIFETIME: u64 = 86_400;
 
+/// So many tokens may be replaced before the end that their server has given them, and after that one in
+/// so many seconds. Without this, stray refusals would cost a token each, since each new one seems to help.
+const BURST: u32 = 20;
+const REFILL: u64 = 900;
+
 /// The token of the probes that reach a server in one way.
 pub(super) struct Supply {
     gate: Arc<Gate>,
@@ -37,6 +43,8 @@ pub(super) struct Supply {
 struct State {
     token: Option<Token>,
     outage: Option<Outage>,
+    /// When the whole [`BURST`] is available again.
+    refilled: Option<Instant>,
 }
 
 /// A token and its times.
@@ -64,6 +72,7 @@ struct Order<'a> {
     old: Option<&'a Token>,
     occasion: Occasion,
     patience: Duration,
+    deadline: Instant,
 }
 
 impl Supply {
@@ -97,18 +106,54 @@ impl Supply {
         !Arc::ptr_eq(&self.current(), &token.credentials)
     }
 
+    /// From when on the budget allows to replace a token that has been refused.
+    pub(super) fn budgeted(&self, token: &Token) -> Instant {
+        let refilled = self.state.lock().refilled.filter(|_| token.expires.is_some());
+        let but_one = Duration::from_secs(REFILL) * (BURST - 1);
+        refilled.and_then(|at| at.checked_sub(but_one)).unwrap_or(token.issued)
+    }
+
     /// A valid token. A fault names the server.
-    pub(super) async fn get(&self, client: &Client, trace: &Trace) -> Result<Token, Fault> {
-        let old = match self.token() {
-            Some(token) if token.is_fresh() => return Ok(token),
-            old => old,
-        };
-        // If the old one will do, a silent server must leave time for the target.
-        let shares = if old.as_ref().is_some_and(Token::is_valid) { 2 } else { 1 };
-        let patience = trace.timeout() / shares;
-        let order = Order { old: old.as_ref(), occasion: Occasion::Expiry, patience };
-        let fetched = self.fetch(client, order, trace).await;
-        fetched.or_else(|fault| old.filter(Token::is_valid).ok_or(fault))
+    pub(super) async fn get(
+        self: &Arc<Self>,
+        client: &Arc<Client>,
+        trace: &Trace,
+    ) -> Result<Token, Fault> {
+        let (patience, deadline) = (trace.timeout(), trace.deadline());
+        match self.token() {
+            Some(token) if token.is_fresh() => Ok(token),
+            Some(token) if token.is_valid() => {
+                Ok(self.renew(client, &token, patience).await.unwrap_or(token))
+            }
+            old => {
+                let order =
+                    Order { old: old.as_ref(), occasion: Occasion::Expiry, patience, deadline };
+                self.fetch(client, order).await
+            }
+        }
+    }
+
+    /// Has a token that is still valid replaced. Only the first attempt is waited for, and for half of the
+    /// probe's time, so that a slow server fails no check.
+    async fn renew(
+        self: &Arc<Self>,
+        client: &Arc<Client>,
+        old: &Token,
+        patience: Duration,
+    ) -> Option<Token> {
+        drop(self.turn.try_lock().ok()?);
+        let is_first = self.state.lock().outage.is_none();
+        let (supply, client, old) = (Arc::clone(self), Arc::clone(client), old.clone());
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "it outlives the probe, by one timeout at most"
+        )]
+        let renewal = tokio::spawn(async move {
+            let deadline = Instant::now() + patience;
+            let order = Order { old: Some(&old), occasion: Occasion::Expiry, patience, deadline };
+            supply.fetch(&client, order).await.ok()
+        });
+        if is_first { timeout(patience / 2, renewal).await.ok()?.ok()? } else { None }
     }
 
     /// Another token than the one that a target has refused. A fault names the server.
@@ -118,23 +163,17 @@ impl Supply {
         refused: &Token,
         trace: &Trace,
     ) -> Result<Token, Fault> {
-        let patience = trace.timeout();
-        let order = Order { old: Some(refused), occasion: Occasion::Refusal, patience };
-        self.fetch(client, order, trace).await
+        let (patience, deadline) = (trace.timeout(), trace.deadline());
+        let order = Order { old: Some(refused), occasion: Occasion::Refusal, patience, deadline };
+        self.fetch(client, order).await
     }
 
-    async fn fetch(
-        &self,
-        client: &Client,
-        order: Order<'_>,
-        trace: &Trace,
-    ) -> Result<Token, Fault> {
-        let Order { old, occasion, patience } = order;
+    async fn fetch(&self, client: &Client, order: Order<'_>) -> Result<Token, Fault> {
+        let Order { old, occasion, patience, deadline } = order;
         let mut request = Request { secret: client.secret(), patience };
         if let Some(known) = self.known(old, &request) {
             return known;
         }
-        let deadline = trace.deadline().min(Instant::now() + patience);
         let Ok(mut accepted) = timeout_at(deadline, self.turn.lock()).await else {
             let detail = format!("no response within {patience:?}");
             return Err(self.blame(client, &Fault::new(Reason::TimeoutResponse, detail)));
@@ -153,7 +192,12 @@ impl Supply {
             Ok(grant) => {
                 let credentials = Arc::new(self.current().replaced_by(&grant.token));
                 let token = Token::new(credentials, occasion, asked, grant.lifetime);
-                *self.state.lock() = State { token: Some(token.clone()), outage: None };
+                let mut state = self.state.lock();
+                (state.token, state.outage) = (Some(token.clone()), None);
+                if matches!(occasion, Occasion::Refusal) {
+                    let from = state.refilled.map_or(asked, |at| at.max(asked));
+                    state.refilled = Some(from + Duration::from_secs(REFILL));
+                }
                 Ok(token)
             }
             Err(fault) => {

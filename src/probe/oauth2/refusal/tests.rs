@@ -21,7 +21,7 @@ async fn replacements(
         for target in 0..targets {
             let (key, evidence) = answer(second, target, replaced.len());
             let since = standings.observe(key, evidence, now);
-            if since.is_some_and(|since| due(&token, since) <= now) {
+            if since.is_some_and(|since| due(&token, since, evidence) <= now) {
                 token = issue(Occasion::Refusal);
                 replaced.push(second);
                 let (key, evidence) = answer(second, target, replaced.len());
@@ -38,34 +38,43 @@ fn accepted_if(is_accepted: bool) -> Evidence {
 }
 
 /// When tokens are replaced on the first day of a lasting refusal.
-const FIRST_DAY: [u64; 17] = [
-    0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 5120, 10_240, 20_480, 34_880, 49_280, 63_680,
-    78_080,
-];
+fn first_day() -> Vec<u64> {
+    let doubling = [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560];
+    doubling.into_iter().chain((5120..DAY).step_by(3600)).collect()
+}
 
 #[tokio::test(start_paused = true)]
-async fn a_lasting_refusal_costs_17_tokens_on_the_first_day_and_191_in_a_month() {
+async fn a_lasting_refusal_costs_33_tokens_on_the_first_day_and_729_in_a_month() {
     let month = replacements(30 * DAY, 1, |_, target, _| (target, Evidence::Refused)).await;
-    assert_eq!(month[..17], FIRST_DAY);
-    assert_eq!((month[17], month.len()), (92_480, 191));
+    assert_eq!(month[..33], first_day());
+    assert_eq!((month[33], month.len()), (87_920, 729));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_that_lacks_a_scope_is_kept_for_five_minutes_at_first() {
+    let replaced = replacements(9000, 1, |_, target, _| (target, Evidence::LacksScope)).await;
+    assert_eq!(replaced, [300, 600, 1200, 2400, 4800, 8400]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_targets_that_refuse_cost_as_much_as_one_even_if_they_come_and_go() {
     let later = |second: u64, target, _| (target, accepted_if(second == 0));
-    assert_eq!(replacements(DAY, 20, later).await, FIRST_DAY.map(|second| second + 10));
+    assert_eq!(
+        replacements(DAY, 20, later).await,
+        first_day().iter().map(|it| it + 10).collect::<Vec<_>>()
+    );
     let ever_new = |second: u64, _, _| (second, Evidence::Refused);
-    assert_eq!(replacements(DAY, 1, ever_new).await, FIRST_DAY);
+    assert_eq!(replacements(DAY, 1, ever_new).await, first_day());
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_target_neither_ends_the_pause_of_another_nor_waits_for_it() {
     let one_refuses = |_, target: u64, _| (target, accepted_if(target == 0));
-    assert_eq!(replacements(DAY, 2, one_refuses).await, FIRST_DAY);
+    assert_eq!(replacements(DAY, 2, one_refuses).await, first_day());
     let revoked = |second: u64, target: u64, token: usize| {
-        (target, accepted_if(target == 0 && (second < 80_000 || token > 17)))
+        (target, accepted_if(target == 0 && (second < 80_000 || token > 31)))
     };
-    assert_eq!(replacements(DAY, 2, revoked).await[17..], [80_000]);
+    assert_eq!(replacements(DAY, 2, revoked).await[31..], [80_000, 83_600]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,7 +104,7 @@ async fn a_target_that_refuses_every_other_request_is_backed_off_from() {
         (target, accepted_if(is_accepted))
     };
     let replaced = replacements(DAY, 1, in_turn).await;
-    assert!((10..25).contains(&replaced.len()), "{replaced:?}");
+    assert!((30..40).contains(&replaced.len()), "{replaced:?}");
 }
 
 #[test]

@@ -43,6 +43,7 @@ async fn only_answers_that_may_be_about_the_token_cost_one() {
         (String::new(), 200, 1),
         (moved.clone(), 200, 2),
         (moved.clone(), 404, 2),
+        (moved.clone(), 429, 2),
         (moved, 503, 1),
     ] {
         let (first, last) = (answer.clone(), response(after_redirect, "", ""));
@@ -71,6 +72,24 @@ async fn a_lasting_403_for_lack_of_a_scope_costs_no_token() {
         skip(2).await;
     }
     assert_eq!(server.connections(), 1);
+    assert!(ask(&target).await.detail.unwrap().contains("403 Forbidden; a new token is put off"));
+}
+
+#[tokio::test]
+async fn stray_refusals_cost_twenty_tokens_and_then_one_in_a_quarter_of_an_hour() {
+    let server = issuer(json!(86_400)).await;
+    let refuses = Arc::new(Mutex::new(false));
+    let once = Arc::clone(&refuses);
+    let status = move || if std::mem::take(&mut *once.lock().unwrap()) { 401 } else { 200 };
+    let (api, _) = replying(move |_, _| response(status(), "", "")).await;
+    let target = check(&settings(server.address), &api);
+    for _ in 0..45 {
+        *refuses.lock().unwrap() = true;
+        ask(&target).await;
+        assert_eq!(verdict(&ask(&target).await), "success 200");
+        skip(200).await;
+    }
+    assert_eq!(server.connections(), 1 + 20 + 9);
 }
 
 #[tokio::test]
@@ -203,4 +222,6 @@ async fn a_silent_server_leaves_time_to_probe_with_the_old_token() {
     skip(86_400).await;
     let observation = testing::ask_within(&target, Duration::from_secs(2)).await;
     assert_eq!((verdict(&observation).as_str(), server.connections()), ("success 200", 2));
+    let meanwhile = testing::ask_within(&target, Duration::from_secs(2)).await;
+    assert_eq!(verdict(&meanwhile), "success 200");
 }

@@ -56,7 +56,7 @@ impl Script {
             self.silence(at) > TTL + NOTICED + MINUTE * (1 + Ms::try_from(kills).unwrap());
         let has_missed = |at| !self.missed(at).is_empty();
         let is_due = (has_failed(at) && has_failed(at - NOTICED) && is_calm(0))
-            || (is_silent && is_calm(5 * MINUTE))
+            || (self.kind == Kind::Ttl && is_silent && is_calm(5 * MINUTE))
             || (self.kind != Kind::Ttl
                 && has_missed(at)
                 && has_missed(at - NOTICED)
