@@ -26,11 +26,11 @@ use crate::{
 const SUCCESS: &str = "/heartbeat/{name}/{token}";
 const RESULT: &str = "/heartbeat/{name}/{token}/{result}";
 
-/// How long a result waits for the start of its log.
-const START_WITHIN: Duration = Duration::from_secs(5);
+/// How long a result waits for the start of its log, in seconds.
+const START_WITHIN: u64 = 5;
 
-/// For how long the rest of a log is read and discarded, so that its sender gets to read the answer.
-const REST_WITHIN: Duration = Duration::from_secs(60);
+/// For how many seconds the rest of a log is read and discarded, so that its sender gets to read the answer.
+const REST_WITHIN: u64 = 60;
 
 #[derive(Deserialize)]
 struct Segments {
@@ -75,7 +75,7 @@ async fn report(
     let (recorded, mut log) = Box::pin(recording).await;
     let discarding = async { while let Some(Ok(_)) = log.next().await {} };
     // What takes longer ends with the connection.
-    drop(timeout(REST_WITHIN, discarding).await);
+    drop(timeout(Duration::from_secs(REST_WITHIN), discarding).await);
     // With 503, `curl --retry` tries again.
     recorded.map_err(|refused| ApiError::unavailable(format!("{refused}\n")))?;
     Ok("OK\n")
@@ -91,7 +91,7 @@ async fn start_of(log: &mut BodyDataStream) -> Vec<u8> {
             start.extend(piece.iter().take(Report::MAX_TEXT - start.len()));
         }
     };
-    drop(timeout(START_WITHIN, reading).await);
+    drop(timeout(Duration::from_secs(START_WITHIN), reading).await);
     start
 }
 
