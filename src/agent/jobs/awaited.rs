@@ -17,6 +17,9 @@ const ALWAYS_EARLY: Duration = Duration::from_secs(10);
 /// A clock that is set by more was wrong, and so is the awaited run.
 const WRONG_CLOCK: Duration = Duration::from_secs(300);
 
+/// For how long after the beginning of its run a job is expected to repeat a report that does not arrive.
+const REPEATED_FOR: Duration = Duration::from_secs(300);
+
 /// How long a repeated report is waited for when the daemon is back, unless the grace time is shorter.
 const REPEATED_WITHIN: Duration = Duration::from_secs(60);
 
@@ -111,13 +114,13 @@ impl Awaited {
     /// Gives up on all runs whose grace time is over.
     pub(super) fn missed(&mut self, timetable: &Timetable, now: Timestamp) {
         let resumed = self.resumed;
-        self.run = self.first_open(timetable, now);
+        self.run = self.first_open(timetable, timetable.grace, now);
         self.was_away &= resumed.is_some_and(|at| at >= self.earliest_report(timetable));
     }
 
-    /// The first later run that may still report.
-    fn first_open(&self, timetable: &Timetable, now: Timestamp) -> Timestamp {
-        let from = if timetable.is_fixed() { before(now, timetable.grace) } else { now };
+    /// The first later run that may still report, if each has so much time.
+    fn first_open(&self, timetable: &Timetable, time: Duration, now: Timestamp) -> Timestamp {
+        let from = if timetable.is_fixed() { before(now, time) } else { now };
         timetable.next(self.run.max(from))
     }
 
@@ -133,14 +136,15 @@ impl Awaited {
     }
 
     /// Takes into account that no report could arrive from `since` until `now`. Only a run whose whole time
-    /// to report lies between them is no longer awaited.
+    /// to report, with that for repeating it, lies between them is no longer awaited.
     pub(super) fn resume(&mut self, timetable: &Timetable, since: Timestamp, now: Timestamp) {
         if now < since {
             return self.set_clock(timetable, since, now);
         }
         let was_open = since <= self.deadline(timetable);
-        if since < self.run && self.deadline(timetable) <= now {
-            (self.run, self.was_away) = (self.first_open(timetable, now), false);
+        let time = timetable.grace.max(REPEATED_FOR);
+        if since < self.run && self.run.after(time) <= now {
+            (self.run, self.was_away) = (self.first_open(timetable, time, now), false);
         }
         self.was_away |= was_open && self.earliest_report(timetable) <= now;
         self.resumed = Some(now);

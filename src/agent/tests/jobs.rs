@@ -174,6 +174,15 @@ async fn an_absence_excuses_only_a_run_whose_whole_time_to_report_falls_into_it(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_that_may_still_repeat_its_report_is_not_excused() {
+    for (away, is_excused) in [(59.9, false), (60.1, true)] {
+        let (watch, _clock) = Watch::of(job("0 * * * *", 1)).await;
+        let watch = watch.killed_for(away, job("0 * * * *", 1)).await;
+        assert_eq!(watch.at(1, 7.0).await == WELL, is_excused);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_time_to_live_begins_anew_only_after_an_absence_that_is_as_long() {
     let expired = format!(
         "critical TTL expired; {MAY_BE_LOST} (last output before timeout follows): the job has succeeded"

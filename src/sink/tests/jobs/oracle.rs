@@ -34,7 +34,10 @@ impl Script {
             }
             Kind::Every | Kind::Ttl => vec![latest + PERIOD],
         };
-        let is_excused = |time: &Span| self.absences().any(|it| overlap(it, time) == GRACE);
+        // A job may repeat its report for five minutes.
+        let is_excused = |time: &Span| {
+            self.absences().any(|it| it.start < time.start && time.start + 5 * MINUTE <= it.end)
+        };
         let times = runs.into_iter().map(|begins| begins..begins + GRACE);
         times.filter(|time| time.end <= at && !is_excused(time)).collect()
     }
