@@ -177,6 +177,7 @@ async fn an_absence_excuses_only_a_run_whose_whole_time_to_report_falls_into_it(
 async fn a_run_that_may_still_repeat_its_report_is_not_excused() {
     for (away, is_excused) in [(59.9, false), (60.1, true)] {
         let (watch, _clock) = Watch::of(job("0 * * * *", 1)).await;
+        wait(2.0).await;
         let watch = watch.killed_for(away, job("0 * * * *", 1)).await;
         assert_eq!(watch.at(1, 7.0).await == WELL, is_excused);
     }

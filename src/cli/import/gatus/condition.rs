@@ -132,7 +132,6 @@ impl Conditions {
     fn add(&mut self, left: &str, operator: &str, right: &str) -> Option<()> {
         let is_http = matches!(self.kind, Kind::Http | Kind::Https);
         let has_certificate = is_http || matches!(self.kind, Kind::Tls | Kind::Starttls);
-        let may_exclude = is_http && self.excluded.len() < MAX_ENTRIES;
         match (&*left.to_ascii_uppercase(), operator, right) {
             ("[CONNECTED]", "==", "true") | ("[CONNECTED]", "!=", "false") => {}
             ("[STATUS]", "==", "0") if self.kind == Kind::Ssh => {}
@@ -150,12 +149,22 @@ impl Conditions {
                 self.set("expected_rcodes", alternatives(right).into())?;
             }
             ("[BODY]", "==", _) => self.body(right)?,
+            _ if is_http => self.add_for_http(left, operator, right)?,
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Adds a condition on a body that only an HTTP check can have.
+    fn add_for_http(&mut self, left: &str, operator: &str, right: &str) -> Option<()> {
+        let may_exclude = self.excluded.len() < MAX_ENTRIES;
+        match (&*left.to_ascii_uppercase(), operator, right) {
             ("[BODY]", "!=", _) if may_exclude => self.excluded.push(exclusion(right)?),
             ("LEN([BODY])", ..) if may_exclude && value::is_not_empty(operator, right) => {
                 // Of a list, Gatus counts the items.
                 self.excluded.push(json!({ "matches": r"^(?:\[\s*\])?$", "only_start": true }));
             }
-            _ if is_http && self.json.len() < MAX_ENTRIES => {
+            _ if self.json.len() < MAX_ENTRIES => {
                 self.json.push(value::expectation(left, operator, right)?);
             }
             _ => return None,
