@@ -136,7 +136,7 @@ fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
         |name| daemon.metric(&format!("rollcall_job_{name}_seconds{{service_name=\"backup\"}}"));
     let page = || daemon.get("/ui/instance?id=backup").text();
     wait_for("it has begun", || metric("start_timestamp").is_some());
-    assert!(page().contains(" ago; next heartbeat"));
+    assert!(page().contains("a run began"));
     assert_eq!((said(&daemon, "backup").as_str(), metric("duration")), ("passing", None));
     fs::write(folder.path().join("done"), "").unwrap();
     assert!(shell.wait().unwrap().success());
@@ -145,7 +145,7 @@ fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
             .starts_with("critical the job has failed with exit status 3 after ")
     );
     assert!(metric("duration") > Some(0.0) && metric("start_timestamp").is_none());
-    assert!(page().contains("Last run took") && !page().contains(" ago; next heartbeat"));
+    assert!(page().contains("Last run took") && !page().contains("a run began"));
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Report {
 }
 
 fn rounded(time: Duration) -> Period {
-    if time.as_secs() < 10 { time.into() } else { Period::from_secs(time.as_secs()) }
+    if time.as_secs() == 0 { time.into() } else { Period::from_secs(time.as_secs()) }
 }
 
 impl Timing {

@@ -70,7 +70,7 @@ impl Due {
             format!("heartbeat was due {} ago", at.distance)
         };
         if let Some(started) = timing(view, check).started() {
-            text = format!("began {} ago; {text}", Moment::new(started, now).distance);
+            text = format!("{text}; a run began {} ago", Moment::new(started, now).distance);
         }
         Some(Self { at, text })
     }
