@@ -5,7 +5,7 @@
 
 use std::{future::poll_fn, marker::PhantomData, pin::pin, time::Duration};
 
-use rustix::time::{ClockId, clock_gettime};
+use nix::time::ClockId;
 use tokio::time::Instant;
 
 /// Measures the CPU time of the calling thread. It is not `Send`, so a task cannot keep it while it waits.
@@ -41,7 +41,7 @@ pub(crate) async fn measure<F: Future>(work: F) -> (F::Output, Duration) {
 }
 
 fn used() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+    ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default()
 }
 
 #[cfg(test)]
