@@ -6,7 +6,7 @@
 use std::{future::poll_fn, marker::PhantomData, pin::pin, time::Duration};
 
 use nix::time::ClockId;
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep};
 
 /// Measures the CPU time of the calling thread. It is not `Send`, so a task cannot keep it while it waits.
 #[derive(Debug)]
@@ -24,6 +24,11 @@ impl Stopwatch {
     /// At most the elapsed time, so that work costs nothing while the runtime's clock is paused.
     pub(crate) fn stop(self) -> Duration {
         used().saturating_sub(self.used_before).min(self.began.elapsed())
+    }
+
+    /// Stops, and pauses for `factor` times the CPU time.
+    pub(crate) fn rest(self, factor: u32) -> Sleep {
+        sleep(self.stop() * factor)
     }
 }
 
