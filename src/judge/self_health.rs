@@ -45,6 +45,7 @@ use arcstr::ArcStr;
 use tokio::time::Instant;
 
 use crate::model::{Outcome, closed_set, sync::Mutex};
+pub(crate) use evidence::Activity;
 use evidence::Evidence;
 pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
@@ -242,13 +243,18 @@ impl SelfHealth {
         self.shared.evidence.learnt(outcome);
     }
 
+    /// What probes have done. Call it before each review.
+    pub(crate) fn take_activity(&self) -> Activity {
+        self.shared.evidence.take_activity()
+    }
+
     /// Records the remaining resources for the next review.
     pub fn has(&self, room: Headroom) {
         self.shared.state.lock().room = room;
     }
 
-    /// Updates the score; must be called every second. The flag in `anchors` says whether they have
-    /// been probed since the last review.
+    /// Updates the score; must be called every second while there are probes or symptoms. The flag
+    /// in `anchors` says whether they have been probed since the last review.
     pub fn review(&self, now: Instant, canary: Seen, anchors: (Vec<Seen>, bool)) -> Option<Change> {
         let evidence = self.shared.evidence.take();
         let mut state = self.shared.state.lock();

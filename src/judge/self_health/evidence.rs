@@ -2,7 +2,7 @@
 //! probe.
 
 use std::{
-    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -22,6 +22,18 @@ pub(super) struct Evidence {
     late_starts: AtomicU32,
     results: AtomicU32,
     inconclusive: AtomicU32,
+    has_failures: AtomicBool,
+}
+
+/// What probes have done since the last review.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Activity {
+    /// None has begun or ended.
+    Idle,
+    /// None has failed.
+    Successes,
+    /// Some have failed, for whatever reason.
+    Failures,
 }
 
 /// The counts between two reviews.
@@ -59,8 +71,23 @@ impl Evidence {
             return;
         }
         self.results.fetch_add(1, Relaxed);
+        if matches!(outcome, Outcome::Success | Outcome::Warning(_)) {
+            return;
+        }
+        self.has_failures.store(true, Relaxed);
         if matches!(outcome, Outcome::Inconclusive(_)) {
             self.inconclusive.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Each failure is reported once.
+    pub(super) fn take_activity(&self) -> Activity {
+        if self.has_failures.swap(false, Relaxed) {
+            Activity::Failures
+        } else if self.starts.load(Relaxed) > 0 || self.results.load(Relaxed) > 0 {
+            Activity::Successes
+        } else {
+            Activity::Idle
         }
     }
 
