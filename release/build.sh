@@ -72,12 +72,7 @@ check_versions() {
 }
 
 compile() {
-    local profile=${PROFILE:-release} folder
-    ROLLCALL_REVISION=$revision cargo build --locked --package rollcall --profile "$profile" \
-        --target "$target" --target-dir "${CARGO_TARGET_DIR:-target}"
-    folder=$profile
-    [[ $profile != dev ]] || folder=debug
-    binary=$(readlink -f "${CARGO_TARGET_DIR:-target}/$target/$folder/rollcall")
+    binary=$(ROLLCALL_REVISION=$revision release/compile.sh "$target" "${PROFILE:-release}")
 }
 
 check_binary() {

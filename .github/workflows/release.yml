@@ -33,12 +33,18 @@ jobs:
             exit 1
           fi
       - uses: azure/setup-helm@v4
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install the other tools
         run: |
           sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends binutils buildah debhelper make musl-tools uidmap
+          sudo apt-get install --yes --no-install-recommends binutils buildah debhelper make musl-tools uidmap \
+            bind9-dnsutils python3-yaml valgrind
           rustup toolchain install stable --profile minimal --target "$(uname -m)-unknown-linux-musl"
           rustup default stable
+          release/train.sh --install
+          # The training run needs a user namespace. Without a tool, the functions would stay unordered.
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+          if release/train.sh --missing | grep .; then exit 1; fi
       - run: release/build.sh
         env:
           DEBFULLNAME: ${{ vars.DEBFULLNAME }}
