@@ -45,6 +45,7 @@ unpack_inputs() {
 # but the start code of musl before 1.2.4 ignores it, and the program crashes.
 pack_relocations() {
     link packed response.txt -z pack-relative-relocs
+    # Not as the last command, so that the subshell reports a crash, unheard.
     if (ulimit -c 0 && "$work/packed" --version && true) >/dev/null 2>&1; then
         options+=(-z pack-relative-relocs)
     else
@@ -85,7 +86,9 @@ release/train.sh "$work/with-symbols" "$work/training" >&2
 order=$work/training/order.txt
 # Relative, because lld looks for absolute paths among the kept inputs.
 link rollcall response.txt "${options[@]}" --symbol-ordering-file=../training/order.txt --no-warn-symbol-ordering
-! cmp --silent "$work/rollcall" "$work/packed" || die "lld has ignored $order"
+for other in unordered packed; do
+    ! cmp --silent "$work/rollcall" "$work/$other" || die "lld has ignored $order"
+done
 check_hardening "$work/rollcall"
 rm -r "$work"/{inputs,unordered,packed}
 say "ordered $(wc -l <"$order") functions"
