@@ -109,12 +109,12 @@ def train(binary: str) -> None:
     with lab.background(
         "standalone", *order.callgrind("standalone"), *command
     ) as daemon:
-        until(
-            "the daemon is ready",
-            lambda: lab.status_of(f"{URL}/-/ready"),
-            200,
-            PATIENCE,
-        )
+
+        def status() -> int:
+            lab.expect("the daemon runs under valgrind", daemon.poll() is None)
+            return lab.status_of(f"{URL}/-/ready")
+
+        until("the daemon is ready", status, 200, PATIENCE)
         for name, checks in ("shop", 2), ("secure", 2), ("rpc", 1):
             await_state(name, "passing", checks)
         await_state("refused", "critical", 1)
