@@ -45,6 +45,7 @@ jobs:
           # The training run needs a user namespace. Without a tool, the functions would stay unordered.
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
           if release/train.sh --missing | grep .; then exit 1; fi
+      - run: release/licenses.py --check
       - run: release/build.sh
         env:
           DEBFULLNAME: ${{ vars.DEBFULLNAME }}

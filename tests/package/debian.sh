@@ -15,6 +15,7 @@ has() { rollcall ls | grep -E "^$1 +$2 " >/dev/null; }
 quietly apt-get install --yes /out/this.deb
 is "after the installation" "$(property ActiveState) $(property UnitFileState)" "active enabled"
 cmp /usr/bin/rollcall /out/rollcall || fail "the package has another binary than the archive"
+cmp /usr/share/doc/rollcall/THIRD-PARTY-LICENSES /out/THIRD-PARTY-LICENSES || fail "the package has other licences"
 is "conffiles" "$(dpkg-query --show --showformat '${Conffiles}' rollcall | awk '{ print $1 }')" "$configuration"
 for file in man/man1/rollcall{,-run}.1.gz bash-completion/completions/rollcall zsh/vendor-completions/_rollcall \
     fish/vendor_completions.d/rollcall.fish doc/rollcall/{copyright,examples/secure.{conf,yml}}; do
