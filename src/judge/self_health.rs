@@ -45,7 +45,6 @@ use arcstr::ArcStr;
 use tokio::time::Instant;
 
 use crate::model::{Outcome, closed_set, sync::Mutex};
-pub(crate) use evidence::Activity;
 use evidence::Evidence;
 pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
@@ -243,9 +242,10 @@ impl SelfHealth {
         self.shared.evidence.learnt(outcome);
     }
 
-    /// What probes have done. Call it before each review.
-    pub(crate) fn take_activity(&self) -> Activity {
-        self.shared.evidence.take_activity()
+    /// Whether a probe has failed since the last review, or more have begun than ended. Call it before
+    /// each review.
+    pub(crate) fn take_unanswered(&self) -> bool {
+        self.shared.evidence.take_unanswered()
     }
 
     /// Records the remaining resources for the next review.
@@ -253,7 +253,7 @@ impl SelfHealth {
         self.shared.state.lock().room = room;
     }
 
-    /// Updates the score; must be called every second while there are probes or symptoms. The flag
+    /// Updates the score; must be called every second while there are checks or symptoms. The flag
     /// in `anchors` says whether they have been probed since the last review.
     pub fn review(&self, now: Instant, canary: Seen, anchors: (Vec<Seen>, bool)) -> Option<Change> {
         let evidence = self.shared.evidence.take();

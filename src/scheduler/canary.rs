@@ -6,8 +6,9 @@
 //! resolver, a neighbour's health page. The results of both go to [`SelfHealth`], together with the
 //! numbers of descriptors and ports in use, and it updates its score every second.
 //!
-//! Doubt only matters for failures. The canary is therefore probed every second while probes fail or
-//! the daemon has symptoms, and otherwise every five. Without probes and anchors, the reviews in
+//! Doubt only matters for failures. The canary is therefore probed every second while probes fail, wait
+//! for their answers or the daemon has symptoms, and otherwise every five. Waiting counts, because
+//! abstention has to begin before timeouts are confirmed. Without checks and anchors, the reviews in
 //! between are left out too.
 //!
 //! It runs on a thread of its own, so that a busy API is not mistaken for a problem.
@@ -33,8 +34,7 @@ use tracing::{info, warn};
 pub use self::anchor::{Anchor, AnchorError};
 use crate::{
     judge::self_health::{
-        Activity, Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth,
-        Symptom,
+        Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,
     },
     model::{
         Outcome,
@@ -52,7 +52,7 @@ const REVIEW: Duration = Duration::from_secs(1);
 /// The interval between probes of the canary while all is well.
 const AT_REST: Duration = Duration::from_secs(5);
 
-/// After this long without a probe or a symptom, the daemon is idle.
+/// After this long without a check or a symptom, the daemon is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(15);
 
 /// The timeout for probes of the canary.
@@ -158,8 +158,7 @@ impl<P: Prober> Canary<P> {
         loop {
             let due = ticks.tick().await;
             self.doubt.woke(due.elapsed());
-            let activity = self.doubt.take_activity();
-            if activity == Activity::Failures || probe_at <= due {
+            if self.doubt.take_unanswered() || probe_at <= due {
                 seen = self.probe_itself(&mut canary).await;
                 probe_at = due + AT_REST;
             }
@@ -168,7 +167,8 @@ impl<P: Prober> Canary<P> {
             if !is_well {
                 probe_at = due;
             }
-            if !is_well || activity != Activity::Idle || !report.anchors.is_empty() {
+            let has_checks = self.metrics.queue_length.get() > 0;
+            if !is_well || has_checks || !report.anchors.is_empty() {
                 active_at = due;
             } else if active_at + IDLE_AFTER <= due {
                 ticks.reset_at(probe_at);

@@ -274,8 +274,9 @@ impl<P: Prober> Shard<P> {
         let extra = row.extra;
         let index = self.rows.add(row);
         self.extras.extend(extra.map(|(due, _)| Reverse((due, index))));
-        if let Some(slot) = slot {
-            self.slots.insert(index, slot);
+        if let Some((slot, existing)) = slot.zip(existing) {
+            self.slots.hand_over(slot, existing, index);
+            self.wheel.insert(existing, self.step(now));
         }
         self.await_due(index, slot);
         self.rows.rest(index, now);

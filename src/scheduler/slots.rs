@@ -8,10 +8,11 @@
 //!
 //! - A run moves by at most a twentieth of its interval, and by no more than its jitter. The time
 //!   between two runs stays within what jitter alone allows.
-//! - A slot has at most one connection to each host. Further ones go to slots in between, so no target
-//!   gets a burst.
+//! - A slot has at most one connection to each address, and few to names, which may all lead to one
+//!   server. Further ones go to slots in between, so no target gets a burst.
 //! - The probes of a slot start one after the other, each when nothing is in flight or [`SPACING`]
-//!   after the last. None waits for the work of the others while its duration is measured.
+//!   after the last. None waits for the work of the others while its duration is measured. Tripwires
+//!   are renewed together too, but between two slots of probes.
 //!
 //! Probes outside the grid, such as confirmations, never wait for a slot, and a check that fails gets
 //! no further ones.
@@ -24,13 +25,16 @@ use super::{
     plan::{self, Micros},
     row::Row,
 };
-use crate::{model::Schedule, monitor::checks::Check};
+use crate::{model::Schedule, monitor::checks::Check, probe::Host};
 
 /// The longest time between two slots.
 pub(super) const WIDEST: Micros = 1_000_000;
 
 /// Most connections that are opened in one slot.
 const CAPACITY: usize = 32;
+
+/// Most connections of a slot to hosts whose address is not known.
+const NAMES: u64 = 4;
 
 /// The longest wait for the previous probe of a slot.
 const SPACING: Micros = 1000;
@@ -119,7 +123,7 @@ impl Slots {
             return None;
         }
         let slot = self.choose(row, last, now)?;
-        self.insert(index, slot);
+        self.slots.entry(slot).or_default().rows.push(index);
         Some(slot)
     }
 
@@ -141,7 +145,8 @@ impl Slots {
     /// When to renew a tripwire that may be held until `latest`.
     pub(super) fn renewal(&mut self, check: &Check, now: Micros, latest: Micros) -> Micros {
         self.forget_renewals(now);
-        let earlier = self.widths(&check.definition.schedule).map(|width| latest / width * width);
+        let before_slot = |width: Micros| (latest + width / 8) / width * width - width / 8;
+        let earlier = self.widths(&check.definition.schedule).map(before_slot);
         self.reserve(check, earlier.filter(|slot| *slot > now)).unwrap_or(latest)
     }
 
@@ -160,16 +165,19 @@ impl Slots {
         // Programs that start together would be a burst on this machine.
         let to =
             check.target.destination().filter(|_| !check.target.probe_type().runs_program())?;
-        let host = FixedState::default().hash_one(&to.host);
+        let to = check.target.probe().proxy().unwrap_or(to);
+        let hash = FixedState::default().hash_one(&to.host);
+        let host = if matches!(to.host, Host::Name(_)) { hash % NAMES } else { hash };
         let is_free = |slot: &Slot| slot.hosts.len() < CAPACITY && !slot.hosts.contains(&host);
         let at = slots.find(|at| self.slots.get(at).is_none_or(is_free))?;
         self.slots.entry(at).or_default().hosts.push(host);
         Some(at)
     }
 
-    /// Adds a row to a slot, whatever else is in it.
-    pub(super) fn insert(&mut self, row: u32, slot: Micros) {
-        self.slots.entry(slot).or_default().rows.push(row);
+    /// Gives the place of a row in a slot to another.
+    pub(super) fn hand_over(&mut self, slot: Micros, from: u32, to: u32) {
+        let waiting = self.slots.get_mut(&slot).map(|slot| &mut slot.rows[slot.taken..]);
+        waiting.into_iter().flatten().filter(|row| **row == from).for_each(|row| *row = to);
     }
 
     /// The slot in which a row waits for its run that is due at this time.

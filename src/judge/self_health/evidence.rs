@@ -25,17 +25,6 @@ pub(super) struct Evidence {
     has_failures: AtomicBool,
 }
 
-/// What probes have done since the last review.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Activity {
-    /// None has begun or ended.
-    Idle,
-    /// None has failed.
-    Successes,
-    /// Some have failed, for whatever reason.
-    Failures,
-}
-
 /// The counts between two reviews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Counts {
@@ -81,14 +70,9 @@ impl Evidence {
     }
 
     /// Each failure is reported once.
-    pub(super) fn take_activity(&self) -> Activity {
-        if self.has_failures.swap(false, Relaxed) {
-            Activity::Failures
-        } else if self.starts.load(Relaxed) > 0 || self.results.load(Relaxed) > 0 {
-            Activity::Successes
-        } else {
-            Activity::Idle
-        }
+    pub(super) fn take_unanswered(&self) -> bool {
+        self.has_failures.swap(false, Relaxed)
+            || self.starts.load(Relaxed) > self.results.load(Relaxed)
     }
 
     /// Returns the counts and resets them.

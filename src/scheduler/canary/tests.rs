@@ -183,15 +183,17 @@ async fn an_idle_daemon_notices_a_fault_of_its_own_and_then_looks_every_second()
     assert!(doubt.abstains());
 }
 
+/// With the defaults, the third timeout ends more than four seconds after the first probe began.
 #[tokio::test(start_paused = true)]
-async fn a_daemon_that_probes_is_reviewed_every_second() {
-    let (doubt, _, _tasks) = start(&Played::default(), config(&[]));
-    sleep(REVIEW / 2).await;
-    for _ in 0..6 {
+async fn a_daemon_that_cannot_connect_abstains_before_its_timeouts_are_confirmed() {
+    for halves in 0..10 {
+        let played = Played::default();
+        let (doubt, metrics, _tasks) = start(&played, config(&[]));
+        metrics.queue_length.inc();
+        sleep(REVIEW * 60 + REVIEW / 2 * halves + REVIEW / 10).await;
+        played.canary_fails.store(true, Relaxed);
         doubt.started(Duration::ZERO);
-        sleep(REVIEW * 10).await;
+        sleep(REVIEW * 3).await;
+        assert!(doubt.abstains(), "{halves}");
     }
-    doubt.started(REVIEW);
-    sleep(REVIEW).await;
-    assert!(doubt.report(Instant::now()).symptoms.has(Symptom::LateStarts));
 }

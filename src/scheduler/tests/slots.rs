@@ -74,6 +74,20 @@ async fn a_host_with_many_checks_gets_no_burst() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_server_with_many_names_gets_no_burst() {
+    let rig = Rig::new(SETTINGS, |_, _| OK);
+    let named = |port| {
+        let mut check = registration(port, schedule(TEN));
+        check.instance.endpoint.host = format!("shop-{port}.example.com").parse().unwrap();
+        check
+    };
+    rig.check_table.replace((1..=200).map(named)).await;
+    sleep(TEN * 20).await;
+    let starts = later_starts(&rig, 200);
+    assert!(starts.windows(12).all(|some| some[11] - some[0] > SECOND / 10));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_probes_of_a_slot_start_one_after_the_other_but_do_not_wait_for_one_that_hangs() {
     let rig = Rig::new(SETTINGS, |_, _| Act::Finds(SECOND * 2, Outcome::Success));
     rig.check_table.replace((1..=110).map(|port| pod(port, schedule(TEN)))).await;
@@ -162,19 +176,36 @@ async fn slots_return_when_most_checks_have_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tripwires_are_renewed_in_slots_but_not_beside_a_probe_of_their_host() {
+async fn tripwires_are_renewed_together_but_not_beside_probes() {
     let rig = Rig::new(SETTINGS, |_, _| OK);
     let pace = Pace { tripwire: Tripwire::On, ..Pace::STEADY };
     let held = Schedule { pace, ..schedule(TEN) };
     rig.check_table.replace((1..=50).map(|port| pod(port, held))).await;
     sleep(HOUR * 2).await;
+    let probes: BTreeSet<_> = later_starts(&rig, 50).into_iter().collect();
     for port in 1..=50 {
-        let since = |at: &Instant| *at - rig.began;
-        let renewals: Vec<_> = rig.holds(port)[1..].iter().map(since).collect();
-        assert!(!renewals.is_empty() && renewals.iter().all(|at| at.subsec_millis() < 5));
-        let probes: BTreeSet<_> = rig.starts(port).iter().map(since).collect();
-        assert!(
-            renewals.iter().all(|at| probes.range(*at - MILLI * 5..*at + MILLI * 10).count() == 0)
-        );
+        let renewals = rig.holds(port).split_off(1);
+        assert!(!renewals.is_empty());
+        for at in renewals {
+            assert!((875..880).contains(&(at - rig.began).subsec_millis()));
+            assert_eq!(probes.range(at - MILLI * 50..at + MILLI * 50).count(), 0);
+        }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_is_changed_a_thousand_times_holds_up_no_slot() {
+    let rig = Rig::new(SETTINGS, |port, _| if port == 2 { Act::Hangs } else { OK });
+    let hanging = || pod(2, Schedule { jitter: 0.0, timeout: HOUR * 9, ..schedule(TEN) });
+    let changed = |round| pod(1, Schedule { timeout: SECOND + MILLI * round, ..schedule(HOUR) });
+    rig.check_table.replace([changed(0), hanging()]).await;
+    while rig.starts(1).len() < 3 {
+        sleep(SECOND).await;
+    }
+    for round in 1..=1000 {
+        rig.check_table.replace([changed(round), hanging()]).await;
+        sleep(MILLI).await;
+    }
+    sleep(HOUR * 6 / 5).await;
+    assert!((rig.starts(1)[3] - rig.began).subsec_millis() < 5);
 }
