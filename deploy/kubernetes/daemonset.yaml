@@ -65,6 +65,9 @@ spec:
               value: node-$(NODE_NAME)
             - name: ROLLCALL_HUB_LEASE
               value: rollcall-hub
+            # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
+            - name: MIMALLOC_PURGE_DELAY
+              value: "0"
           ports:
             - name: metrics
               containerPort: 9850

@@ -48,7 +48,7 @@ pub(super) struct Slots {
     tick: Micros,
     /// The rate of the runs of all checks.
     rate: i64,
-    slots: BTreeMap<Micros, Slot>,
+    by_time: BTreeMap<Micros, Slot>,
     /// When the last run was taken.
     taken_at: Micros,
 }
@@ -91,7 +91,7 @@ fn halves(widest: Micros) -> impl Iterator<Item = Micros> {
 
 impl Slots {
     pub(super) const fn new(tick: Micros) -> Self {
-        Self { tick, rate: 0, slots: BTreeMap::new(), taken_at: 0 }
+        Self { tick, rate: 0, by_time: BTreeMap::new(), taken_at: 0 }
     }
 
     /// Counts the runs of a check that joins the schedule.
@@ -123,7 +123,7 @@ impl Slots {
             return None;
         }
         let slot = self.choose(row, last, now)?;
-        self.slots.entry(slot).or_default().rows.push(index);
+        self.by_time.entry(slot).or_default().rows.push(index);
         Some(slot)
     }
 
@@ -169,31 +169,31 @@ impl Slots {
         let hash = FixedState::default().hash_one(&to.host);
         let host = if matches!(to.host, Host::Name(_)) { hash % NAMES } else { hash };
         let is_free = |slot: &Slot| slot.hosts.len() < CAPACITY && !slot.hosts.contains(&host);
-        let at = slots.find(|at| self.slots.get(at).is_none_or(is_free))?;
-        self.slots.entry(at).or_default().hosts.push(host);
+        let at = slots.find(|at| self.by_time.get(at).is_none_or(is_free))?;
+        self.by_time.entry(at).or_default().hosts.push(host);
         Some(at)
     }
 
     /// Gives the place of a row in a slot to another.
     pub(super) fn hand_over(&mut self, slot: Micros, from: u32, to: u32) {
-        let waiting = self.slots.get_mut(&slot).map(|slot| &mut slot.rows[slot.taken..]);
+        let waiting = self.by_time.get_mut(&slot).map(|slot| &mut slot.rows[slot.taken..]);
         waiting.into_iter().flatten().filter(|row| **row == from).for_each(|row| *row = to);
     }
 
     /// The slot in which a row waits for its run that is due at this time.
     #[inline]
     pub(super) fn of(&self, row: u32, due: Micros) -> Option<Micros> {
-        if self.slots.is_empty() {
+        if self.by_time.is_empty() {
             return None;
         }
-        let mut near = self.slots.range(due - WIDEST / 2..=due + WIDEST / 2);
+        let mut near = self.by_time.range(due - WIDEST / 2..=due + WIDEST / 2);
         near.find(|(_, slot)| slot.rows[slot.taken..].contains(&row)).map(|(at, _)| *at)
     }
 
     /// When the next run has its turn.
     pub(super) fn next_turn(&self, is_flying: bool) -> Option<Micros> {
         // Renewals have timers of their own.
-        let (at, slot) = self.slots.iter().find(|(_, slot)| !slot.rows.is_empty())?;
+        let (at, slot) = self.by_time.iter().find(|(_, slot)| !slot.rows.is_empty())?;
         Some(if slot.taken > 0 && is_flying { self.taken_at + SPACING } else { *at })
     }
 
@@ -201,7 +201,7 @@ impl Slots {
     pub(super) fn take(&mut self, now: Micros, is_flying: bool) -> Option<Turn> {
         self.forget_renewals(now);
         self.next_turn(is_flying).filter(|turn| *turn <= now)?;
-        let mut first = self.slots.first_entry()?;
+        let mut first = self.by_time.first_entry()?;
         let (at, slot) = (*first.key(), first.get_mut());
         let latest = at + SPACING * Micros::try_from(slot.taken).unwrap_or(0);
         let row = *slot.rows.get(slot.taken)?;
@@ -215,7 +215,7 @@ impl Slots {
 
     /// Drops the slots that have passed and had no runs.
     fn forget_renewals(&mut self, now: Micros) {
-        while let Some(first) = self.slots.first_entry()
+        while let Some(first) = self.by_time.first_entry()
             && *first.key() <= now
             && first.get().rows.is_empty()
         {

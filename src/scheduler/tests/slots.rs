@@ -56,9 +56,9 @@ async fn gaps_vary_but_no_more_than_by_jitter() {
         sleep(interval * 100).await;
         for port in 1..=30 {
             let (shortest, longest) = gaps(&rig.starts(port)[2..]);
-            assert!(shortest >= interval * 9 / 10 - MILLI * 10, "{shortest:?} of {interval:?}");
+            assert!(shortest + MILLI * 10 >= interval * 9 / 10, "{shortest:?} of {interval:?}");
             assert!(longest <= interval * 11 / 10 + MILLI * 10, "{longest:?} of {interval:?}");
-            assert!(longest - shortest >= interval / 20, "{shortest:?} to {longest:?}");
+            assert!(longest >= shortest + interval / 20, "{shortest:?} to {longest:?}");
         }
     }
 }

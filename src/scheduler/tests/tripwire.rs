@@ -259,7 +259,7 @@ async fn a_connection_is_renewed_before_a_usual_web_server_closes_it() {
     let renewal = Duration::from_secs(50);
     let holds = rig.holds(1);
     // The first one ends with the last slot before that.
-    assert!((renewal - Duration::from_secs(1)..=renewal).contains(&(holds[1] - holds[0])));
+    assert!((Duration::from_secs(49)..=renewal).contains(&(holds[1] - holds[0])));
     assert_eq!(gaps(&holds[1..]), (renewal, renewal));
     assert_eq!(rig.prober.held.load(Relaxed), 1);
 }
@@ -334,7 +334,7 @@ async fn renewals_that_a_pause_has_brought_together_part_again() {
 async fn a_probe_after_a_cut_that_stands_for_a_run_is_confirmed_like_it() {
     let second = Duration::from_secs(1);
     let script = |_, number| if number == 1 { OK } else { Act::Hangs };
-    let rig = Rig::with_lives(SETTINGS, script, always(TEN - second));
+    let rig = Rig::with_lives(SETTINGS, script, always(second * 9));
     let pace = Pace { confirm_probes: 1, tripwire: Tripwire::On, ..Pace::default() };
     let schedule = Schedule { pace, jitter: 0.0, timeout: second * 2, ..schedule(TEN) };
     rig.check_table
