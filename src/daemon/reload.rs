@@ -328,9 +328,7 @@ impl Reloader {
         mut requests: ReloadRequests,
         mut hang_up: Signal,
     ) {
-        let mut ticks = housekeeping::ticks(WATCH_EVERY);
-        // The files have just been read.
-        ticks.tick().await;
+        let mut ticks = housekeeping::later_ticks(WATCH_EVERY);
         // A deadline, since the other branches would start a delay anew.
         let mut settle_at = Instant::now() + OWED;
         loop {

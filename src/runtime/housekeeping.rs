@@ -26,7 +26,16 @@ pub(crate) async fn idle(work: impl Future) {
 
 /// Ticks at once, and then at every multiple of `period`.
 pub(crate) fn ticks(period: Duration) -> Interval {
-    let mut ticks = interval_at(last_tick(period), period);
+    ticks_from(last_tick(period), period)
+}
+
+/// Like [`ticks`], without the first.
+pub(crate) fn later_ticks(period: Duration) -> Interval {
+    ticks_from(last_tick(period) + period, period)
+}
+
+fn ticks_from(start: Instant, period: Duration) -> Interval {
+    let mut ticks = interval_at(start, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks
 }
