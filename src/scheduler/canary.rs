@@ -26,7 +26,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::{
     net::TcpListener,
-    time::{Instant, MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, interval_at, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -151,10 +151,10 @@ impl<P: Prober> Canary<P> {
 
     /// Probes the canary and updates the score, again and again.
     async fn look(&self, mut canary: OwnListener, round: &Mutex<Round>) {
-        let mut ticks = interval(REVIEW);
+        let start = Instant::now();
+        let mut ticks = interval_at(start, REVIEW);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut seen, mut probe_at, mut active_at) =
-            (Seen::default(), Instant::now(), Instant::now());
+        let (mut seen, mut probe_at, mut active_at) = (Seen::default(), start, start);
         loop {
             let due = ticks.tick().await;
             self.doubt.woke(due.elapsed());
