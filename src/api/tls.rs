@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
-    time::timeout,
+    time::{sleep, timeout},
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
@@ -19,10 +19,7 @@ use self::loaded::Loaded;
 use crate::{
     model::section::{Flaw, Section, flaws},
     net::watched::Watched,
-    runtime::{
-        housekeeping,
-        metrics::{self, tls::Tls as Metrics},
-    },
+    runtime::metrics::{self, tls::Tls as Metrics},
 };
 
 mod loaded;
@@ -133,7 +130,7 @@ impl Certificates {
     /// Keeps the metric of expiry in step with the files; never returns.
     pub(crate) async fn follow(self) {
         loop {
-            housekeeping::tick(REFRESH).await;
+            sleep(REFRESH).await;
             self.measure();
         }
     }

@@ -7,6 +7,7 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -16,7 +17,6 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
-    runtime::housekeeping,
 };
 
 mod file;
@@ -95,8 +95,7 @@ impl Availability {
     pub(super) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
         let counting = async {
             loop {
-                let is_empty = self.0.lock().services.is_empty();
-                housekeeping::tick(if is_empty { housekeeping::IDLE } else { TICK }).await;
+                sleep(TICK).await;
                 self.advance(clock::now());
             }
         };

@@ -42,7 +42,6 @@ use crate::{
 };
 
 mod rows;
-mod slots;
 mod stall;
 mod ticks;
 mod world;

@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 mod notices;
 
@@ -22,7 +25,7 @@ use crate::{
         notices::{Latest, Notices},
         state::Stats,
     },
-    runtime::{cpu::Stopwatch, housekeeping},
+    runtime::cpu::Stopwatch,
 };
 
 /// For how long after a start a restored failure waits for a probe. Some checks have none.
@@ -143,7 +146,7 @@ impl Observed {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
                     }
                 }
-                stopwatch.rest(SHARE).await;
+                sleep(stopwatch.stop() * SHARE).await;
                 stopwatch = Stopwatch::start();
             }
             if **self.survey.borrow() != survey {
@@ -154,7 +157,7 @@ impl Observed {
             if *self.notices.borrow() != found {
                 self.notices.send_replace(found);
             }
-            housekeeping::tick(SURVEY_EVERY).await;
+            sleep(SURVEY_EVERY).await;
         }
     }
 

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     agent::LocalNode,
@@ -22,7 +22,7 @@ use crate::{
         clock::{self, Ages},
     },
     monitor::checks::{Check, checkpoint},
-    runtime::{cpu::Stopwatch, housekeeping},
+    runtime::cpu::Stopwatch,
 };
 
 /// The pause between two passes over all checks.
@@ -62,7 +62,7 @@ impl StaleMarker {
         loop {
             ages.look(Instant::now(), clock::now());
             self.mark_once(&ages).await;
-            housekeeping::tick(EVERY).await;
+            sleep(EVERY).await;
         }
     }
 
@@ -107,7 +107,7 @@ impl StaleMarker {
                     self.local.check_table.dirty().output_changed(&check.key());
                 }
             }
-            stopwatch.rest(SHARE).await;
+            sleep(stopwatch.stop() * SHARE).await;
             stopwatch = Stopwatch::start();
         }
         self.local.metrics.checks_stale.set(count);
