@@ -46,6 +46,10 @@ RUN find src -name '*.rs' -exec touch {} + \
  && chmod 0700 /out/volume/data \
  && cp "target/$(uname -m)-unknown-linux-musl/$directory/rollcall" /out/binary/
 
+# Readable by all, whatever the umask of the clone.
+COPY LICENSE THIRD-PARTY-LICENSES /out/licenses/
+RUN chmod 0644 /out/licenses/*
+
 FROM scratch
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="rollcall" \
@@ -56,6 +60,7 @@ LABEL org.opencontainers.image.title="rollcall" \
 # The binary belongs to root; the daemon's user owns its data and nothing else.
 COPY --from=build /out/binary/ /
 COPY --from=build --chown=65532:65532 /out/volume/ /
+COPY --from=build /out/licenses/ /licenses/
 
 # By number, for the image has no /etc/passwd, and because Kubernetes must see that it is not root.
 USER 65532:65532

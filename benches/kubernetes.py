@@ -1,9 +1,9 @@
 """What an agent costs, and how soon its readiness gate acts. Run by kubernetes.sh."""
 
 import argparse
-import ctypes
 import json
 import random
+import shutil
 import statistics
 import sys
 import time
@@ -13,18 +13,21 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path
 
+import kubernetes_hub
 import lab
 import workloads
-import yaml
+from kubernetes_usage import Container, WakeUps, cpu_seconds, mebibytes
 from lab import RUN, WORK, Json, api, path, until
+from scale_processes import Daemon
 
 PODS = 110
 PERIOD = 10
 THRESHOLD = 3
 WARM_UP = 30
 MEMORY_GOAL = 1.5
+# The first two are ratios to blackbox_exporter, and the last is for a daemon without checks.
+CPU_GOAL, RESIDENT_GOAL, WAKE_UPS_GOAL = 0.15, 1.2, 3
 
 # A node without a kubelet. Its pods are objects only, and one nginx answers at all their addresses.
 NODE = "objects"
@@ -34,7 +37,7 @@ WORKLOADS = [f"app-{index // 2}" for index in range(PODS)]
 
 # Each prober has a port of its own at the targets, by which nginx counts its probes.
 TARGET_PORTS = {"agent": 8081, "file": 8082, "blackbox": 8083}
-METRICS_PORTS = {"agent": 9850, "file": 8510, "blackbox": 9115}
+METRICS_PORTS = {"agent": 9850, "file": 8510, "blackbox": 9115, "empty": 8520}
 
 
 @dataclass
@@ -43,6 +46,8 @@ class Cost:
     anonymous_mib: float
     millicores: float
     requests_per_second: float
+    working_set_mib: float | None
+    wake_ups_per_second: float
 
 
 def progress(text: str) -> None:
@@ -140,14 +145,14 @@ def start_targets(stack: ExitStack) -> None:
     stack.enter_context(lab.background("nginx", "nginx", "-c", WORK / "nginx.conf"))
 
 
-def start_probers(stack: ExitStack, binary: str) -> dict[str, int]:
-    """Starts the three probers as plain processes, and returns their PIDs."""
-    (WORK / "agent.yml").write_text(
-        api("GET", path("configmaps", "rollcall", "rollcall"))["data"]["rollcall.yml"]
-    )
-    kubeconfig = yaml.safe_load((RUN / "pki/admin.conf").read_text())
-    kubeconfig["users"][0]["user"] = {"token": lab.agent_token()}
-    kubeconfig["contexts"][0]["context"]["namespace"] = "rollcall"
+def start_probers(
+    stack: ExitStack, containers: dict[str, Container], token: str
+) -> dict[str, int]:
+    """Starts the three probers and a daemon without checks as plain processes, and returns their PIDs."""
+    agent = Daemon(containers["agent"].program, "daemonsets", "rollcall")
+    agent.launcher = containers["agent"].launcher
+    stack.enter_context(agent).start(NODE, token)
+    lab.expect("the agent has a hub", "rollcall_hub_expected 1" in agent.series())
 
     services: dict[str, Json] = {}
     check = {
@@ -172,13 +177,16 @@ def start_probers(stack: ExitStack, binary: str) -> dict[str, int]:
         "dns": "off",
     }
     lab.write_yaml("file.yml", {"listen": listen, "services": list(services.values())})
+    empty = listen | {"http": f"127.0.0.1:{METRICS_PORTS['empty']}"}
+    lab.write_yaml("empty.yml", {"listen": empty})
     lab.write_yaml(
         "blackbox.yml", {"modules": {"http_2xx": {"prober": "http", "timeout": "2s"}}}
     )
 
     commands: dict[str, list[object]] = {
         name: [
-            binary,
+            *containers[name].launcher,
+            containers[name].program,
             "run",
             "--config",
             WORK / f"{name}.yml",
@@ -187,16 +195,16 @@ def start_probers(stack: ExitStack, binary: str) -> dict[str, int]:
             "--node-name",
             NODE,
         ]
-        for name in ("agent", "file")
+        for name in ("file", "empty")
     }
     commands["blackbox"] = [
-        "prometheus-blackbox-exporter",
+        *containers["blackbox"].launcher,
+        containers["blackbox"].program,
         f"--config.file={WORK}/blackbox.yml",
         f"--web.listen-address=127.0.0.1:{METRICS_PORTS['blackbox']}",
     ]
-    file = str(lab.write_yaml("kubeconfig", kubeconfig))
-    pids = {
-        name: stack.enter_context(lab.background(name, *command, KUBECONFIG=file)).pid
+    pids = {"agent": agent.pid} | {
+        name: stack.enter_context(lab.background(name, *command)).pid
         for name, command in commands.items()
     }
     for name, port in METRICS_PORTS.items():
@@ -239,24 +247,6 @@ def start_prometheus(stack: ExitStack) -> None:
     stack.enter_context(lab.background("prometheus", lab.PROMETHEUS, *flags))
 
 
-def cpu_seconds(pid: int) -> float:
-    clock = ctypes.c_int()
-    lab.expect(
-        "clock_getcpuclockid",
-        ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)),
-        0,
-    )
-    return time.clock_gettime(clock.value)
-
-
-def mebibytes(pid: int, field: str) -> float:
-    fields = dict(
-        line.split(":", 1)
-        for line in Path(f"/proc/{pid}/status").read_text().splitlines()
-    )
-    return int(fields[field].split()[0]) / 1024
-
-
 def probes() -> Counter[str]:
     lines = Counter((WORK / "probes.log").read_text().splitlines())
     return Counter({name: lines[f"{port} 200"] for name, port in TARGET_PORTS.items()})
@@ -280,23 +270,30 @@ def measure_cost(
     binary: str, seconds: int
 ) -> tuple[dict[str, Cost], Counter[str], Counter[str]]:
     """The cost of each prober, and the agent's requests at its start and in the steady state."""
-    lab.helm(
-        "install",
-        "--create-namespace",
-        nodeSelector={"kubernetes.io/os": "none"},
-        hub={"enabled": False},
-    )
+    lab.helm("install", "--create-namespace", **kubernetes_hub.VALUES)
     create_pod_objects()
+    pod = kubernetes_hub.run_agent_pod(NODE, f"{NETWORK}.{PODS + 1}")
+    deployments = {f"{workload}.objects" for workload in WORKLOADS}
+    exporter = str(shutil.which("prometheus-blackbox-exporter"))
     with ExitStack() as stack:
+        containers = {
+            name: Container(stack, name, exporter if name == "blackbox" else binary)
+            for name in METRICS_PORTS
+        }
         start_targets(stack)
-        pids = start_probers(stack, binary)
+        hub = kubernetes_hub.start(stack, binary, NODE)
+        renew_node()
+        pids = start_probers(stack, containers, lab.agent_token(pod))
         start_prometheus(stack)
         progress(f"probing {PODS} pods for {WARM_UP} + {seconds} s")
         wait(WARM_UP)
+        kubernetes_hub.expect_at_work(hub, deployments)
 
         at_start, probed, began = requests(), probes(), time.monotonic()
         used = {name: cpu_seconds(pid) for name, pid in pids.items()}
+        counters = {name: WakeUps(pid) for name, pid in pids.items()}
         wait(seconds)
+        woken = {name: counter.stop() for name, counter in counters.items()}
         used = {name: cpu_seconds(pid) - used[name] for name, pid in pids.items()}
         elapsed, probed = time.monotonic() - began, probes() - probed
 
@@ -306,10 +303,16 @@ def measure_cost(
                 mebibytes(pid, "RssAnon"),
                 1000 * used[name] / elapsed,
                 probed[name] / elapsed,
+                containers[name].working_set(pid),
+                woken[name] / elapsed,
             )
             for name, pid in pids.items()
         }
-        for name, cost in costs.items():
+        kubernetes_hub.expect_at_work(hub, deployments)
+        for name in TARGET_PORTS:
+            cost = costs[name]
+            if containers[name].obstacle:
+                progress(f"no working set of {name}: {containers[name].obstacle}")
             lab.expect(
                 f"{name} probed all pods ({cost})",
                 cost.requests_per_second > 0.9 * PODS / PERIOD,
@@ -395,15 +398,16 @@ def main() -> int:
         help="length of the steady state, at least 30",
     )
     parser.add_argument(
-        "--rounds", type=int, default=5, help="number of failures, 1 to 50"
+        "--rounds", type=int, default=5, help="number of failures, 0 to 50"
     )
     arguments = parser.parse_args()
-    if arguments.seconds < 30 or not 1 <= arguments.rounds <= 50:
-        parser.error("--seconds is at least 30, and --rounds from 1 to 50")
+    if arguments.seconds < 30 or not 0 <= arguments.rounds <= 50:
+        parser.error("--seconds is at least 30, and --rounds from 0 to 50")
 
     costs, at_start, steady = measure_cost(arguments.binary, arguments.seconds)
-    removal = measure_removal(arguments.rounds)
+    removal = measure_removal(arguments.rounds) if arguments.rounds else {}
     agent, file, blackbox = costs["agent"], costs["file"], costs["blackbox"]
+    idle = costs["empty"].wake_ups_per_second
 
     def verbs(counts: Counter[str]) -> str:
         return (
@@ -420,6 +424,13 @@ def main() -> int:
             f"{peer}: {theirs:.1f} {unit}",
             f"{ours / theirs:.2f}",
         ]
+
+    def working_set(peer: str, cost: Cost) -> list[str]:
+        if agent.working_set_mib is None or cost.working_set_mib is None:
+            return ["working set", "not measured: cgroups are not usable", peer, ""]
+        return compare(
+            "working set", agent.working_set_mib, peer, cost.working_set_mib, "MiB"
+        )
 
     def spread(times: list[float]) -> str:
         return (
@@ -450,6 +461,8 @@ def main() -> int:
             file.anonymous_mib,
             "MiB",
         ),
+        working_set("blackbox_exporter", blackbox),
+        working_set("checks from a file", file),
         compare(
             f"requests at the targets ({PODS / PERIOD:.0f} probes a second, and renewed tripwires)",
             agent.requests_per_second,
@@ -467,6 +480,14 @@ def main() -> int:
         compare(
             "CPU", agent.millicores, "checks from a file", file.millicores, "millicores"
         ),
+        compare(
+            "wake-ups",
+            agent.wake_ups_per_second,
+            "blackbox_exporter",
+            blackbox.wake_ups_per_second,
+            "/s",
+        ),
+        ["wake-ups of a daemon without checks or scrapes", f"{idle:.1f} /s", "", ""],
         ["API requests at the start", verbs(at_start), "", ""],
         [
             f"API requests in {arguments.seconds} s of steady state",
@@ -474,13 +495,16 @@ def main() -> int:
             "",
             "",
         ],
-        [
-            f"from failure until the endpoint is gone (period {PERIOD} s, {THRESHOLD} failures), median of {arguments.rounds}",
-            spread(removal["gate"]),
-            f"kubelet: {spread(removal['kubelet'])}",
-            f"{statistics.median(removal['gate']) / statistics.median(removal['kubelet']):.2f}",
-        ],
     ]
+    if removal:
+        rows.append(
+            [
+                f"from failure until the endpoint is gone (period {PERIOD} s, {THRESHOLD} failures), median of {arguments.rounds}",
+                spread(removal["gate"]),
+                f"kubelet: {spread(removal['kubelet'])}",
+                f"{statistics.median(removal['gate']) / statistics.median(removal['kubelet']):.2f}",
+            ]
+        )
     for row in rows:
         print("|", " | ".join(row), "|")
 
@@ -488,6 +512,12 @@ def main() -> int:
         f"at most {MEMORY_GOAL} times the memory": agent.resident_mib
         <= MEMORY_GOAL * file.resident_mib,
         "no requests but watches": set(steady) <= {"watch"},
+        f"at most {CPU_GOAL} of blackbox_exporter's CPU": agent.millicores
+        <= CPU_GOAL * blackbox.millicores,
+        f"at most {RESIDENT_GOAL} times blackbox_exporter's resident memory": agent.resident_mib
+        <= RESIDENT_GOAL * blackbox.resident_mib,
+        f"at most {WAKE_UPS_GOAL} wake-ups a second without checks": idle
+        <= WAKE_UPS_GOAL,
     }
     for goal, met in goals.items():
         progress(f"{'met' if met else 'MISSED'}: {goal}")

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Measures an agent in a real cluster and prints a Markdown table: its memory, CPU time and API
-# requests with 110 pods, beside a daemon with as many checks from a file and blackbox_exporter;
-# and how soon a failed pod leaves its Service, beside kubelet's own probe. Takes about seven minutes,
+# Measures an agent with its hub in a real cluster and prints a Markdown table: its memory, working
+# set, CPU time, wake-ups and API requests with 110 pods, beside a daemon with as many checks from a
+# file and blackbox_exporter; the wake-ups of a daemon without checks; and how soon a failed pod
+# leaves its Service, beside kubelet's own probe, which --rounds 0 skips. Takes about seven minutes,
 # and needs what tests/kubernetes/cluster.sh needs. Fails if the agent misses a goal.
 #
 #   benches/kubernetes.sh BINARY [--seconds N] [--rounds N]

@@ -62,6 +62,8 @@ class Daemon(ExitStack):
     def __init__(self, binary: str, resource: str, name: str, **listen: str) -> None:
         super().__init__()
         self.binary, self.name, self.starts, self.pid = binary, name, 0, 0
+        # A command that runs the binary in its own place.
+        self.launcher: list[str] = []
         pod = api("GET", path(resource, "rollcall", name))["spec"]["template"]
         (self.container,) = pod["spec"]["containers"]
         files = api("GET", path("configmaps", "rollcall", name))["data"]
@@ -88,10 +90,11 @@ class Daemon(ExitStack):
             for it in self.container["env"]
         }
         env["KUBECONFIG"] = str(lab.write_yaml(f"{self.name}.kubeconfig", kubeconfig))
-        command = self.binary, *map(expand, self.container["args"])
+        command = *self.launcher, self.binary, *map(expand, self.container["args"])
         self.starts += 1
         process = lab.background(f"{self.name}-{self.starts}", *command, **env)
-        self.pid = self.enter_context(process).pid
+        self.process = self.enter_context(process)
+        self.pid = self.process.pid
         ready = f"{self.url}/-/ready"
         lab.until(f"{self.name} is ready", lambda: lab.status_of(ready), 200, 120)
 

@@ -72,12 +72,7 @@ check_versions() {
 }
 
 compile() {
-    local profile=${PROFILE:-release} folder
-    ROLLCALL_REVISION=$revision cargo build --locked --package rollcall --profile "$profile" \
-        --target "$target" --target-dir "${CARGO_TARGET_DIR:-target}"
-    folder=$profile
-    [[ $profile != dev ]] || folder=debug
-    binary=$(readlink -f "${CARGO_TARGET_DIR:-target}/$target/$folder/rollcall")
+    binary=$(ROLLCALL_REVISION=$revision release/compile.sh "$target" "${PROFILE:-release}")
 }
 
 check_binary() {
@@ -97,7 +92,7 @@ pack() {
 make_archive() {
     local tree=$work/$name
     install -D -m 0755 "$binary" "$tree/rollcall"
-    cp --parents LICENSE README.md CHANGELOG.md examples/*.yml deploy/systemd/* "$tree"
+    cp --parents LICENSE THIRD-PARTY-LICENSES README.md CHANGELOG.md examples/*.yml deploy/systemd/* "$tree"
     "$binary" man --dir "$tree/man"
     mkdir "$tree/completions"
     "$binary" completions bash >"$tree/completions/rollcall.bash"
@@ -132,6 +127,7 @@ make_image() {
     local built=$work/built image=localhost/rollcall:$version
     install -D -m 0755 "$binary" "$built/out/binary/rollcall"
     install -d -m 0700 "$built/out/volume/data"
+    install -D -m 0644 --target-directory "$built/out/licenses" LICENSE THIRD-PARTY-LICENSES
     buildah_in "$work" bud --quiet --isolation chroot --pull-never --timestamp "$SOURCE_DATE_EPOCH" \
         --build-context "build=$built" --build-arg "REVISION=$revision" \
         --label "org.opencontainers.image.version=$version" --tag "$image" . >/dev/null

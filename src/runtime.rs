@@ -3,6 +3,7 @@
 pub mod build;
 pub(crate) mod cpu;
 pub(crate) mod files;
+pub(crate) mod housekeeping;
 pub mod log;
 pub mod metrics;
 pub(crate) mod printable;

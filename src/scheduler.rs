@@ -3,7 +3,7 @@
 //! Checks are distributed among the prober threads by the hash of their ids. Each thread has its
 //! own runtime with a single loop (`shard`), which owns a timing wheel (`wheel`). This way neither
 //! the API nor a scrape delays probes, and probes do not delay the API. When a run is due is pure
-//! arithmetic (`plan`).
+//! arithmetic (`plan`). Runs that are few and far between start together (`slots`).
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
@@ -43,6 +43,7 @@ mod pulse;
 mod row;
 mod rows;
 mod shard;
+mod slots;
 mod stall;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Checks the dependencies against deny.toml: licences, banned crates and features, and sources.
+# Also checks that THIRD-PARTY-LICENSES has the crates that are linked.
 # Installs cargo-deny from conda-forge if it is missing; exits with 77 if it cannot.
 #
 #   tests/deny.sh             what needs no network beyond the crates themselves
@@ -18,5 +19,8 @@ if ! command -v cargo-deny >/dev/null; then
     PATH=$PWD/target/conda/cargo-deny/bin:$PATH
 fi
 [[ ${1-} != --install ]] || exit 0
-(($#)) || set -- bans licenses sources
+if (($# == 0)); then
+    release/licenses.py --check
+    set -- bans licenses sources
+fi
 cargo deny --locked check --allow duplicate --allow license-not-encountered "$@"

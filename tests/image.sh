@@ -119,7 +119,8 @@ is "ports" "$(tool inspect --type image --format '{{.OCIv1.Config.ExposedPorts}}
 container=$(tool from --pull-never "$image")
 mounted=$(tool mount "$container")
 is "files, and so no shell" "$(cd "$mounted" && find . -mindepth 1 -printf '%p %U:%G %m\n' | sort | tr '\n' ' ')" \
-    "./data 65532:65532 700 ./rollcall 0:0 755 "
+    "./data 65532:65532 700 ./licenses 0:0 755 ./licenses/LICENSE 0:0 644 ./licenses/THIRD-PARTY-LICENSES 0:0 644 ./rollcall 0:0 755 "
+cmp THIRD-PARTY-LICENSES "$mounted/licenses/THIRD-PARTY-LICENSES" || die "FAIL  the image has other licences"
 is "dynamic loader" "$(readelf --program-headers "$mounted/rollcall" | grep -c INTERP)" 0
 is "shared libraries" "$(readelf --dynamic "$mounted/rollcall" | grep -c NEEDED)" 0
 ok "version, in the container: $(tool run --isolation chroot "$container" -- /rollcall --version)"

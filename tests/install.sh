@@ -67,7 +67,7 @@ END
     ! for_stage browser || echo 'chromium chromium'
     ! for_stage systemd package || printf '%s\n' 'systemd-analyze systemd' 'systemd-nspawn systemd-container'
     ! for_stage image package || printf '%s\n' 'buildah buildah' 'musl-gcc musl-tools' 'readelf binutils'
-    ! for_stage package || printf '%s\n' 'dh debhelper' 'make make'
+    ! for_stage package || printf '%s\n' 'dh debhelper' 'make make' 'valgrind valgrind'
     ! for_stage cargo-install || echo 'git git'
     ! for_stage cost || echo 'valgrind valgrind'
 }
@@ -78,6 +78,7 @@ debian() {
         programs | packages_of_missing | sort -u
         # Debian keeps the part of Python that makes environments in a package of its own.
         python3 -c 'import ensurepip, venv' 2>/dev/null || echo python3-venv
+        ! for_stage package || /usr/bin/python3 -c 'import yaml' 2>/dev/null || echo python3-yaml
     )
     ((${#packages[@]} == 0)) || install_packages "${packages[@]}"
 }
@@ -154,5 +155,6 @@ fi
 if for_stage package; then
     step from_conda kubernetes-helm
     [[ ${PACKAGE_BINARY-} ]] || step musl_target
+    [[ ${PACKAGE_BINARY-} ]] || step release/train.sh --install
 fi
 exit "$failed"

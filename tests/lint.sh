@@ -103,6 +103,7 @@ fi
 for file in "${typed[@]}"; do
     modules=tests/kubernetes
     [[ $file != benches/cluster.py ]] || modules=tests/cluster
+    [[ $file != release/* ]] || modules+=:benches:tests
     MYPYPATH=$modules "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
         --cache-dir target/mypy "$file" || status=1
 done

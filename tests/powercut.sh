@@ -2,6 +2,7 @@
 # Power cuts on a file system of our own: the kill test of tests/crash, but at the moment of the end
 # ext4 drops everything that was not synced (its shutdown ioctl without a flush of the journal), and
 # is mounted again before the next start. Needs root, a loop device, ext4, and python3 for the ioctl.
+# Writes acknowledged once a cut has begun do not count: the shutdown lets some syncs succeed unwritten.
 #
 #   tests/powercut.sh [ROUNDS]    120 by default
 #

@@ -202,6 +202,8 @@ stage_etcd() { live 2 "${etcd_modules[@]}"; }
 
 stage_consul() { live 2 "${consul_modules[@]}"; }
 
+# Tests that depend on the daemon's own timers stay on the local store; `api::tests::cluster` covers
+# sessions in etcd.
 stage_catalog() {
     without_cargo
     needs_namespace
@@ -255,6 +257,7 @@ stage_cost() {
     tests/cost.sh "${optimised[0]}"
 }
 
+# PACKAGE_BINARY names a static binary to use instead of building one.
 stage_package() { PROFILE=fast tests/package/run.sh ${PACKAGE_BINARY:+"$PACKAGE_BINARY"}; }
 
 stage_cargo-install() { tests/cargo-install.sh; }

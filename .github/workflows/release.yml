@@ -1,4 +1,4 @@
-# Builds a release for a tag such as v0.2.0, and publishes it; see docs/install.md.
+# Builds a release for a tag such as v0.3.0, and publishes it; see docs/install.md.
 name: release
 
 on:
@@ -33,12 +33,19 @@ jobs:
             exit 1
           fi
       - uses: azure/setup-helm@v4
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install the other tools
         run: |
           sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends binutils buildah debhelper make musl-tools uidmap
+          sudo apt-get install --yes --no-install-recommends binutils buildah debhelper make musl-tools uidmap \
+            bind9-dnsutils python3-yaml valgrind
           rustup toolchain install stable --profile minimal --target "$(uname -m)-unknown-linux-musl"
           rustup default stable
+          release/train.sh --install
+          # The training run needs a user namespace. Without a tool, the functions would stay unordered.
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+          if release/train.sh --missing | grep .; then exit 1; fi
+      - run: release/licenses.py --check
       - run: release/build.sh
         env:
           DEBFULLNAME: ${{ vars.DEBFULLNAME }}

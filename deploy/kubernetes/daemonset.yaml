@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   annotations:
     # The hub does not judge the agents.
     rollcall.dev/probe: "false"
@@ -45,7 +45,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: rollcall
-          image: "rollcall:0.2.0"
+          image: "rollcall:0.3.0"
           imagePullPolicy: IfNotPresent
           command: [/rollcall]
           args:
@@ -65,6 +65,9 @@ spec:
               value: node-$(NODE_NAME)
             - name: ROLLCALL_HUB_LEASE
               value: rollcall-hub
+            # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
+            - name: MIMALLOC_PURGE_DELAY
+              value: "0"
           ports:
             - name: metrics
               containerPort: 9850

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 data:
   rollcall.yml: |
     kubernetes:
@@ -34,7 +34,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -44,7 +44,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
   annotations:
     # The hub does not judge itself.
     rollcall.dev/probe: "false"
@@ -93,7 +93,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: rollcall
-          image: "rollcall:0.2.0"
+          image: "rollcall:0.3.0"
           imagePullPolicy: IfNotPresent
           command: [/rollcall]
           args:
@@ -158,4 +158,4 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"

@@ -27,6 +27,7 @@ use crate::{
         clock::{self, Timestamp},
     },
     monitor::{checks, state::Stats},
+    runtime::housekeeping,
     store::{
         Key, Tx, WriteError,
         row::{Check, Health, Note, Remarks},
@@ -79,7 +80,7 @@ impl Publisher {
 
     /// Publishes observed changes until `stop`, and then those that remain.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (mut outputs, mut reconsider) = (interval(SAY_EVERY), interval(RECONSIDER));
+        let (mut outputs, mut reconsider) = (housekeeping::ticks(SAY_EVERY), interval(RECONSIDER));
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let dirty = self.local.check_table.dirty();
         loop {

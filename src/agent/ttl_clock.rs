@@ -9,12 +9,13 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
     model::sync::Mutex,
+    runtime::housekeeping,
     store::{Key, Store, Tables, Tx, WriteError, row::Note},
 };
 
@@ -112,8 +113,7 @@ impl TtlClock {
 
     /// Keeps the clock running until `stop`.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = housekeeping::ticks(TICK);
         let mut runs = true;
         // Once more at the end, so that nothing is lost by an orderly restart.
         while runs {

@@ -1,4 +1,7 @@
 //! The URLs to which scheduled jobs report. The token in the path is all that a caller needs.
+//!
+//! In Uptime Kuma's form, any `status` but `up`, `ok`, `success` and `0` is a failure. A `/start`
+//! changes neither the status nor the deadline, and is forgotten when the next run is due.
 
 use std::{sync::Arc, time::Duration};
 

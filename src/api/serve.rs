@@ -9,6 +9,9 @@
 //! When told to stop, it accepts no more connections, closes idle ones at once, and returns when
 //! the requests in flight have been answered. The caller decides how long that may take: dropping
 //! the future cuts off the rest.
+//!
+//! A head of up to about 100,000 bytes may pass `MAX_HEAD` if it arrives in one piece. More than
+//! 100 headers get 431 too.
 
 use std::{
     convert::Infallible, error::Error as StdError, io, net::IpAddr, pin::pin, sync::Arc,

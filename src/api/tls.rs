@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
-    time::{sleep, timeout},
+    time::timeout,
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
@@ -19,7 +19,10 @@ use self::loaded::Loaded;
 use crate::{
     model::section::{Flaw, Section, flaws},
     net::watched::Watched,
-    runtime::metrics::{self, tls::Tls as Metrics},
+    runtime::{
+        housekeeping,
+        metrics::{self, tls::Tls as Metrics},
+    },
 };
 
 mod loaded;
@@ -130,7 +133,7 @@ impl Certificates {
     /// Keeps the metric of expiry in step with the files; never returns.
     pub(crate) async fn follow(self) {
         loop {
-            sleep(REFRESH).await;
+            housekeeping::tick(REFRESH).await;
             self.measure();
         }
     }

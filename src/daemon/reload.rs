@@ -16,7 +16,7 @@ use tokio::{
     signal::unix::Signal,
     sync::watch,
     task::spawn_blocking,
-    time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 use tokio_util::{
     sync::CancellationToken,
@@ -40,7 +40,7 @@ use crate::{
     model::clock,
     monitor::checks::{Difference, Registration},
     monitor::services::Services,
-    runtime::{log, metrics, tasks::Tasks},
+    runtime::{housekeeping, log, metrics, tasks::Tasks},
     sink::links::Links,
     source::sharding::{self, Share},
 };
@@ -328,8 +328,7 @@ impl Reloader {
         mut requests: ReloadRequests,
         mut hang_up: Signal,
     ) {
-        let mut ticks = interval_at(Instant::now() + WATCH_EVERY, WATCH_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = housekeeping::later_ticks(WATCH_EVERY);
         // A deadline, since the other branches would start a delay anew.
         let mut settle_at = Instant::now() + OWED;
         loop {

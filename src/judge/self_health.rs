@@ -242,13 +242,19 @@ impl SelfHealth {
         self.shared.evidence.learnt(outcome);
     }
 
+    /// Whether a probe has failed since the last review, or more have begun than ended. Call it before
+    /// each review.
+    pub(crate) fn take_unanswered(&self) -> bool {
+        self.shared.evidence.take_unanswered()
+    }
+
     /// Records the remaining resources for the next review.
     pub fn has(&self, room: Headroom) {
         self.shared.state.lock().room = room;
     }
 
-    /// Updates the score; must be called every second. The flag in `anchors` says whether they have
-    /// been probed since the last review.
+    /// Updates the score; must be called every second while there are checks or symptoms. The flag
+    /// in `anchors` says whether they have been probed since the last review.
     pub fn review(&self, now: Instant, canary: Seen, anchors: (Vec<Seen>, bool)) -> Option<Change> {
         let evidence = self.shared.evidence.take();
         let mut state = self.shared.state.lock();

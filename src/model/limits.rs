@@ -1,6 +1,9 @@
 //! The limits on what clients and files can multiply. `docs/limits.md` lists them.
 //!
 //! They apply where data comes in, never to what is read from the data directory.
+//!
+//! A row that is beyond one is loaded, probed and served, and can be updated and removed. An
+//! instance or node with too many checks gets no further one.
 
 /// Most checks of one instance, and of one node itself.
 pub(crate) const MAX_CHECKS: usize = 1000;

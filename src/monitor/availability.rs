@@ -7,7 +7,6 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -17,6 +16,7 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
+    runtime::housekeeping,
 };
 
 mod file;
@@ -95,7 +95,8 @@ impl Availability {
     pub(super) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
         let counting = async {
             loop {
-                sleep(TICK).await;
+                let is_empty = self.0.lock().services.is_empty();
+                housekeeping::tick(if is_empty { housekeeping::IDLE } else { TICK }).await;
                 self.advance(clock::now());
             }
         };

@@ -592,6 +592,10 @@ impl CheckTable {
         self.read().instances.get(id.as_str()).is_some()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.read().instances.is_empty()
+    }
+
     /// The check with this key.
     pub fn check(&self, key: &CheckKey) -> Option<Arc<Check>> {
         self.read().instances.get(key.instance.as_str())?.check(&key.check).cloned()

@@ -154,6 +154,11 @@ impl Incidents {
         drop(self.adopted.subscribe().wait_for(Option::is_none).await);
     }
 
+    /// Waits until there are incidents to adopt.
+    pub(super) async fn adoption(&self) {
+        drop(self.adopted.subscribe().wait_for(Option::is_some).await);
+    }
+
     pub(super) fn awaits_sample(&self) -> bool {
         self.adopted.borrow().is_some()
     }

@@ -16,10 +16,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    task::yield_now,
-    time::{Instant, sleep},
-};
+use tokio::{task::yield_now, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -32,7 +29,7 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
-    runtime::tasks::blocking,
+    runtime::{housekeeping, tasks::blocking},
 };
 
 mod file;
@@ -211,7 +208,7 @@ pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: 
     latencies.0.lock().extend(saved);
     let mut saved_at = Instant::now();
     loop {
-        let is_last = stop.run_until_cancelled(sleep(COLLECT_EVERY)).await.is_none();
+        let is_last = stop.run_until_cancelled(housekeeping::tick(COLLECT_EVERY)).await.is_none();
         let (now, mut visit) = (clock::now(), check_table.visit());
         while visit.advance(|instance| latencies.collect(instance, now)) {
             yield_now().await;

@@ -3,13 +3,14 @@
 //! It samples a [`Population`] after each change, and passes the result on to incidents, availability and
 //! the status page. Probes do no work for any of them.
 
-use std::{collections::HashMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::HashMap, path::Path, pin::pin, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
+use futures_util::future::select;
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -44,7 +45,7 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
-    runtime::{cpu::Stopwatch, metrics::incidents::IncidentMetrics, tasks::blocking},
+    runtime::{cpu::Stopwatch, housekeeping, metrics::incidents::IncidentMetrics, tasks::blocking},
 };
 
 /// How often the population is asked whether it has changed.
@@ -160,13 +161,20 @@ impl Services {
             let present = incidents.present();
             // Another daemon's finding may make a page wait for this daemon's probes.
             let tick = if present.standings.is_empty() { TICK } else { MIN_PAUSE };
+            let is_idle = self.sampled.load().is_empty() && !present.history.is_active();
+            let mut changes = population.changes().filter(|_| is_idle);
             while !population.has_changed()
                 && !incidents.awaits_sample()
                 && population.is_stale() == present.is_stale
                 && self.windows(incidents) == windows
                 && began.elapsed() < present.valid_for()
             {
-                drop(timeout(tick, self.woken.notified()).await);
+                if let Some(changes) = &mut changes {
+                    housekeeping::idle(select(pin!(changes.wait()), pin!(incidents.adoption())))
+                        .await;
+                } else {
+                    select(pin!(housekeeping::tick(tick)), pin!(self.woken.notified())).await;
+                }
             }
         }
     }

@@ -9,6 +9,19 @@
 //
 // - A gRPC server that does not answer fails at the timeout, instead of hanging the scrape.
 // - The response of `/probe` is always text, and never compressed.
+// - `probe_ssl_earliest_cert_expiry` is there whenever a certificate was presented: also after a
+//   failed probe, and for DNS over TLS and WebSockets.
+// - `probe_ssl_earliest_cert_lifetime_seconds` is added: that certificate's whole validity period.
+// - If there is no route to a name's address of the preferred family, the other family is used
+//   where `ip_protocol_fallback` allows. With fallback, `localhost` is 127.0.0.1.
+// - A truncated DNS response is asked for again over TCP, instead of being judged.
+// - Rare types of DNS records, such as `APL` or `HIP`, are matched as `\# LENGTH HEX`.
+// - The headers `Connection`, `Keep-Alive` and `TE` are left out, and `User-Agent` ends in
+//   `rollcall/VERSION`.
+// - After a redirect, credentials, headers and the body go only to the target's host, that of
+//   `Host`, and those below them. The client certificate goes only to the target's host.
+// - `debug=true` shows the phases and the cause of a failure instead of every step. Neither it nor
+//   `/config` shows what may be secret, such as the values of `headers`.
 
 mod address;
 mod check;

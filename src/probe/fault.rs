@@ -1,5 +1,10 @@
 //! What went wrong, in a form that people and metrics can use; the only place that turns an
 //! operating system error into a [`Reason`].
+//!
+//! Having no route on this host is inconclusive. These are failures with the reason `unreachable`:
+//! a `blackhole` (Calico's for a deleted pod), `prohibit` or `unreachable` route, a loopback
+//! `source_address` for a remote target, and a firewall on this host that rejects or drops UDP or
+//! ICMP (kube-proxy for a Service without endpoints).
 
 use std::{error::Error, io};
 

@@ -5,8 +5,8 @@
 
 use std::{future::poll_fn, marker::PhantomData, pin::pin, time::Duration};
 
-use rustix::time::{ClockId, clock_gettime};
-use tokio::time::Instant;
+use nix::time::ClockId;
+use tokio::time::{Instant, Sleep, sleep};
 
 /// Measures the CPU time of the calling thread. It is not `Send`, so a task cannot keep it while it waits.
 #[derive(Debug)]
@@ -25,6 +25,11 @@ impl Stopwatch {
     pub(crate) fn stop(self) -> Duration {
         used().saturating_sub(self.used_before).min(self.began.elapsed())
     }
+
+    /// Stops, and pauses for `factor` times the CPU time.
+    pub(crate) fn rest(self, factor: u32) -> Sleep {
+        sleep(self.stop() * factor)
+    }
 }
 
 /// Runs a future, and adds up the CPU time of its polls.
@@ -41,7 +46,7 @@ pub(crate) async fn measure<F: Future>(work: F) -> (F::Output, Duration) {
 }
 
 fn used() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+    ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default()
 }
 
 #[cfg(test)]

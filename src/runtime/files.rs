@@ -102,7 +102,7 @@ impl StateFile {
         stop: &CancellationToken,
         save: impl FnOnce(&Self) -> io::Result<()> + Clone + Send + 'static,
     ) {
-        while stop.run_until_cancelled(sleep(period)).await.is_some() {
+        while stop.run_until_cancelled(super::housekeeping::tick(period)).await.is_some() {
             self.store(save.clone()).await;
         }
         self.store(save).await;

@@ -1,11 +1,15 @@
 //! The daemon's self-monitoring: can it reach itself, and targets that should always be reachable?
 //!
-//! Every second it connects to a listener of its own, the canary, in the same way as probes do:
-//! with a new socket, a descriptor and a port. This fails when those resources run out, regardless
-//! of the targets. Anchors are targets that the operator expects to be healthy whenever the network
-//! is: a gateway, a resolver, a neighbour's health page. The results of both go to [`SelfHealth`],
-//! together with the numbers of descriptors and ports in use, and it updates its score every
-//! second.
+//! It connects to a listener of its own, the canary, in the same way as probes do: with a new socket,
+//! a descriptor and a port. This fails when those resources run out, regardless of the targets.
+//! Anchors are targets that the operator expects to be healthy whenever the network is: a gateway, a
+//! resolver, a neighbour's health page. The results of both go to [`SelfHealth`], together with the
+//! numbers of descriptors and ports in use, and it updates its score every second.
+//!
+//! Doubt only matters for failures. The canary is therefore probed every second while probes fail, wait
+//! for their answers or the daemon has symptoms, and otherwise every five. Waiting counts, because
+//! abstention has to begin before timeouts are confirmed. Without checks and anchors, the reviews in
+//! between are left out too.
 //!
 //! It runs on a thread of its own, so that a busy API is not mistaken for a problem.
 
@@ -22,7 +26,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::{
     net::TcpListener,
-    time::{Instant, MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, interval_at, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -42,8 +46,14 @@ use crate::{
     runtime::metrics,
 };
 
-/// The interval between reviews, and between probes of the canary.
+/// The interval between reviews.
 const REVIEW: Duration = Duration::from_secs(1);
+
+/// The interval between probes of the canary while all is well.
+const AT_REST: Duration = Duration::from_secs(5);
+
+/// After this long without a check or a symptom, the daemon is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(15);
 
 /// The timeout for probes of the canary.
 const CANARY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -139,33 +149,59 @@ impl<P: Prober> Canary<P> {
         }
     }
 
-    /// Probes the canary and updates the score, every second.
+    /// Probes the canary and updates the score, again and again.
     async fn look(&self, mut canary: OwnListener, round: &Mutex<Round>) {
-        let mut ticks = interval(REVIEW);
+        let start = Instant::now();
+        let mut ticks = interval_at(start, REVIEW);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut seen, mut probe_at, mut active_at) = (Seen::default(), start, start);
         loop {
             let due = ticks.tick().await;
             self.doubt.woke(due.elapsed());
-            if let OwnListener::Shut(_) = canary {
-                // The lack of descriptors may have been temporary.
-                canary = OwnListener::open().await;
+            if self.doubt.take_unanswered() || probe_at <= due {
+                seen = self.probe_itself(&mut canary).await;
+                probe_at = due + AT_REST;
             }
-            let canary = tokio::select! {
-                seen = canary.see(&self.own) => seen,
-                never = canary.answer() => match never {},
-            };
-            self.metrics.doubt.canary(canary.sight, canary.took);
-            let anchors = {
-                let mut round = round.lock();
-                (round.seen.clone(), std::mem::take(&mut round.fresh))
-            };
-            self.doubt.has(headroom::look());
-            let now = Instant::now();
-            let change = self.doubt.review(now, canary, anchors);
-            let report = self.doubt.report(now);
-            self.metrics.doubt.show(&report);
-            log_change(change, &report);
+            let report = self.review(seen.clone(), round);
+            let is_well = report.score == 0 && report.symptoms.iter().next().is_none();
+            if !is_well {
+                probe_at = due;
+            }
+            let has_checks = self.metrics.queue_length.get() > 0;
+            if !is_well || has_checks || !report.anchors.is_empty() {
+                active_at = due;
+            } else if active_at + IDLE_AFTER <= due {
+                ticks.reset_at(probe_at);
+            }
         }
+    }
+
+    /// Probes the canary, and measures what is left of the resources.
+    async fn probe_itself(&self, canary: &mut OwnListener) -> Seen {
+        if let OwnListener::Shut(_) = canary {
+            // The lack of descriptors may have been temporary.
+            *canary = OwnListener::open().await;
+        }
+        let seen = tokio::select! {
+            seen = canary.see(&self.own) => seen,
+            never = canary.answer() => match never {},
+        };
+        self.metrics.doubt.canary(seen.sight, seen.took);
+        self.doubt.has(headroom::look());
+        seen
+    }
+
+    fn review(&self, canary: Seen, round: &Mutex<Round>) -> Report {
+        let anchors = {
+            let mut round = round.lock();
+            (round.seen.clone(), std::mem::take(&mut round.fresh))
+        };
+        let now = Instant::now();
+        let change = self.doubt.review(now, canary, anchors);
+        let report = self.doubt.report(now);
+        self.metrics.doubt.show(&report);
+        log_change(change, &report);
+        report
     }
 }
 

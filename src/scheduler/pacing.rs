@@ -224,6 +224,14 @@ impl Pacing {
         true
     }
 
+    /// Notes that an extra probe stands for a run. If it has no failure before it, it is paid back,
+    /// so that the budget suffices to confirm its failure like that of the run.
+    pub(super) fn covered(&mut self, machine: &Machine, schedule: &Schedule) {
+        if machine.streak().failures() == 0 {
+            self.whole -= interval(schedule);
+        }
+    }
+
     /// Grants a target one early probe per run while the budget is full. It takes nothing from the
     /// budget, which has to suffice to confirm a failure at any time. The long-term limit holds all
     /// the same, because no request is granted while confirmations are being paid off.
@@ -334,15 +342,16 @@ fn is_unsettled(machine: &Machine, pace: &Pace, thresholds: &Thresholds) -> bool
     }
 }
 
-/// When the probe after the last one was due at the latest, if that one was due by `last`.
+/// When the probe after the last one was due at the latest, if that one had begun by `last`, and may have
+/// been `early` by so much.
 pub(super) fn due_after(
-    last: Micros,
+    (last, early): (Micros, Micros),
     machine: &Machine,
     grid: &Grid,
     schedule: &Schedule,
     thresholds: &Thresholds,
 ) -> Micros {
-    let (_, run) = grid.next_from(last);
+    let (_, run) = grid.next_from(last + early);
     if is_unconfirmed(machine, &schedule.pace, thresholds) {
         run.min(last + spacing(&schedule.pace))
     } else {

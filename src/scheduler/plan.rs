@@ -36,11 +36,7 @@ impl Phase {
 
     /// The grid of a check with this schedule.
     pub(super) fn grid(self, schedule: &Schedule) -> Grid {
-        let interval = interval(schedule);
-        #[expect(clippy::cast_possible_truncation, reason = "a share of an i64 is an i64")]
-        #[expect(clippy::cast_precision_loss, reason = "jitter need not be exact")]
-        let jitter = (interval as f64 * schedule.jitter.clamp(0.0, 0.5)) as Micros;
-        Grid { phase: self, interval, jitter }
+        Grid { phase: self, interval: interval(schedule), jitter: jitter(schedule) }
     }
 
     /// The same grid, moved in time.
@@ -60,7 +56,6 @@ impl Phase {
 pub(super) struct Grid {
     phase: Phase,
     interval: Micros,
-    /// The largest deviation of a run from its grid point, in both directions.
     jitter: Micros,
 }
 
@@ -130,6 +125,13 @@ impl Grid {
 /// The time between two grid points.
 pub(super) fn interval(schedule: &Schedule) -> Micros {
     micros(schedule.interval).max(1)
+}
+
+/// The largest deviation of a run from its grid point, in both directions.
+#[expect(clippy::cast_possible_truncation, reason = "a share of an i64 is an i64")]
+#[expect(clippy::cast_precision_loss, reason = "jitter need not be exact")]
+pub(super) fn jitter(schedule: &Schedule) -> Micros {
+    (interval(schedule) as f64 * schedule.jitter.clamp(0.0, 0.5)) as Micros
 }
 
 /// A duration in microseconds, capped so that two of them can be added.

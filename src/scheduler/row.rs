@@ -12,7 +12,7 @@ use crate::{
     monitor::checks::Check,
 };
 
-/// A scheduled check. Unless its row is free, it is in the timing wheel exactly once.
+/// A scheduled check. Unless its row is free, it is in the timing wheel or in a slot, exactly once.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Row {
     /// `None` if the check has been stopped. The row becomes free when it fires.
@@ -85,8 +85,8 @@ impl Row {
     }
 
     /// When the check is probed next, and why: outside the grid, or at the next run that is not
-    /// left out.
-    pub(super) fn next(&self, check: &Check) -> (Micros, Turn) {
+    /// left out. The next run starts at `start`.
+    pub(super) fn next(&self, check: &Check, start: Micros) -> (Micros, Turn) {
         let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         let left_out = self.pacing.left_out(
             self.number + self.phase.lot(),
@@ -95,7 +95,7 @@ impl Row {
             thresholds,
         );
         let run = match left_out {
-            0 => (self.due, Turn::Schedule),
+            0 => (start, Turn::Schedule),
             _ => (self.phase.grid(schedule).due(self.number + left_out), Turn::BackOff),
         };
         match self.extra {

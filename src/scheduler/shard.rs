@@ -1,8 +1,8 @@
 //! A prober thread, with its timing wheel, its probes in flight and the state of its checks.
 //!
 //! A single loop owns everything. It waits for commands, for finished probes, and for the next time
-//! at which something is due: a tick of the wheel, or a probe outside the grid (`pacing`). The
-//! latter are few and have their own queue. Only probes in flight are tasks, and only those that
+//! at which something is due: a tick of the wheel, a slot, or a probe outside the grid (`pacing`).
+//! The last are few and have their own queue. Only probes in flight are tasks, and only those that
 //! are not plain (`probe::Plain`). A run that cannot start on time is skipped and counted, never
 //! queued: late probes would distort latencies, and a queue of them would hit a recovering target
 //! all at once.
@@ -41,6 +41,7 @@ use super::{
     pulse::{self, Beat},
     row::{FlightId, Row},
     rows::Rows,
+    slots::{self, Planned, Slots, Turn},
     stall::{Departure, Stall},
     tripwire::Wires,
     wheel::{Step, Wheel},
@@ -94,6 +95,7 @@ pub(super) struct Shard<P> {
     anchor: Anchor,
     tick: Micros,
     wheel: Wheel,
+    slots: Slots,
     rows: Rows,
     hosts: HashMap<Host, usize, foldhash::fast::RandomState>,
     flights: Flights,
@@ -110,14 +112,16 @@ pub(super) struct Shard<P> {
 
 impl<P: Prober> Shard<P> {
     pub(super) fn new(settings: Settings, partners: Partners<P>, anchor: Anchor) -> Self {
+        let tick = micros(settings.tick).max(1);
         Self {
             flights: Flights::new(settings.max_in_flight, partners.monitor.tracer()),
             wires: Wires::new(settings.max_tripwires, partners.metrics.clone()),
             settings,
             partners,
             anchor,
-            tick: micros(settings.tick).max(1),
+            tick,
             wheel: Wheel::default(),
+            slots: Slots::new(tick),
             rows: Rows::default(),
             hosts: HashMap::default(),
             last_flight: FlightId::MIN,
@@ -201,7 +205,8 @@ impl<P: Prober> Shard<P> {
         let due = self.next_tick().unwrap_or(round);
         let extra = self.extras.peek().map_or(round, |Reverse((due, _))| *due);
         let opening = self.wires.next_opening().unwrap_or(round);
-        let next = due.min(round).min(extra).min(opening).max(0);
+        let turn = self.slots.next_turn(!self.flights.is_empty()).unwrap_or(round);
+        let next = due.min(round).min(extra).min(opening).min(turn).max(0);
         let next = self.anchor.instant() + Duration::from_micros(next.unsigned_abs());
         self.flights.next_deadline().map_or(next, |deadline| deadline.min(next))
     }
@@ -257,16 +262,23 @@ impl<P: Prober> Shard<P> {
         if row.extra.is_none() && is_untried {
             row.extra = self.soon(&row, from).map(|due| (due, Extra::New));
         }
+        let is_same_run = |existing: &u32| self.rows.get(*existing).due == row.due;
+        let slot = existing.filter(is_same_run).and_then(|it| self.slots.of(it, row.due));
         if let Some(existing) = existing {
             self.retire(existing);
         }
+        self.slots.count(schedule);
         check.slot.judged(&row.machine);
         row.check = Some(check);
         self.partners.metrics.queue_length.inc();
         let extra = row.extra;
         let index = self.rows.add(row);
         self.extras.extend(extra.map(|(due, _)| Reverse((due, index))));
-        self.await_due(index);
+        if let Some((slot, existing)) = slot.zip(existing) {
+            self.slots.hand_over(slot, existing, index);
+            self.wheel.insert(existing, self.step(now));
+        }
+        self.await_due(index, slot);
         self.rows.rest(index, now);
     }
 
@@ -276,10 +288,12 @@ impl<P: Prober> Shard<P> {
         let Some(last) = check.slot.last_started() else { return };
         let last = self.planned(last);
         let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
-        // The last one may have started up to half a tick before it was due. How long it took is not
-        // known.
+        // The last one may have started up to half a tick or slot before it was due. How long it took is
+        // not known.
         let took = micros(schedule.longest_delay());
-        let due = due_after(last + self.tick + took, &row.machine, grid, schedule, thresholds);
+        let early = slots::width(schedule) / 2;
+        let ended = last + self.tick + took;
+        let due = due_after((ended, early), &row.machine, grid, schedule, thresholds);
         let is_wrong = last > self.now();
         if due < row.due || is_wrong {
             row.machine.interrupt();
@@ -308,21 +322,27 @@ impl<P: Prober> Shard<P> {
 
     /// Removes a check from the schedule. Its row becomes free once it has fired.
     fn retire(&mut self, index: u32) {
+        if let Some(check) = &self.rows.get(index).check {
+            self.slots.discount(&check.definition.schedule);
+        }
         self.rows.vacate(index);
         self.wires.forget(index);
         self.partners.metrics.queue_length.dec();
     }
 
-    fn await_due(&mut self, index: u32) {
+    /// Announces the next run of a row, and puts it into the wheel unless it has a slot.
+    fn await_due(&mut self, index: u32, slot: Option<Micros>) {
         let row = self.rows.get(index);
         let due = row.due;
         if let Some(check) = &row.check {
-            let (next, turn) = row.next(check);
+            let (next, turn) = row.next(check, slot.unwrap_or(due));
             let is_known = !row.awaits_end(&check.definition.schedule);
             check.slot.plan(is_known.then(|| self.wall(next)), turn);
         }
-        // Round to the nearest tick, so that a run starts at most half a tick early or late.
-        self.wheel.insert(index, self.step(due + self.tick / 2));
+        if slot.is_none() {
+            // Round to the nearest tick, so that a run starts at most half a tick early or late.
+            self.wheel.insert(index, self.step(due + self.tick / 2));
+        }
     }
 
     /// The step of the wheel that a time is in.
@@ -340,6 +360,9 @@ impl<P: Prober> Shard<P> {
         let now = self.now();
         self.fire_extras(now);
         self.open_wires(now);
+        while let Some(turn) = self.slots.take(now, !self.flights.is_empty()) {
+            self.fire_row(turn.row, now, Some(turn));
+        }
         if self.next_tick().is_some_and(|tick| now < tick) {
             return;
         }
@@ -353,25 +376,28 @@ impl<P: Prober> Shard<P> {
             }
             self.rows.prefetch(some);
             for index in some {
-                self.fire_row(*index, now);
+                self.fire_row(*index, now, None);
             }
         }
         fired.clear();
         self.fired = fired;
     }
 
-    fn fire_row(&mut self, index: u32, now: Micros) {
+    fn fire_row(&mut self, index: u32, now: Micros, turn: Option<Turn>) {
         let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else {
             self.rows.release(index);
             return;
         };
         // A run that has been delayed meanwhile fires early, and has to be inserted again.
-        let soon = now + self.tick / 2;
+        let soon = turn.map_or(now + self.tick / 2, |_| now.max(row.due));
+        let last = Planned { due: row.due, start: turn.map_or(row.due, |turn| turn.slot) };
+        let mut slot = None;
         if row.due <= soon {
             let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
-            let due = row.due;
+            let due = turn.map_or(row.due, |turn| turn.latest);
             let passed = row.pass(soon, schedule);
+            slot = self.slots.place(index, row, last, now);
             let number = row.number - 1 + row.phase.lot();
             if !row.awaits_end(schedule) {
                 self.partners.metrics.skip(Skip::Late, passed - 1);
@@ -379,13 +405,16 @@ impl<P: Prober> Shard<P> {
                 // due meanwhile.
                 let is_covered = row.flight.is_some()
                     && (row.is_extra || row.pacing.doubts_silence(&row.machine, &check.definition));
+                if is_covered {
+                    row.pacing.covered(&row.machine, schedule);
+                }
                 if !row.pacing.leaves_out(number, &row.machine, schedule, thresholds) && !is_covered
                 {
                     self.start(index, check, due, None);
                 }
             }
         }
-        self.await_due(index);
+        self.await_due(index, slot);
     }
 
     fn start(&mut self, index: u32, check: Arc<Check>, due: Micros, why: Option<Extra>) {

@@ -42,6 +42,7 @@ use crate::{
 };
 
 mod rows;
+mod slots;
 mod stall;
 mod ticks;
 mod world;

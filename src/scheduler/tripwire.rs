@@ -17,7 +17,7 @@
 //!   more evidence: twice, a probe times out while a connection is held and the target responds once
 //!   it is closed, without a successful probe beside a held connection in between.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, convert::identity, sync::Arc, time::Duration};
 
 use tokio::{
     task::{AbortHandle, JoinSet},
@@ -356,7 +356,7 @@ impl Wires {
         self.rows.insert(row, wire);
         if holding == Holding::Shared {
             // The target sees nothing of this.
-            self.open(row, check, now, prober);
+            self.open(row, check, (now, identity), prober);
         } else {
             self.openings.push(row);
         }
@@ -377,12 +377,12 @@ impl Wires {
     }
 
     /// Opens a connection for a row whose turn it is or whose last one has expired, if it should have
-    /// one and the limit is not reached.
+    /// one and the limit is not reached. `renewal` may bring its end forward.
     pub(super) fn open<P: Prober>(
         &mut self,
         row: u32,
         check: &Arc<Check>,
-        now: Micros,
+        (now, renewal): (Micros, impl FnOnce(Micros) -> Micros),
         prober: &P,
     ) {
         let Some(wire) = self.rows.get_mut(&row) else { return };
@@ -390,7 +390,8 @@ impl Wires {
         self.last += 1;
         let (number, record) = (self.last, wire.record);
         let interval = check.definition.schedule.interval;
-        let life = wire.life(holding, check, now);
+        let expires = renewal(now + micros(wire.life(holding, check, now)));
+        let life = Duration::from_micros(expires.abs_diff(now));
         let (prober, check, is_proven) = (prober.clone(), Arc::clone(check), record.is_proven);
         let task = self.tasks.spawn(async move {
             let (within, began) = (check.definition.schedule.timeout, Instant::now());
@@ -403,8 +404,7 @@ impl Wires {
             let declined = (is_early && holding == Holding::Separate).then_some(interval);
             End { row, number, how, declined }
         });
-        let expires = Some(now + micros(life));
-        *wire = Wire { number, holding, state: State::Armed(task), record, expires };
+        *wire = Wire { number, holding, state: State::Armed(task), record, expires: Some(expires) };
         self.count();
     }
 

@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use tokio::{
     sync::watch,
     task::yield_now,
-    time::{Instant, Interval, MissedTickBehavior, interval, interval_at, sleep},
+    time::{Instant, Interval, MissedTickBehavior, interval_at, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -59,7 +59,7 @@ use crate::{
     },
     outbound::http::Client,
     runtime::{
-        cpu, files,
+        cpu, files, housekeeping,
         metrics::{outbound::Outbound as Metrics, set_count},
     },
 };
@@ -118,10 +118,8 @@ struct Triggers {
 impl Triggers {
     fn new(events: Subscription, incidents: &Incidents, resend_interval: Duration) -> Self {
         let mut resend = interval_at(Instant::now() + resend_interval, resend_interval);
-        let mut review = interval(REVIEW_EVERY);
-        for ticks in [&mut resend, &mut review] {
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        }
+        resend.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let review = housekeeping::ticks(REVIEW_EVERY);
         Self { events, resend, review, incidents: incidents.changes(), seen: Arc::default() }
     }
 

@@ -10,10 +10,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::{sync::watch, time::Instant};
 
 mod notices;
 
@@ -25,7 +22,7 @@ use crate::{
         notices::{Latest, Notices},
         state::Stats,
     },
-    runtime::cpu::Stopwatch,
+    runtime::{cpu::Stopwatch, housekeeping},
 };
 
 /// For how long after a start a restored failure waits for a probe. Some checks have none.
@@ -146,7 +143,7 @@ impl Observed {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
                     }
                 }
-                sleep(stopwatch.stop() * SHARE).await;
+                stopwatch.rest(SHARE).await;
                 stopwatch = Stopwatch::start();
             }
             if **self.survey.borrow() != survey {
@@ -157,7 +154,7 @@ impl Observed {
             if *self.notices.borrow() != found {
                 self.notices.send_replace(found);
             }
-            sleep(SURVEY_EVERY).await;
+            housekeeping::tick(SURVEY_EVERY).await;
         }
     }
 

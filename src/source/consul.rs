@@ -1,4 +1,9 @@
 //! Follows the external nodes in the catalog of another Consul, and their checks.
+//!
+//! An instance is called `consul:NODE/SERVICE_ID`, and a node is `consul:NODE` of the service
+//! `external-nodes`. Checks with gRPC, UDP, H2PING, `DisableRedirects` or `TCPUseTLS` are left
+//! alone, because Consul can drop these from a definition when a status is written.
+//! It also drops `Type` and `OutputMaxSize`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! Instances from lists in the formats of Prometheus' `file_sd` and `http_sd`, and from etcd.
+//!
+//! Labels that are empty or begin with `__` do not become metadata. The id of a target that is a
+//! URL has a hash of its path. A host without a port gets the list's `port`, or else 80 or 443 for
+//! HTTP checks.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -10,7 +10,7 @@ use arcstr::ArcStr;
 use futures_util::FutureExt as _;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{MissedTickBehavior, interval, sleep},
+    time::sleep,
 };
 use tokio_util::{
     sync::CancellationToken,
@@ -19,7 +19,7 @@ use tokio_util::{
 use tracing::{error, info};
 
 use crate::{
-    runtime::metrics,
+    runtime::{housekeeping, metrics},
     store::{Change, Delta, Key, Row, Store, Subscription, WriteError, etcd, row::Session},
 };
 
@@ -87,8 +87,7 @@ impl Expirer {
             return;
         }
         let mut deltas = self.list().await;
-        let mut sweep = interval(SWEEP);
-        sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut sweep = housekeeping::ticks(SWEEP);
         loop {
             tokio::select! {
                 // Renewals come before expiries, so that one that arrives in time counts.

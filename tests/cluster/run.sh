@@ -4,6 +4,8 @@
 #
 #   tests/cluster/run.sh BINARY [--seed N] [--seconds N] [--faults NAME,…|all] [--quorum 2/3]
 #
+# The seed fixes the order of the faults, but not their timing. checker.py has the rules.
+# Needs about one core, because targets that get no CPU are really down.
 # Needs etcd, Alertmanager, ip and nft. Logs are in target/tmp/cluster.
 set -euo pipefail
 

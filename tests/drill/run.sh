@@ -4,6 +4,7 @@
 #
 #   tests/drill/run.sh BINARY [SCENE…]    a SCENE is a name, NAME/MODE or a pattern
 #
+# The MODE `direct` has direct alerts, `rules` the rules alone, and `chat` only a chat.
 # The scenes are in scenes.py, causes.py and hours.py. Logs are in target/tmp/drill.
 set -euo pipefail
 

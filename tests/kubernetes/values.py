@@ -324,6 +324,19 @@ def host_network():
         expect(f"with {values}", told["name"] not in helm("template", **values))
 
 
+def allocator():
+    """an agent that only probes its node's pods returns free memory at once, unless it is told otherwise"""
+    name = "MIMALLOC_PURGE_DELAY"
+
+    def delays(**values):
+        return [it["value"] for it in container(**values)["env"] if it["name"] == name]
+
+    expect("by default", delays(), ["0"])
+    expect("as told", delays(extraEnv=[{"name": name, "value": "9"}]), ["9"])
+    serving = {"probe": {"enabled": True}, "config": {"insecure": True}}
+    expect("with /probe", delays(**serving), [])
+
+
 def agents_beside_hub():
     """without reports, the hub changes nothing in the agents' ConfigMap, and only two marks on their DaemonSet"""
     chat = {"url": "https://chat.example.com", "format": "slack"}
@@ -467,6 +480,7 @@ SCENARIOS = (
     leases_of_nodes,
     agents_with_reports,
     host_network,
+    allocator,
     agents_beside_hub,
     hub_configuration,
     hub_pods,

@@ -63,6 +63,8 @@ def of_yaml(text):
         document.get("webhooks")
     ):
         return readers.only_yaml
+    if "configs" in document:
+        return readers.compose
     if any(is_for_chart(*item) for item in document.items()):
         return readers.helm
     if document.keys() & settings().keys():

@@ -4,6 +4,7 @@ Each function takes an empty folder and the text, and raises AssertionError if t
 """
 
 import json
+import re
 import shutil
 import textwrap
 import tomllib
@@ -29,6 +30,20 @@ def rollcall(folder, text):
     # Whether pings are allowed depends on the host.
     strict = [] if "icmp" in text else ["--strict"]
     run(folder, "rollcall", "validate", *strict, "--config", supply(folder, text))
+
+
+def interpolate(text, variables):
+    """As Compose does, for the one form that stops it if the variable is not set."""
+    text = re.sub(r"\$\{(\w+):\?[^}]+\}", lambda match: variables[match[1]], text)
+    assert "$" not in text, "a variable is not of the form ${NAME:?message}"
+    return text
+
+
+def compose(folder, text):
+    """Only the configurations in it, with a URL for each variable."""
+    variables = dict.fromkeys(re.findall(r"\$\{(\w+)", text), "https://example.org/")
+    for config in yaml.safe_load(interpolate(text, variables))["configs"].values():
+        rollcall(folder, config["content"])
 
 
 def checks(folder, text):

@@ -2,7 +2,7 @@
 # Tests the manual: its examples, its first commands and its links. The files of tests run side by
 # side, each in a network namespace of its own, as their daemons listen on the default ports.
 #
-#   tests/manual/run.sh BINARY [certificate | examples | links | quick_start | readme]...
+#   tests/manual/run.sh BINARY [certificate | compose | examples | links | quick_start | readme]...
 #
 # `tests/run.sh --install manual` installs what it needs.
 set -euo pipefail

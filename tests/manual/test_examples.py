@@ -16,6 +16,7 @@ MISTAKES = [
     ("", "services: []", "no program is known"),
     ("json", '{"servce": {}}', "no program is known"),
     ("yaml", "guard: { exempt: [a] }", "exempt"),
+    ("yaml", "configs: { a: { content: 'status_pag: {}' } }", "status_pag"),
     ("yaml", "- http: { pth: / }", "pth"),
     ("json", '{"service": {"name": "a", "prot": 1}}', "prot"),
     ("hcl", 'service {\nname = "a"\nprot = 1\n}', "prot"),

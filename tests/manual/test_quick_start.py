@@ -7,9 +7,12 @@ from datetime import timedelta
 
 from pages import page
 from programs import eventually, run
-from walk import Walk
+from walk import Walk, on_loopback
 
-TOKENS = page("docs/quick-start.md").tokens
+PAGE = page("docs/quick-start.md")
+# test_compose.py follows that section.
+TOKENS = [token for token in PAGE.tokens if token not in PAGE.section("With Docker Compose")]
+CHAT = next(one.text for one in page("docs/alerts.md").blocks() if "format: slack" in one.text)
 
 
 class QuickStart(Walk):
@@ -53,6 +56,8 @@ class QuickStart(Walk):
         self.assertIn("the daemon can start", self.type("rollcall doctor"))
 
     def hear_of_an_outage(self):
+        # The page refers to this example.
+        self.examples.append(on_loopback(CHAT))
         self.add_example("webhooks")
         self.assertIn("200", self.type("rollcall notify test"))
         self.await_message(1, "(?i)test")

@@ -15,11 +15,24 @@ has() { rollcall ls | grep -E "^$1 +$2 " >/dev/null; }
 quietly apt-get install --yes /out/this.deb
 is "after the installation" "$(property ActiveState) $(property UnitFileState)" "active enabled"
 cmp /usr/bin/rollcall /out/rollcall || fail "the package has another binary than the archive"
+cmp /usr/share/doc/rollcall/THIRD-PARTY-LICENSES /out/THIRD-PARTY-LICENSES || fail "the package has other licences"
 is "conffiles" "$(dpkg-query --show --showformat '${Conffiles}' rollcall | awk '{ print $1 }')" "$configuration"
 for file in man/man1/rollcall{,-run}.1.gz bash-completion/completions/rollcall zsh/vendor-completions/_rollcall \
     fish/vendor_completions.d/rollcall.fish doc/rollcall/{copyright,examples/secure.{conf,yml}}; do
     [[ -s /usr/share/$file ]] || fail "there is no /usr/share/$file"
 done
+# This machine has more than a minimal system, so a reload that works proves nothing about these.
+depends=$(dpkg-query --show --showformat '${Depends}' rollcall)
+programs=$(sed -n 's/^Exec[A-Za-z]*=[-@:+!]*\([^ ]*\).*/\1/p' "$(property FragmentPath)" \
+    /usr/share/doc/rollcall/examples/secure.conf)
+[[ $programs ]] || fail "the unit runs nothing"
+for program in $programs; do
+    # Newer systems list the files of /bin under /usr.
+    owner=$(dpkg-query --search "$program" 2>/dev/null || dpkg-query --search "/usr$program") ||
+        fail "no package has $program"
+    [[ " rollcall ${depends//,/} " == *" ${owner%%:*} "* ]] || fail "the package does not depend on $owner"
+done
+echo "ok    it depends on what its unit runs"
 within 60 has passing rollcall
 echo "ok    it probes itself"
 

@@ -65,6 +65,12 @@ for file in LICENSE README.md CHANGELOG.md man/rollcall{,-run,-maint-on}.1 deplo
     completions/{rollcall.bash,_rollcall,rollcall.fish}; do
     [[ -s $away/$name/$file ]] || die "the archive lacks $file"
 done
+cmp THIRD-PARTY-LICENSES "$away/$name/THIRD-PARTY-LICENSES" || die "the archive has other licences"
+# What a list of the crates' own licences would lack.
+for part in aws-lc/LICENSE 'NOTICE of AWS-LC' 'NOTICE of s2n-tls' mimalloc/LICENSE third_party/fiat/LICENSE \
+    'Community Data License Agreement' 'Time Zone Database' "Rust's standard library" libunwind 'musl as a whole'; do
+    grep -qF "$part" THIRD-PARTY-LICENSES || die "the licences lack $part"
+done
 # shellcheck disable=SC2016 # expanded inside
 bash -c 'source "$0" && complete -p rollcall' "$away/$name/completions/rollcall.bash" >/dev/null ||
     die "bash does not complete rollcall"
@@ -80,7 +86,7 @@ ok "the same binary gives the same files"
 
 make_container "$away"
 cp tests/package/debian.sh "$away/out/trial.sh"
-cp "$binary" "$away/out/rollcall"
+cp "$binary" THIRD-PARTY-LICENSES "$away/out"
 cp "$dist/$deb" "$away/out/this.deb"
 # The next release, which changes the configuration that it ships.
 dpkg-deb --raw-extract "$dist/$deb" "$away/next"
@@ -97,7 +103,8 @@ esac
 container=$(buildah_in "$away" from --quiet "oci-archive:$dist/$name.oci.tar")
 mounted=$(buildah_in "$away" mount "$container")
 is "files of the image" "$(find "$mounted" -mindepth 1 -printf '%P %U:%G %m\n' | sort | xargs)" \
-    "data 65532:65532 700 rollcall 0:0 755"
+    "data 65532:65532 700 licenses 0:0 755 licenses/LICENSE 0:0 644 licenses/THIRD-PARTY-LICENSES 0:0 644 rollcall 0:0 755"
+cmp THIRD-PARTY-LICENSES "$mounted/licenses/THIRD-PARTY-LICENSES" || die "the image has other licences"
 cmp "$binary" "$mounted/rollcall" || die "the image has another binary than the archive"
 is "version in the image" "$(buildah_in "$away" run --isolation chroot "$container" -- /rollcall --version)" \
     "rollcall $version"

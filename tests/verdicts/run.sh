@@ -4,7 +4,12 @@
 #
 #   tests/verdicts/run.sh BINARY [--patience SECONDS] [--rows PATTERN] [single] [own] [shared]
 #
-# Logs are in target/tmp/verdicts.
+# Prometheus is real, and drops `rollcall_alert_delivered` and `rollcall_alerts_direct`, so that the rule
+# does not stand down for direct alerts. Each row has webhooks of its own, because so many failures at
+# once are one incident. An instance turns stale by losing its route. The steps are in main.py; each
+# waits up to four minutes (--patience) for agreement, so a run that fails takes longer.
+#
+# Logs are in target/tmp/verdicts, with every message in play.log.
 set -euo pipefail
 
 here=$(dirname "${BASH_SOURCE[0]}")

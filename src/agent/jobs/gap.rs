@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
+use nix::time::ClockId;
 use tokio::time::Instant;
 
 use crate::model::clock::{self, Timestamp};
@@ -28,7 +28,7 @@ pub(super) enum Gap {
 
 impl Reading {
     pub(super) fn now() -> Self {
-        let since_boot = clock_gettime(ClockId::Boottime).try_into().unwrap_or_default();
+        let since_boot = ClockId::CLOCK_BOOTTIME.now().map(Duration::from).unwrap_or_default();
         Self { wall: clock::now(), steady: Instant::now(), since_boot }
     }
 

@@ -19,7 +19,7 @@ use crate::{
     agent::{Agent, LocalNode, Reconciler, maintain},
     model::{clock, sync::Mutex},
     monitor::{checks::UnknownInstance, mutes::Mutes},
-    runtime::cpu::Stopwatch,
+    runtime::{cpu::Stopwatch, housekeeping},
     store::{Tables, WriteError, row::Service},
 };
 
@@ -176,10 +176,24 @@ impl Planner {
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
+        let mut changes = self.local.check_table.changes();
         loop {
-            let took = self.round().await;
-            sleep(EVERY.max(took * PAUSE_FACTOR)).await;
+            changes.look();
+            let pause = self.round().await * PAUSE_FACTOR;
+            if pause > EVERY {
+                sleep(pause).await;
+            } else if self.is_idle() {
+                housekeeping::idle(changes.wait()).await;
+            } else {
+                housekeeping::tick(EVERY).await;
+            }
         }
+    }
+
+    /// Whether there is nothing whose maintenance could begin or end.
+    fn is_idle(&self) -> bool {
+        let table = &self.local.check_table;
+        table.is_empty() && table.node_maintenance().is_none() && self.windows().is_empty()
     }
 
     /// Changes what is due. Returns the CPU time that it took to find that.

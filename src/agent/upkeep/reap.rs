@@ -22,7 +22,7 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -36,6 +36,7 @@ use crate::{
         Registered, Status,
         clock::{self, Ages, Timestamp},
     },
+    runtime::housekeeping,
     store::{
         CheckRef, Checked, Key, Tables, WriteError, folded,
         row::{Health, Tombstone},
@@ -91,8 +92,7 @@ impl Reaper {
     pub(crate) async fn run(self, stop: CancellationToken) {
         let started = clock::now();
         let mut ages = Ages::new(Instant::now(), started);
-        let mut ticks = interval(EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = housekeeping::ticks(EVERY);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             if ages.look(Instant::now(), clock::now()) {
                 warn!("The wall clock was changed; critical checks count as critical from now on");

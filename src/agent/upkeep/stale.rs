@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::{
     agent::LocalNode,
@@ -22,7 +22,7 @@ use crate::{
         clock::{self, Ages},
     },
     monitor::checks::{Check, checkpoint},
-    runtime::cpu::Stopwatch,
+    runtime::{cpu::Stopwatch, housekeeping},
 };
 
 /// The pause between two passes over all checks.
@@ -62,7 +62,7 @@ impl StaleMarker {
         loop {
             ages.look(Instant::now(), clock::now());
             self.mark_once(&ages).await;
-            sleep(EVERY).await;
+            housekeeping::tick(EVERY).await;
         }
     }
 
@@ -107,7 +107,7 @@ impl StaleMarker {
                     self.local.check_table.dirty().output_changed(&check.key());
                 }
             }
-            sleep(stopwatch.stop() * SHARE).await;
+            stopwatch.rest(SHARE).await;
             stopwatch = Stopwatch::start();
         }
         self.local.metrics.checks_stale.set(count);

@@ -6,11 +6,11 @@
 use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use tokio::time::{MissedTickBehavior, interval};
 use tracing::{info, warn};
 
 use crate::{
     agent::{ALIVE, CONSUL},
+    runtime::housekeeping,
     store::{Key, Row, Store, Tables, Tx, WriteError, row::Origin},
 };
 
@@ -29,8 +29,7 @@ pub(crate) struct Sweeper {
 
 impl Sweeper {
     pub(crate) async fn run(self) {
-        let mut ticks = interval(SWEEP_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = housekeeping::ticks(SWEEP_EVERY);
         loop {
             ticks.tick().await;
             match self.sweep().await {

@@ -2,6 +2,11 @@
 //!
 //! Beyond ten wrong tokens a minute, an address gets 429 for each, after a second. Its valid tokens
 //! still work. No line has a token or a query.
+//!
+//! `Request refused` is logged at most 120 times a minute for each address. For maintenance,
+//! `Operator request` also has `maintenance`, which is `on` or `off`, and `instance` if the path
+//! does not name that. Deregistering a maintenance check from the agent, or ending maintenance with
+//! `replace-existing-checks`, is logged too.
 
 use std::{
     convert::Infallible,

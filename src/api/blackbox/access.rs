@@ -1,4 +1,9 @@
 //! Who may ask `rollcall blackbox` and how often, and the headers of its responses.
+//!
+//! Changes to users, `rate_limit` and headers apply within a second. A file that has become empty
+//! is taken as half written, and changes nothing. TLS has ECDHE on X25519, P-256 or P-384, with GCM
+//! or `ChaCha20`. The server does not start if the file leaves none of these, has
+//! `RequireAnyClientCert`, or verifies clients without naming a CA.
 
 use std::{
     collections::BTreeMap,

@@ -2,7 +2,7 @@
 //! probe.
 
 use std::{
-    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -22,6 +22,7 @@ pub(super) struct Evidence {
     late_starts: AtomicU32,
     results: AtomicU32,
     inconclusive: AtomicU32,
+    has_failures: AtomicBool,
 }
 
 /// The counts between two reviews.
@@ -59,9 +60,19 @@ impl Evidence {
             return;
         }
         self.results.fetch_add(1, Relaxed);
+        if matches!(outcome, Outcome::Success | Outcome::Warning(_)) {
+            return;
+        }
+        self.has_failures.store(true, Relaxed);
         if matches!(outcome, Outcome::Inconclusive(_)) {
             self.inconclusive.fetch_add(1, Relaxed);
         }
+    }
+
+    /// Each failure is reported once.
+    pub(super) fn take_unanswered(&self) -> bool {
+        self.has_failures.swap(false, Relaxed)
+            || self.starts.load(Relaxed) > self.results.load(Relaxed)
     }
 
     /// Returns the counts and resets them.

@@ -93,6 +93,10 @@ pub(super) struct Instances {
 }
 
 impl Instances {
+    pub(super) fn is_empty(&self) -> bool {
+        self.services.is_empty()
+    }
+
     /// The instance with this id.
     pub(super) fn get(&self, id: &str) -> Option<&InstanceChecks> {
         Some(&self.all[self.position(id)?])

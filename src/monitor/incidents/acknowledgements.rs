@@ -22,7 +22,7 @@ use super::{IncidentState, Incidents};
 use crate::{
     judge::incident::{Acknowledgement, Incident, Millis},
     model::clock,
-    runtime::{files::StateFile, printable, tasks::blocking},
+    runtime::{files::StateFile, housekeeping, printable, tasks::blocking},
 };
 
 #[cfg(test)]
@@ -175,7 +175,7 @@ impl Incidents {
     async fn sweep(&self) {
         let mut unused = Unused::default();
         loop {
-            sleep(SWEEP_EVERY).await;
+            housekeeping::tick(SWEEP_EVERY).await;
             let due = unused.due(&self.present(), Instant::now());
             if !due.is_empty()
                 && let Err(error) = self.remove(|it| due.contains(it)).await

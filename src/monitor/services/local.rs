@@ -57,6 +57,10 @@ impl Population for Local {
         self.changes.lock().are_there()
     }
 
+    fn changes(&self) -> Option<Changes> {
+        Some(self.check_table.changes())
+    }
+
     fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
         self.check_table.errors(earlier)
     }

@@ -11,7 +11,7 @@ use crate::{
         service::State,
     },
     model::compact::Pairs,
-    monitor::hub::Hub,
+    monitor::{checks::Changes, hub::Hub},
 };
 
 /// All instances: those of the check table, or those of a cluster.
@@ -21,6 +21,11 @@ pub(crate) trait Population: Send + Sync {
 
     /// Whether a status may have changed since [`Self::each`] was last called.
     fn has_changed(&self) -> bool;
+
+    /// A signal of every change, if there is one.
+    fn changes(&self) -> Option<Changes> {
+        None
+    }
 
     /// The intermittent errors that are found or suspected. `earlier` ones go on if their checks are new.
     fn errors(&self, _earlier: &[Errors]) -> Vec<Errors> {

@@ -1,4 +1,7 @@
 //! Reads YAML as the exporter's library does, which allows more than the standard.
+//!
+//! Each missing space that the standard demands costs one more pass over the file, so a large file
+//! with very many of them is refused; see `MAX_SEARCHED`.
 
 use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 

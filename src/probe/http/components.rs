@@ -9,6 +9,8 @@
 //! (Terminus), or in lines such as `[-]etcd failed` (Kubernetes). One is named if its status is
 //! a word for [`Severity`]. In JSON, the overall status must be such a word too; the formats that
 //! have none are in [`flat`].
+//!
+//! ASP.NET Core's numeric statuses are read only in a whole `HealthReport`.
 
 mod flat;
 mod object;

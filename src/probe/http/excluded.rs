@@ -2,6 +2,10 @@
 //!
 //! Only the first 64 KiB of a body are read. Nothing can be ruled out for the rest, so a longer body
 //! fails unless an exclusion says that the start is enough.
+//!
+//! A body that breaks off, does not end in time or cannot be decompressed fails too. A break goes
+//! unnoticed only if the response has neither a length nor chunks. A step does not read the body of
+//! a redirect.
 
 use std::{fmt, str::FromStr};
 

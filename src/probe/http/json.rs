@@ -1,4 +1,6 @@
 //! Expectations about the values that a `JSONPath` (RFC 9535) selects in a JSON body.
+//!
+//! Two integers of up to 64 bits are compared exactly, other numbers to about 15 digits.
 
 mod number;
 mod path;

@@ -1,4 +1,7 @@
 //! Connects to a Unix socket instead of an address.
+//!
+//! A missing socket fails with `connection_refused`, and one that the daemon may not write to with
+//! `unreachable`. A redirect to another origin uses the network.
 
 use std::{io::ErrorKind, os::fd::OwnedFd, path::Path};
 

@@ -5,6 +5,9 @@
 //! and the name then fails again, its own servers or signatures are broken. The second lookup rules
 //! out a resolver that has just come back, and the quorum one that only answers from its cache or for
 //! its local zone.
+//!
+//! If the resolver stays silent about a name, this takes two of its timeouts: 20 s with glibc's
+//! defaults.
 
 use std::{
     collections::{HashMap, HashSet},

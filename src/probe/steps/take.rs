@@ -1,4 +1,6 @@
 //! Takes values from the response of a step. Its faults never quote the response.
+//!
+//! Decoding leaves a `+` and an invalid escape as they are, and fails if the result is not UTF-8.
 
 use std::{borrow::Cow, collections::BTreeMap};
 

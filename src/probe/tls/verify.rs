@@ -1,4 +1,8 @@
 //! Verifies certificates, and records their contents whatever the verdict. Presents ours on request.
+//!
+//! Even with `insecure_skip_verify`, the target must prove that it has its certificate's key,
+//! unless that is an RSA key outside 2,048 to 8,192 bits. A `certificate` check needs no client
+//! certificate, even if the target demands one.
 
 use std::{
     cell::Cell,

@@ -123,6 +123,7 @@ async fn a_daemon_out_of_descriptors_abstains_after_seconds() {
     sleep(REVIEW * 3 + REVIEW / 2).await;
     assert_eq!(doubt.confidence(), Confidence::Clear, "nothing confirms it");
     played.canary_fails.store(true, Relaxed);
+    doubt.learnt(Outcome::Inconclusive(Reason::Internal));
     sleep(REVIEW).await;
     assert_eq!((doubt.confidence(), doubt.abstains()), (Confidence::Doubtful, false));
     sleep(REVIEW * 2).await;
@@ -135,7 +136,7 @@ async fn a_daemon_out_of_descriptors_abstains_after_seconds() {
         "rollcall_abstaining 1\n",
         "rollcall_self_symptom{symptom=\"canary\"} 1\n",
         "rollcall_canary_failures_total 3\n",
-        "rollcall_canary_duration_seconds_count 4\n",
+        "rollcall_canary_duration_seconds_count 1\n",
     ] {
         assert!(text.contains(line), "{line} in {text}");
     }
@@ -155,4 +156,44 @@ async fn a_daemon_that_is_stopped_for_a_while_is_well_again_within_seconds() {
     assert!(!doubt.abstains());
     sleep(REVIEW * 4).await;
     assert_eq!(doubt.report(Instant::now()).score, 0);
+}
+
+fn has_line(metrics: &metrics::Daemon, line: &str) -> bool {
+    let mut writer = metrics::text::Writer::default();
+    metrics.write(&mut writer);
+    writer.take().lines().any(|it| it == line)
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_all_is_well_the_canary_is_probed_every_five_seconds() {
+    let (_, metrics, _tasks) = start(&Played::default(), config(&[]));
+    sleep(REVIEW * 59).await;
+    assert!(has_line(&metrics, "rollcall_canary_duration_seconds_count 12"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_daemon_notices_a_fault_of_its_own_and_then_looks_every_second() {
+    let played = Played::default();
+    let (doubt, _, _tasks) = start(&played, config(&[]));
+    sleep(REVIEW * 60 + REVIEW / 2).await;
+    played.canary_fails.store(true, Relaxed);
+    sleep(AT_REST).await;
+    assert_eq!((doubt.confidence(), doubt.abstains()), (Confidence::Doubtful, false));
+    sleep(REVIEW * 2).await;
+    assert!(doubt.abstains());
+}
+
+/// With the defaults, the third timeout ends more than four seconds after the first probe began.
+#[tokio::test(start_paused = true)]
+async fn a_daemon_that_cannot_connect_abstains_before_its_timeouts_are_confirmed() {
+    for halves in 0..10 {
+        let played = Played::default();
+        let (doubt, metrics, _tasks) = start(&played, config(&[]));
+        metrics.queue_length.inc();
+        sleep(REVIEW * 60 + REVIEW / 2 * halves + REVIEW / 10).await;
+        played.canary_fails.store(true, Relaxed);
+        doubt.started(Duration::ZERO);
+        sleep(REVIEW * 3).await;
+        assert!(doubt.abstains(), "{halves}");
+    }
 }

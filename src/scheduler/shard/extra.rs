@@ -120,11 +120,11 @@ impl<P: Prober> Shard<P> {
         let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else { return };
         row.delay(now, &check.definition.schedule);
+        let next = self.slots.of(index, row.due).unwrap_or(row.due);
         let (outcome, took) = (observation.outcome, observation.duration);
         let ask_again = observation.ask_again;
         self.partners.monitor.observe(&check, &mut row.machine, observation);
-        let (next, machine) = (row.due, &row.machine);
-        let ended = Ended { started, now, next, outcome, ask_again, machine };
+        let ended = Ended { started, now, next, outcome, ask_again, machine: &row.machine };
         let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         let status = row.machine.status();
         // The last of the probes that overlap decides what follows them.
@@ -140,7 +140,7 @@ impl<P: Prober> Shard<P> {
         if let Some(extra) = extra {
             self.add(index, extra);
         } else {
-            let (next, turn) = row.next(&check);
+            let (next, turn) = row.next(&check, next);
             check.slot.plan(Some(self.wall(next)), turn);
         }
     }
@@ -188,7 +188,8 @@ impl<P: Prober> Shard<P> {
         if let Some(check) = &row.check
             && row.machine.status() == Status::Passing
         {
-            self.wires.open(index, check, now, &self.partners.prober);
+            let renewal = |latest| self.slots.renewal(check, now, latest);
+            self.wires.open(index, check, (now, renewal), &self.partners.prober);
         }
     }
 

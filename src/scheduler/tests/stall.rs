@@ -205,7 +205,7 @@ async fn a_daemon_that_is_slow_gives_probes_more_time() {
     sleep(TEN).await;
     rig.doubt.woke(SECOND);
     review(&rig, Reachability::Answers);
-    sleep(TEN).await;
+    sleep(TEN + SECOND).await;
     let timeouts = rig.prober.timeouts.lock().unwrap().clone();
     assert_eq!(timeouts, [SECOND * 2, SECOND * 4]);
 }

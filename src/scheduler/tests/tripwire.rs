@@ -257,7 +257,10 @@ async fn a_connection_is_renewed_before_a_usual_web_server_closes_it() {
     sleep(MINUTE * 60).await;
     assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 0);
     let renewal = Duration::from_secs(50);
-    assert_eq!(gaps(&rig.holds(1)), (renewal, renewal));
+    let holds = rig.holds(1);
+    // The first one ends with the last slot before that.
+    assert!((Duration::from_secs(49)..=renewal).contains(&(holds[1] - holds[0])));
+    assert_eq!(gaps(&holds[1..]), (renewal, renewal));
     assert_eq!(rig.prober.held.load(Relaxed), 1);
 }
 
@@ -325,4 +328,20 @@ async fn renewals_that_a_pause_has_brought_together_part_again() {
     sleep(MINUTE * 2).await;
     let most = busiest_second(&rig, 1000, since);
     assert!(most <= 40, "{most}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_after_a_cut_that_stands_for_a_run_is_confirmed_like_it() {
+    let second = Duration::from_secs(1);
+    let script = |_, number| if number == 1 { OK } else { Act::Hangs };
+    let rig = Rig::with_lives(SETTINGS, script, always(second * 9));
+    let pace = Pace { confirm_probes: 1, tripwire: Tripwire::On, ..Pace::default() };
+    let schedule = Schedule { pace, jitter: 0.0, timeout: second * 2, ..schedule(TEN) };
+    rig.check_table
+        .replace(vec![with_thresholds(registration(1, schedule), [1, 2, 2], false)])
+        .await;
+    rig.until_told(2).await;
+    let starts = rig.starts(1);
+    assert_eq!(rig.metrics.extra(Extra::Tripwire).get(), 1);
+    assert_eq!(starts[2] - starts[1], second * 2);
 }

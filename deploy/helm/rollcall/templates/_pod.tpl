@@ -128,6 +128,12 @@ spec:
         - name: ROLLCALL_HTTP_ADDR
           value: {{ quote . }}
         {{- end }}
+        {{- $isQuiet := and (eq $role "agent") (not .Values.cluster.enabled) (not .Values.probe.enabled) }}
+        {{- if and $isQuiet (not (contains "MIMALLOC_PURGE_DELAY" (toJson .Values.extraEnv))) }}
+        # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
+        - name: MIMALLOC_PURGE_DELAY
+          value: "0"
+        {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -1,6 +1,9 @@
 //! Converts the conditions of an endpoint, such as `[STATUS] == 200`, to settings of a check.
 //!
 //! Gatus compares text: `[BODY].id == 1` holds for the number and for the string.
+//!
+//! Not converted are patterns with `[` or `\`, paths with `[*]`, lengths of the whole body other
+//! than `> 0`, and `[BODY] !=` over protocols other than HTTP.
 
 mod value;
 

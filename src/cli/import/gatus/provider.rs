@@ -1,4 +1,8 @@
 //! Converts a provider of Gatus's `alerting` to a webhook, and names the keys that are lost.
+//!
+//! Discord's `message-content` becomes `mention` if it is short enough. ntfy's `priority`, by
+//! default 3, stays, and its `email` becomes the header `X-Email`. Pushover's and Gotify's settings
+//! go into the template. Mentions and raised priorities are only for what is critical.
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 

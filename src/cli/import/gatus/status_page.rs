@@ -2,6 +2,9 @@
 //!
 //! It announces no maintenance window: Gatus shows none, and an outage in an announced one would
 //! not count as downtime.
+//!
+//! The title is `ui.header`, or else `ui.dashboard-heading`, or else `ui.title`. Services of groups
+//! after the first 100 are shown below the groups, as "group / name".
 
 use std::{
     collections::{BTreeSet, HashSet},

@@ -14,13 +14,17 @@ use std::{
 };
 use tokio::{
     sync::Mutex,
-    time::{Instant, MissedTickBehavior, interval, timeout},
+    time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::log::Log;
-use crate::{model::sync, monitor::checks::CheckTable, runtime::metrics};
+use crate::{
+    model::sync,
+    monitor::checks::CheckTable,
+    runtime::{housekeeping, metrics},
+};
 
 /// How soon a status change is saved.
 const CHANGED: Duration = Duration::from_secs(5);
@@ -132,9 +136,8 @@ impl Saver {
     /// are logged and retried.
     pub(crate) async fn run(self) {
         let mut changes = self.check_table.changes();
-        let mut ticks = interval(CHANGED);
+        let mut ticks = housekeeping::ticks(CHANGED);
         let mut saved = Instant::now();
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;

@@ -1,5 +1,25 @@
 //! What must be true of every history. None of it uses what it checks: it goes by the plan of the
-//! world and by what was seen from outside.
+//! world and by what was seen from outside. Clock jumps and reloads excuse nothing.
+//!
+//! - S1: Statuses follow consecutive valid results exactly. Every result is recorded once, in
+//!   order, unless an answer has overtaken it.
+//! - S3: A healthy world is never observed critical, and nothing turns critical while the anchors
+//!   are gone.
+//! - S4: No more are published as critical within a window, or while the daemon is blind, than the
+//!   guard's limits or `min_failures` − 1 allow.
+//! - S5: Dead targets are observed critical in time, whatever the guard does.
+//! - timeout: No probe gets less than its timeout. Probes overlap only to confirm one.
+//! - S6: At most `mean + 6 × √mean + 3` probes start within 100 ms; after a stall, also those due
+//!   in its last second.
+//! - S7: n intervals have at most 2n + 1 + `confirm_probes` probes, and one more if the target
+//!   asked. Only long-critical checks skip runs, up to `max_backoff`.
+//! - S9: A failure is discarded if and only if something was wrong with the daemon; a success never
+//!   is. In doubt, fewer than `min_failures` go out for silence.
+//! - S10: Healthy targets are probed on time, whatever the others do.
+//! - publication: A status is published as observed, or held as it was. Every hold has a reason and
+//!   ends. Only flapping checks have recoveries held.
+//! - guard: Holds follow the rules under "Mass failures" in docs/guard.md. When the network is
+//!   back, no recovered instance is replaced by another.
 
 use super::{
     history::{Given, History},

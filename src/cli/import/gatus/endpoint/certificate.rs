@@ -1,4 +1,7 @@
 //! Converts `[CERTIFICATE_EXPIRATION]` to a check of its own.
+//!
+//! It is that of the host in `url`, also in a suite; for `http://` it is sought on port 443. A
+//! variable may stand for the host, but not for the whole URL.
 
 use std::time::Duration;
 

@@ -160,7 +160,9 @@ pub(super) fn starts_are_spread(world: &World, history: &History) -> Finding {
         let window = WINDOW + missed.sum::<Ms>();
         let share = |one: &&Subject| {
             let millis = |ms: Ms| std::time::Duration::from_millis(ms).as_secs_f64();
-            (millis(window) / millis(one.interval)).min(1.0)
+            // A slot has the runs that are due within its width.
+            let slot = one.sway().min(one.interval / 10).min(1000);
+            (millis(window + slot) / millis(one.interval)).min(1.0)
         };
         let mean: f64 = even.iter().map(share).sum();
         let within = starts[n..].iter().take_while(|at| **at < first + WINDOW).count();

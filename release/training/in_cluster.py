@@ -1,0 +1,156 @@
+"""The chart's agent and hub in a cluster of two nodes, whose pods are only objects."""
+
+import shutil
+import time
+from datetime import timedelta
+from pathlib import Path
+
+import certificates
+import lab
+import metrics
+import order
+import scale_objects as objects
+import targets
+from lab import RUN, Json, api, path, until
+from metrics import PATIENCE, reaches
+from scale_api import admin, for_each
+from scale_nodes import Node
+from scale_processes import Daemon
+
+NODES = 2
+HUB_LISTEN = {
+    "http": "127.0.0.1:8510",
+    "grpc": "127.0.0.1:8512",
+    "metrics": "127.0.0.1:9851",
+}
+WITHOUT_CAPABILITIES = [
+    "setpriv",
+    "--no-new-privs",
+    "--bounding-set=-all",
+    "--inh-caps=-all",
+    "--ambient-caps=-all",
+]
+
+
+def stop(daemon: Daemon) -> None:
+    daemon.close()
+    lab.expect(f"the exit status of {daemon.name}", daemon.process.returncode, 0)
+
+
+class Cluster:
+    def __init__(self, binary: str) -> None:
+        lab.helm("install", "--create-namespace", config=targets.RECEIVERS)
+        daemon_set = api("GET", path("daemonsets", "rollcall", "rollcall"))
+        self.nodes = [Node(number, daemon_set) for number in range(NODES)]
+        self.node = self.nodes[0]
+        self.workloads = objects.plan(NODES)
+        for_each(Node.join, self.nodes)
+        for_each(lab.create_namespace, {it.namespace for it in self.workloads})
+        for_each(objects.create_workload, self.workloads)
+        for_each(objects.create_pods, self.workloads)
+        self.agent = Daemon(binary, "daemonsets", "rollcall")
+        self.hub = Daemon(binary, "deployments", "rollcall-hub", **HUB_LISTEN)
+
+    def start_hub(self) -> None:
+        request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
+        token = api("POST", request, {"spec": {}})["status"]["token"]
+        self.hub.launcher = order.callgrind("hub")
+        self.hub.start("hub", token)
+        reaches(self.hub.url, 1, "rollcall_hub_leader")
+        reaches(self.hub.url, len(self.workloads), "rollcall_workloads")
+        until("the hub gives the agent Services", lambda: self.node.targets)
+
+    def add_pod(self, name: str, address: str, probe: Json) -> Json:
+        container = {"name": "web", "image": "localhost/web", "readinessProbe": probe}
+        template = {"metadata": {}, "spec": {"containers": [container]}}
+        owner = {"kind": "ReplicaSet", "name": name, "uid": name}
+        namespace = self.workloads[0].namespace
+        pod = objects.create_pod(namespace, template, owner, self.node.name)
+        objects.set_running(pod, address, is_ready=True)
+        return pod
+
+    def await_passing(self, least: int, *labels: str) -> None:
+        reaches(self.agent.url, least, "rollcall_targets", 'state="passing"', *labels)
+
+    def healthy_agent(self) -> None:
+        """As in a pod: with a service account's files, and without capabilities."""
+        account = Path("/run/secrets/kubernetes.io/serviceaccount")
+        account.mkdir(parents=True)
+        shutil.copy(RUN / "pki/ca.crt", account)
+        (account / "token").write_text(self.node.token)
+        (account / "namespace").write_text("rollcall")
+        self.agent.launcher = [
+            *("env", "--unset=KUBECONFIG", *WITHOUT_CAPABILITIES),
+            *order.callgrind("agent"),
+        ]
+        self.agent.start(
+            self.node.name,
+            self.node.token,
+            KUBERNETES_SERVICE_HOST=lab.ADDRESS,
+            KUBERNETES_SERVICE_PORT="6443",
+        )
+        url, pods = self.agent.url, objects.PODS_PER_NODE
+        reaches(url, 1, "rollcall_hub_expected")
+        self.await_passing(pods + len(self.node.targets))
+        reaches(url, 1, "rollcall_tripwires")
+
+        probe = {"httpGet": {"port": objects.PORT}, "timeoutSeconds": 5}
+        pod = self.add_pod("brief", objects.address(0, 200), probe)
+        self.await_passing(1, "brief")
+        admin.call("DELETE", objects.path_of(pod))
+        admin.call("DELETE", objects.path_of(pod), {"gracePeriodSeconds": 0})
+
+        # Long enough for what happens once a minute, such as the renewal of a watch.
+        for _ in range(13):
+            time.sleep(5)
+            reaches(url, pods, "rollcall_probes_total")
+            for page in "healthy", "ready":
+                lab.status_of(f"{url}/-/{page}")
+        stop(self.agent)
+
+    def troubled_agent(self) -> None:
+        """With the rarer kinds of probes, and a workload that fails and recovers."""
+        self.agent.launcher = order.callgrind("failures")
+        self.agent.start(self.node.name, self.node.token)
+        address = objects.address(0, 201)
+        authority = certificates.Authority(lab.WORK)
+        site = certificates.Site(authority, timedelta(days=80), address=address)
+        probes: dict[str, Json] = {
+            "secure": {"httpGet": {"port": site.server_port, "scheme": "HTTPS"}},
+            "socket": {"tcpSocket": {"port": objects.PORT}},
+        }
+        for name, probe in probes.items():
+            self.add_pod(name, address, probe | {"timeoutSeconds": 5})
+        for name in probes:
+            self.await_passing(1, name)
+        self.outage(next(it for it in self.workloads if it.is_probed))
+        stop(self.agent)
+
+    def outage(self, workload: objects.Workload) -> None:
+        pods = lab.items("pods", workload.namespace, f"app={workload.name}")
+        addresses = [it["status"]["podIP"] for it in pods]
+
+        def set_ready(is_ready: bool) -> None:
+            for pod, address in zip(pods, addresses, strict=True):
+                objects.set_running(pod, address, is_ready)
+
+        def told(receiver: str) -> int:
+            return targets.told(receiver, workload.name)
+
+        self.await_passing(1, workload.name)
+        targets.fail(workload.cluster_ip, *addresses)
+        reaches(self.agent.url, 1, "rollcall_targets", 'state="critical"')
+        reaches(
+            self.agent.url, 1, "rollcall_hub_report_writes_total", 'result="success"'
+        )
+        set_ready(False)
+        messages = until("the hub's message", lambda: told(targets.CHAT), ..., PATIENCE)
+        until("the hub's alert", lambda: told(targets.ALERTS), ..., PATIENCE)
+
+        targets.failing.clear()
+        set_ready(True)
+        critical = self.agent.url, "rollcall_targets", 'state="critical"'
+        until("critical targets", lambda: metrics.total(*critical), 0, PATIENCE)
+        until(
+            "the hub's all-clear", lambda: told(targets.CHAT) > messages, ..., PATIENCE
+        )
