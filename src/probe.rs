@@ -233,10 +233,12 @@ impl Probe {
 
     /// The endpoint to connect to when aimed at `endpoint`: `endpoint` itself, unless the check has
     /// a URL of its own. `None` if the check does not use the network.
+    #[inline]
     pub fn destination<'a>(&'a self, endpoint: &'a Endpoint) -> Option<&'a Endpoint> {
         self.uses_network().then(|| self.url_endpoint().unwrap_or(endpoint))
     }
 
+    #[inline]
     fn uses_network(&self) -> bool {
         self.probe_type().uses_network() && !matches!(self.0, Kind::Malformed(_))
     }

@@ -99,6 +99,7 @@ impl Network {
     }
 
     /// The trace of a new probe, with the settings of the target's check.
+    #[inline]
     pub(super) fn trace(&self, target: &Target, timeout: Duration) -> Trace {
         let Probe(_, manner) = &*target.probe;
         let mut trace = Trace::new(timeout, self.gate(manner));
@@ -135,6 +136,7 @@ impl Default for Network {
 }
 
 /// The observation of a probe that began at `started` and has just ended.
+#[inline]
 pub(super) fn observe(
     target: &Target,
     trace: &mut Trace,

@@ -472,6 +472,7 @@ fn observed(
 }
 
 /// Runs the work of one probe, so that a panic does not affect the others.
+#[inline]
 fn contained<R>(work: impl FnOnce() -> R) -> Option<R> {
     catch_unwind(AssertUnwindSafe(work)).ok()
 }

@@ -92,6 +92,7 @@ macro_rules! probe_types {
         }
 
         impl ProbeSpec {
+            #[inline]
             pub(crate) fn probe_type(&self) -> ProbeType {
                 match self {
                     $(Self::$variant(_) => ProbeType::$variant,)+

@@ -84,6 +84,7 @@ impl Stall {
 
     /// Returns the observation, with a void failure turned into an inconclusive result. Call
     /// [`Stall::wake`] first.
+    #[inline]
     pub(super) fn weigh(
         &self,
         departure: Departure,

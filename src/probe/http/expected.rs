@@ -58,10 +58,15 @@ pub(super) struct Written {
 }
 
 /// Describes the first expectation that is not met; `None` if all are met.
+#[inline]
 pub(super) fn unmet(
     expected: &ExpectedHeaders,
     headers: &[httparse::Header<'_>],
 ) -> Option<Box<str>> {
+    if expected.is_empty() { None } else { first_unmet(expected, headers) }
+}
+
+fn first_unmet(expected: &ExpectedHeaders, headers: &[httparse::Header<'_>]) -> Option<Box<str>> {
     expected.iter().find_map(|(name, expectation)| {
         let values = || {
             let same =

@@ -349,8 +349,10 @@ fn text(value: &[u8]) -> Option<Box<str>> {
 
 /// Digits only.
 fn parse_length(value: &[u8]) -> Option<u64> {
-    let text = std::str::from_utf8(value).ok()?;
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+    let length = value.iter().try_fold(0_u64, |length, byte| {
+        length.checked_mul(10)?.checked_add(char::from(*byte).to_digit(10)?.into())
+    });
+    length.filter(|_| !value.is_empty())
 }
 
 /// The length in a list such as `2, 2`, which results from joining equal headers (RFC 9110, 8.6).

@@ -191,3 +191,23 @@ pub(super) fn write_host(
         out.extend_from_slice(ids.header().as_bytes());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn an_ipv4_address_is_written_as_it_is_formatted(
+            ip in prop_oneof![any::<[u8; 4]>(), Just([0; 4]), Just([255; 4])],
+            port in prop_oneof![any::<u16>(), 0_u16..500, Just(80), Just(u16::MAX)],
+        ) {
+            let (scheme, endpoint) = (Scheme::Http, &Endpoint { host: Host::Ip(ip.into()), port });
+            let mut written = Vec::new();
+            write_authority(Destination { scheme, endpoint, ids: None }, &mut written);
+            prop_assert_eq!(written, scheme.authority(endpoint).to_string().into_bytes());
+        }
+    }
+}

@@ -14,6 +14,7 @@ pub(super) struct ConnectPlan {
 
 impl Target {
     /// How to connect, if probes of this target are plain.
+    #[inline]
     pub(super) fn connect_plan(&self) -> Option<ConnectPlan> {
         let (close, is_kept) = if let Kind::Http(probe) = &self.probe.0 {
             let http::HttpSpec { close, keep_alive, .. } = *probe.spec();

@@ -64,7 +64,7 @@ impl<'a> Splice<'a> {
     fn keep(&mut self, mut existing: Reading<'a>, next: &Origin, most: usize) -> Option<u8> {
         let ([mut count], last) = (existing.take()?, existing.origin()?);
         if usize::from(count) >= most {
-            existing.attempt()?;
+            existing.skip_attempt()?;
             existing.link()?;
             count -= 1;
         }
@@ -217,7 +217,22 @@ impl Reading<'_> {
         Some(Origin { started, answer: decode_answer(code / KINDS), peer })
     }
 
-    #[inline]
+    fn skip_attempt(&mut self) -> Option<()> {
+        let [flags] = self.take()?;
+        let (upper, mut phases) = (flags >> Phase::COUNT, flags & ((1 << Phase::COUNT) - 1));
+        while phases != 0 {
+            self.number()?;
+            phases &= phases - 1;
+        }
+        if upper == NO_SUCCESS {
+            self.take::<1>()?;
+        }
+        if upper >= LONGER {
+            self.number()?;
+        }
+        Some(())
+    }
+
     fn attempt(&mut self) -> Option<Attempt> {
         let ([flags], mut phases) = (self.take()?, [0; Phase::COUNT]);
         for (index, spent) in phases.iter_mut().enumerate() {
