@@ -18,8 +18,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 logs=target/test-logs
 capacity=$(($(nproc) * 100))
-# Ends a stage that hangs, so that there is a summary.
-limit=45m
+# Ends a stage that hangs, so that there is a summary. The hub's scenes alone take an hour.
+declare -A limits=([quick]=45m [default]=45m [release]=90m)
 
 ci=
 if [[ ${CI:-false} != false ]]; then
@@ -43,11 +43,11 @@ for word; do
 done
 ((${#words[@]})) || words=(default)
 
-declare -A load=()
+declare -A load=() limit=([build]=${limits[quick]})
 declare -A sets=([quick]='quick default release' [default]='default release' [release]=release)
 stages=()
 while read -r name set share _; do
-    load[$name]=$share
+    load[$name]=$share limit[$name]=${limits[$set]}
     for word in "${words[@]}"; do
         if [[ " $name ${sets[$set]} " == *" $word "* ]]; then
             stages+=("$name")
@@ -78,7 +78,7 @@ start() {
     say "$1 begins"
     began[$1]=$SECONDS
     # A shell has its background jobs ignore SIGINT, and tests send it.
-    env --default-signal setsid timeout --verbose --kill-after=30 "$limit" \
+    env --default-signal setsid timeout --verbose --kill-after=30 "${limit[$1]}" \
         tests/stages.sh "${idle[@]}" "$1" </dev/null >"$logs/$1.log" 2>&1 &
     running[$1]=$!
 }
