@@ -215,6 +215,8 @@ def maintenance():
     paged("maintenance", "readiness probe")
     for pod in pods:
         mend(pod)
+    until("its end", lambda: len(told.chat("maintenance")), 2, 120)
+    remove("maintenance")
 
 
 def lost_leader():

@@ -493,6 +493,7 @@ def no_hub():
         scale_hubs(2)
     for release in told.releases:
         await_rollout("deployment", release, "rollcall-hub")
+    remove(name)
     withdraw(other)
 
 
