@@ -18,8 +18,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 logs=target/test-logs
 capacity=$(($(nproc) * 100))
-# Ends a stage that hangs, so that there is a summary. The hub's scenes alone take an hour.
-declare -A limits=([quick]=45m [default]=45m [release]=90m)
+# The seconds after which a stage is ended, so that there is a summary. The hub's scenes take an hour.
+declare -A limits=([quick]=2700 [default]=2700 [release]=5400)
 
 ci=
 if [[ ${CI:-false} != false ]]; then
@@ -65,7 +65,7 @@ done
 
 # --- Running ------------------------------------------------------------------------------
 
-declare -A running=() began=() took=() verdict=()
+declare -A running=() began=() deadline=() took=() verdict=()
 ended=() skips=()
 
 say() { printf '[%4d s] %s\n' "$SECONDS" "$*"; }
@@ -76,9 +76,10 @@ start() {
     # Without a build, no stage has deadlines to give way to.
     [[ ${load[$1]-} != idle || ! -v verdict[build] ]] || idle=(--idle)
     say "$1 begins"
-    began[$1]=$SECONDS
-    # A shell has its background jobs ignore SIGINT, and tests send it.
-    env --default-signal setsid timeout --verbose --kill-after=30 "${limit[$1]}" \
+    began[$1]=$SECONDS deadline[$1]=$((SECONDS + limit[$1]))
+    # A shell has its background jobs ignore SIGINT, and tests send it. `timeout` passes a signal on
+    # to all processes of the stage, and takes SIGALRM for the end of its time.
+    env --default-signal setsid timeout --verbose --kill-after=30 infinity \
         tests/stages.sh "${idle[@]}" "$1" </dev/null >"$logs/$1.log" 2>&1 &
     running[$1]=$!
 }
@@ -108,11 +109,28 @@ conclude() {
     fi
 }
 
+# An idle stage may get no CPU beside the others, so its time counts from when they have ended.
+end_overdue() {
+    local name busy=
+    for name in "${!running[@]}"; do
+        [[ ${load[$name]-} == idle ]] || busy=yes
+    done
+    for name in "${!running[@]}"; do
+        if [[ $busy && ${load[$name]-} == idle ]]; then
+            deadline[$name]=$((SECONDS + limit[$name]))
+        elif [[ ${deadline[$name]} ]] && ((SECONDS > deadline[$name])); then
+            deadline[$name]=
+            kill -ALRM "${running[$name]}" 2>/dev/null || true
+        fi
+    done
+}
+
 # Waits until at least one stage has ended.
 await_some() {
     local name status before=${#running[@]}
     while ((${#running[@]} == before)); do
         sleep 0.2
+        end_overdue
         for name in "${!running[@]}"; do
             ! kill -0 "${running[$name]}" 2>/dev/null || continue
             status=0
