@@ -163,6 +163,9 @@ pub(crate) struct Memory {
     vacancy: Stopwatch,
     /// Runs while a pod is missing or does not serve.
     shortfall: Stopwatch,
+    /// The release with which all pods last served, unless they did so for long enough to count as recovered.
+    #[serde(default)]
+    unproven_release: Option<u64>,
     /// Runs while an image or the configuration of a container is missing.
     stuck: Stopwatch,
     /// Runs while a pod is failing or blocked.

@@ -56,7 +56,7 @@ def chats():
 
 def values_of(release):
     config = {"kubernetes": {"namespaces": ["shop"]}}
-    # Three nodes share this machine's CPUs, and an agent that is starved abstains.
+    # Three nodes share this machine's CPUs. When starved, an agent abstains and a hub is late.
     values = {"config": config, "resources": {"requests": {"cpu": "200m"}}}
     # The variable stands for the system's authorities.
     trusted = hub_reports.authority().cert.read_text()
@@ -84,6 +84,7 @@ def install(release, values):
     terms = {"nodeSelectorTerms": [{"matchExpressions": [term]}]}
     rule = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
     hub = {"grace": f"{hub_workloads.GRACE}s", "affinity": {"nodeAffinity": rule}}
+    hub["resources"] = values["resources"]
     helm(release, values | {"hub": hub | {"enabled": True, "reports": True}})
     if release == RULES:
         grant_permissions()

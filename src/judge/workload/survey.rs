@@ -79,7 +79,12 @@ impl Memory {
         // Of a shortfall that was there before the hub, only the pods tell the beginning.
         let short = live.clone().filter(|it| is_new && it.1 != Some(State::Serving));
         let began = short.map(|it| it.0.out_since()).min().unwrap_or(now);
-        self.shortfall.follow((serving < wanted.max(present)).then_some(began), STEADY, now);
+        if serving < wanted.max(present) {
+            self.shortfall.follow(Some(began), STEADY, now);
+        } else {
+            let newest = having(State::Serving).max_by_key(|it| it.created);
+            self.end_shortfall(newest.map(|it| it.release), steady == serving, now);
+        }
         self.shortfall.restart(progress);
         self.stuck.follow(live.clone().any(|it| it.0.is_stuck()).then_some(now), STEADY, now);
         let allowance = live.clone().map(|it| it.0.allowance(grace)).max().unwrap_or(grace);
@@ -110,6 +115,14 @@ impl Memory {
         self.wanted = if is_batch { 0 } else { wanted };
         self.trouble.follow((tally.troubled() > 0).then_some(now), recovery, now);
         Survey { controller, pods, tally, steady, progress, allowance, is_batch }
+    }
+
+    /// All pods serve, so whatever follows has a whole allowance: a pipeline may begin its next rollout at once.
+    /// But pods of one release that keep going away as soon as they serve must not renew it for ever.
+    fn end_shortfall(&mut self, release: Option<u64>, is_steady: bool, now: Millis) {
+        let pause = if self.unproven_release == release { STEADY } else { 0 };
+        self.shortfall.follow(None, pause, now);
+        self.unproven_release = release.filter(|_| !is_steady);
     }
 
     /// How many pods an owner wants that does not say so. While it is not fine, one that is gone may be about to be

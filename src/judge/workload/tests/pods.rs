@@ -109,6 +109,28 @@ fn the_allowance_starts_again_when_a_further_pod_serves_and_not_with_a_new_pod()
 }
 
 #[test]
+fn rollouts_that_follow_each_other_at_once_have_an_allowance_each() {
+    let mut world = World::of(1);
+    for release in 1..=4 {
+        world.replace(0).edit(0, |pod| pod.release = release).wait(200).ready(0).wait(2);
+    }
+    assert_eq!(world.history, []);
+    assert_eq!(world.replace(0).until(Down), Some(301));
+}
+
+#[test]
+fn a_pod_that_is_evicted_as_soon_as_it_serves_renews_the_allowance_only_once() {
+    let mut world = World::of(1);
+    for _ in 0..2 {
+        world.replace(0).wait(200).ready(0).wait(2);
+        world.replace(0).wait(200).ready(0).wait(2);
+        assert_eq!(world.history, []);
+        assert_eq!(world.clone().replace(0).until(Down), Some(99));
+        world.wait(10);
+    }
+}
+
+#[test]
 fn a_pod_in_maintenance_is_not_wanted_until_that_ends() {
     let mut world = World::of(2);
     let until = Some(world.now + 10 * MINUTE);
