@@ -100,6 +100,8 @@ async fn a_web_server_that_is_gone_cuts_at_once() {
 #[tokio::test]
 async fn the_end_of_the_other_side_is_heard() {
     let closing = Server::start(|stream| async move {
+        // The prober shares this thread, and has to see the connection before its time counts.
+        sleep(Duration::from_millis(1)).await;
         sleep(SHORT).await;
         drop(stream);
     });

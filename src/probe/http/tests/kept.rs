@@ -418,19 +418,26 @@ async fn hold_after_a_probe(asker: &Asker, target: &Arc<Target>, life: Duration)
 
 async fn the_kept_connection_is_the_tripwire_and_no_other_is_made(asker: Asker) {
     for resets in [false, true] {
-        let server = scripted(move |_, mut stream| async move {
-            answer_once(&mut stream).await;
-            tokio::time::sleep(SHORT).await;
-            if resets {
-                stream.set_zero_linger().unwrap();
+        let (probed, after_probe) = tokio::sync::watch::channel(());
+        let server = scripted(move |_, mut stream| {
+            let mut after_probe = after_probe.clone();
+            async move {
+                answer_once(&mut stream).await;
+                after_probe.changed().await.unwrap();
+                tokio::time::sleep(SHORT).await;
+                if resets {
+                    stream.set_zero_linger().unwrap();
+                }
             }
         })
         .await;
         let target = http(json!({ "keep_alive": true }), server.endpoint());
-        let Held::Cut(lived) = hold_after_a_probe(&asker, &target, testing::PATIENCE).await else {
+        assert_eq!(verdict(&asker.ask(&target).await), "success 200");
+        probed.send_replace(());
+        let Held::Cut(lived) = asker.hold(&target, testing::PATIENCE).await else {
             panic!("not cut");
         };
-        assert!(lived + Duration::from_millis(20) >= SHORT && lived < testing::PATIENCE);
+        assert!((SHORT..testing::PATIENCE).contains(&lived), "{lived:?}");
         assert_eq!(server.connections(), 1);
     }
 }
