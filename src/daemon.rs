@@ -52,6 +52,7 @@ use crate::{
         latency,
     },
     runtime::{
+        file_lock::FileLock,
         files,
         tasks::{Ended, How, Tasks},
     },
@@ -363,7 +364,7 @@ async fn listen_if_on(
 struct DataDir {
     store: Arc<Store>,
     store_writer: Writer,
-    _lock: fs::File,
+    _lock: FileLock,
 }
 
 impl DataDir {
@@ -373,11 +374,10 @@ impl DataDir {
         let refused = |source| BindError::DataDir { path: path.to_owned(), source };
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(refused)?;
         let lock = files::create(&path.join("lock")).map_err(refused)?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(fs::TryLockError::WouldBlock) => return Err(BindError::InUse(path.to_owned())),
-            Err(fs::TryLockError::Error(source)) => return Err(refused(source)),
-        }
+        let lock = FileLock::try_new(lock).map_err(|error| match error {
+            fs::TryLockError::WouldBlock => BindError::InUse(path.to_owned()),
+            fs::TryLockError::Error(source) => refused(source),
+        })?;
         // Earlier releases let everybody read these, and they may never be replaced.
         for name in ["recording.json", "availability.json"] {
             files::make_private(&path.join(name));

@@ -2,6 +2,7 @@
 
 pub mod build;
 pub(crate) mod cpu;
+pub(crate) mod file_lock;
 pub(crate) mod files;
 pub(crate) mod housekeeping;
 pub mod log;

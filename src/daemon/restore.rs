@@ -12,7 +12,7 @@ use anyhow::{Context as _, bail};
 use super::REGISTRY;
 use crate::{
     model::clock,
-    runtime::files,
+    runtime::{file_lock::FileLock, files},
     store::{Store, backup::Backup},
 };
 
@@ -41,11 +41,11 @@ pub(crate) fn restore(
     let cannot_use = || format!("cannot use the data directory {shown}");
     private_folder(directory).with_context(cannot_use)?;
     let lock = files::create(&directory.join("lock")).with_context(cannot_use)?;
-    match lock.try_lock() {
-        Ok(()) => {}
+    let _lock = match FileLock::try_new(lock) {
+        Ok(lock) => lock,
         Err(fs::TryLockError::WouldBlock) => bail!("a daemon is using {shown}; stop it first"),
         Err(fs::TryLockError::Error(error)) => return Err(error).with_context(cannot_use),
-    }
+    };
     let present: Vec<_> = REPLACED.iter().filter(|name| directory.join(name).exists()).collect();
     if !present.is_empty() && !replace {
         bail!("{shown} already has data; --force replaces it, and keeps it in a folder there");

@@ -45,6 +45,7 @@ mod tests;
 
 pub use snapshot::SnapshotWriter;
 
+use crate::runtime::file_lock::FileLock;
 #[cfg(test)]
 pub(in crate::store) use disk::{Disk, Os};
 #[cfg(not(test))]
@@ -166,7 +167,7 @@ impl Error {
 #[derive(Debug)]
 struct Directory {
     path: PathBuf,
-    handle: File,
+    handle: FileLock,
     disk: Box<dyn Disk>,
 }
 
@@ -182,8 +183,8 @@ impl Directory {
             File::open(path)
         };
         let handle = open().map_err(Error::io("open", path))?;
-        match handle.try_lock() {
-            Ok(()) => Ok(Self { path: path.to_owned(), handle, disk }),
+        match FileLock::try_new(handle) {
+            Ok(handle) => Ok(Self { path: path.to_owned(), handle, disk }),
             Err(fs::TryLockError::WouldBlock) => Err(Error::InUse { path: path.to_owned() }),
             Err(fs::TryLockError::Error(source)) => Err(Error::io("lock", path)(source)),
         }
