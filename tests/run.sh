@@ -103,7 +103,7 @@ conclude() {
     verdict[$name]=$result took[$name]=$((SECONDS - began[$name]))
     say "$name: $result after ${took[$name]} s"
     if [[ $result == FAILED ]]; then
-        tail -n 120 "$logs/$name.log" | cut -c 1-500 | sed 's/^/    | /'
+        sed '/^test .* ok$/d' "$logs/$name.log" | tail -n 120 | cut -c 1-500 | sed 's/^/    | /'
     else
         sed -n 's/^test result: /    /p' "$logs/$name.log"
     fi
@@ -217,6 +217,8 @@ printf '\nin all: %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 again=
 for name in "${failed[@]}"; do
     echo "failed: $logs/$name.log"
+    # For a reader who has only the end of the output.
+    grep -a -m 5 -A 2 -E "^thread .* panicked at|\] FAIL " "$logs/$name.log" | cut -c 1-300 | sed 's/^/    | /' || true
     [[ ! -v load[$name] ]] || again+=" $name"
 done
 [[ -z $again ]] || echo "to repeat: ${ci:+CI=true }tests/run.sh${strict:+ --strict}$again"

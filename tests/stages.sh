@@ -28,8 +28,8 @@ deny        default  idle  licences, sources and bans of dependencies
 mutants     default  idle  the planted bugs still apply
 rules       default  idle  rules, runbooks and routing, by promtool and amtool
 dashboards  default  idle  dashboards
+integration quick    200   the real binary
 unit        quick    110   unit tests
-integration quick    90    the real binary
 kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
 drill       default  90    the notifications that each kind of outage gives
 verdicts    default  100   one table of outages: pages, incidents, chats, pagers, alerts and rules agree
