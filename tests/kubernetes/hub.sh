@@ -27,7 +27,10 @@ if [[ $reason ]]; then
     echo "$reason"
     exit 77
 fi
-install_tools <<<"prometheus-alertmanager prometheus-alertmanager"
+install_tools <<'END'
+prometheus prometheus
+prometheus-alertmanager prometheus-alertmanager
+END
 
 if [[ " $* " == *" --all "* || " $* " == *" upgrade "* ]]; then
     export PREVIOUS_SOURCE=$PWD/target/kubernetes/$previous

@@ -460,6 +460,7 @@ def forbidden():
         api("PATCH", role, {"rules": granted})
         restart("deployment", "rollcall-hub")
         told.alert("RollcallKubernetesForbidden", None, "httproutes")
+    told.held_until = time.time() + 5 * 60
 
 
 def scale_hubs(replicas):

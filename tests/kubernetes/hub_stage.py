@@ -56,7 +56,7 @@ def chats():
 
 def values_of(release):
     config = {"kubernetes": {"namespaces": ["shop"]}}
-    # Three nodes share this machine's CPUs. When starved, an agent abstains and a hub is late.
+    # Three nodes share this machine's CPUs, and an agent that is starved abstains.
     values = {"config": config, "resources": {"requests": {"cpu": "200m"}}}
     # The variable stands for the system's authorities.
     trusted = hub_reports.authority().cert.read_text()
@@ -84,7 +84,6 @@ def install(release, values):
     terms = {"nodeSelectorTerms": [{"matchExpressions": [term]}]}
     rule = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
     hub = {"grace": f"{hub_workloads.GRACE}s", "affinity": {"nodeAffinity": rule}}
-    hub["resources"] = values["resources"]
     helm(release, values | {"hub": hub | {"enabled": True, "reports": True}})
     if release == RULES:
         grant_permissions()
@@ -200,7 +199,8 @@ def main(arguments):
     with ExitStack() as stack:
         stack.enter_context(told.listening())
         for nth, release in enumerate(told.releases):
-            stack.enter_context(monitoring.running(release, 20 * nth))
+            monitor = monitoring.running(release, 20 * nth, keep_firing=bool(chosen))
+            stack.enter_context(monitor)
         scenes(chosen or [it.__name__ for it in (*SHORT, hub_reports.forged)])
     conclude()
 

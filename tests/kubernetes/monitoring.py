@@ -1,6 +1,7 @@
 """Prometheus and Alertmanager with the shipped rules and routing, and the receivers of alerts."""
 
 import json
+import re
 import shutil
 import threading
 import time
@@ -16,8 +17,10 @@ from lab import (
     RUN,
     WORK,
     background,
+    call,
     expect,
     fetch,
+    path,
     rendered,
     status_of,
     until,
@@ -63,43 +66,78 @@ class Receiver(BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
 
+    def do_GET(self):
+        """The release's pods, for HTTP discovery. After an error, Prometheus keeps those it has."""
+        status, text = call("GET", path("pods", self.server.release))
+        pods = json.loads(text)["items"] if status == 200 else []
+        groups = [target_group(it) for it in pods if "podIP" in it["status"]]
+        self.send_response(status or 503)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(groups).encode())
+
     def log_message(self, *_):
         pass
 
 
-def write_rules():
-    """The chart's rules, less `keep_firing_for`, which this Prometheus predates."""
+def target_group(pod):
+    """With the labels of Kubernetes discovery that ANNOTATED_PODS reads."""
+    metadata, status = pod["metadata"], pod["status"]
+    found = {
+        "namespace": metadata["namespace"],
+        "pod_name": metadata["name"],
+        "pod_node_name": pod["spec"]["nodeName"],
+        "pod_ip": status["podIP"],
+        "pod_phase": status["phase"],
+    }
+    for kind in "label", "annotation":
+        for key, value in metadata.get(f"{kind}s", {}).items():
+            found[re.sub(r"\W", "_", f"pod_{kind}_{key}")] = value
+    prefixed = {f"__meta_kubernetes_{key}": value for key, value in found.items()}
+    return {"targets": [status["podIP"]], "labels": prefixed}
+
+
+def write_rules(keep_firing):
+    """The chart's rules, with or without `keep_firing_for`."""
     (found,) = [
         each
         for each in rendered(prometheusRule={"enabled": True})
         if each["kind"] == "PrometheusRule"
     ]
-    for group in found["spec"]["groups"]:
-        for rule in group["rules"]:
-            rule.pop("keep_firing_for", None)
+    if not keep_firing:
+        for group in found["spec"]["groups"]:
+            for rule in group["rules"]:
+                rule.pop("keep_firing_for", None)
     return write_yaml("rules.yml", found["spec"])
 
 
 @contextmanager
-def running(namespace="rollcall", shift=0):
-    """For the release in this namespace. Those of a second one listen at ports that are `shift` higher."""
+def running(namespace="rollcall", shift=0, keep_firing=False):
+    """For the release in this namespace. Those of a second one listen at ports that are `shift` higher.
+
+    conda-forge's Prometheus predates `keep_firing_for`. With `keep_firing` it is Debian's, which lacks
+    Kubernetes discovery and gets the pods over HTTP.
+    """
     web, routing, receiving = 9090 + shift, 9093 + shift, 9099 + shift
-    discovery = {
-        "role": "pod",
-        "kubeconfig_file": str(RUN / "pki/admin.conf"),
-        "namespaces": {"names": [namespace]},
-    }
+    if keep_firing:
+        source = {"url": f"http://127.0.0.1:{receiving}", "refresh_interval": "2s"}
+        program, discovery = "prometheus", {"http_sd_configs": [source]}
+    else:
+        source = {
+            "role": "pod",
+            "kubeconfig_file": str(RUN / "pki/admin.conf"),
+            "namespaces": {"names": [namespace]},
+        }
+        program, discovery = PROMETHEUS, {"kubernetes_sd_configs": [source]}
     targets = [{"targets": [f"127.0.0.1:{routing}"]}]
     config = {
         "global": {"scrape_interval": "2s", "evaluation_interval": "3s"},
-        "rule_files": [str(write_rules())],
+        "rule_files": [str(write_rules(keep_firing))],
         "alerting": {"alertmanagers": [{"static_configs": targets}]},
-        "scrape_configs": [
-            yaml.safe_load(ANNOTATED_PODS) | {"kubernetes_sd_configs": [discovery]}
-        ],
+        "scrape_configs": [yaml.safe_load(ANNOTATED_PODS) | discovery],
     }
     prometheus = [
-        PROMETHEUS,
+        program,
         f"--config.file={write_yaml(f'{namespace}/prometheus.yml', config)}",
         f"--storage.tsdb.path={WORK}/{namespace}/prometheus",
         f"--web.listen-address=127.0.0.1:{web}",

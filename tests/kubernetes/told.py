@@ -27,6 +27,8 @@ releases = [DIRECT]
 due_alerts = set()
 due_events = {}
 chats = []
+# Until when `keep_firing_for` holds an alert whose cause has gone.
+held_until = 0
 
 
 class Chat(BaseHTTPRequestHandler):
@@ -74,6 +76,20 @@ def alerts(release):
             if labels["alertname"] != "RollcallWatchdog":
                 about = labels["alertname"], labels.get("service_name")
                 yield about, alert | {"at": message["at"], "to": message["receiver"]}
+
+
+def outwait_ends(name):
+    """Waits until Prometheus no longer repeats the end of any alert of this name.
+
+    Until then, Alertmanager may send the page for another one again, to list that end in it.
+    """
+    ends = [
+        alert["at"]
+        for release in releases
+        for (it, _), alert in alerts(release)
+        if it == name and alert["status"] == "resolved"
+    ]
+    time.sleep(max(0, max(ends, default=0) + 15 * 60 - time.time()))
 
 
 def history(release, about):
@@ -146,6 +162,7 @@ def all_ends():
         keys = sorted(found.keys() | wanted.keys(), key=str)
         return [(it, found.get(it)) for it in keys if found.get(it) != wanted.get(it)]
 
+    time.sleep(max(0, held_until - time.time()))
     try:
         until("ends that are missing", unfinished, [], 240)
     finally:
