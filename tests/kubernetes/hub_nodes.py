@@ -221,7 +221,6 @@ def maintenance():
 
 def lost_leader():
     """the leader's node is cut: the same as for any other"""
-    told.outwait_ends(NODE)
     node = api("GET", path("pods", DIRECT, leader()))["spec"]["nodeName"]
     lose(node, "lost-leader")
 

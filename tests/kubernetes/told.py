@@ -78,20 +78,6 @@ def alerts(release):
                 yield about, alert | {"at": message["at"], "to": message["receiver"]}
 
 
-def outwait_ends(name):
-    """Waits until Prometheus no longer repeats the end of any alert of this name.
-
-    Until then, Alertmanager may send the page for another one again, to list that end in it.
-    """
-    ends = [
-        alert["at"]
-        for release in releases
-        for (it, _), alert in alerts(release)
-        if it == name and alert["status"] == "resolved"
-    ]
-    time.sleep(max(0, max(ends, default=0) + 15 * 60 - time.time()))
-
-
 def history(release, about):
     return [alert for it, alert in alerts(release) if it == about]
 
