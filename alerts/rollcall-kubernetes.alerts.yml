@@ -2,6 +2,11 @@
 # rollcall.alerts.yml, whose conventions they follow, and are silent outside Kubernetes.
 #
 # The scrape must give every agent and hub the label `node`, the name of its node.
+#
+# Prometheus repeats the end of an alert for 15 minutes, unless the alert becomes pending again. All nodes
+# share a group in Alertmanager, where such a repeat would delay the page for the next node, or send it twice.
+# So the last term of RollcallNodeLost and RollcallNodeUnreachable makes an alert that has just ended pending.
+# That term is never true in two evaluations in a row, and thus cannot fire as long as the rule has a `for`.
 
 groups:
   - name: rollcall-kubernetes.alerts
@@ -16,6 +21,9 @@ groups:
               max_over_time(service:rollcall_hub_verdict:group{condition="lost"}[90s])
               and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"},
             "node", "$1", "target_node", "(.+)")
+            or
+            max_over_time(ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"}[125s])
+            unless on (job, node) ALERTS{alertname="RollcallNodeLost", severity="critical"}
           )
         for: 1m
         labels:
@@ -48,6 +56,9 @@ groups:
               max_over_time(service:rollcall_hub_verdict:group{condition="long_lost"}[90s])
               and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="warning", alertstate="firing"},
             "node", "$1", "target_node", "(.+)")
+            or
+            max_over_time(ALERTS{alertname="RollcallNodeLost", severity="warning", alertstate="firing"}[125s])
+            unless on (job, node) ALERTS{alertname="RollcallNodeLost", severity="warning"}
           )
         for: 1m
         labels:
@@ -137,6 +148,9 @@ groups:
             )
             unless on (job, node) ALERTS{alertname="RollcallNodeUnreachable", alertstate="firing"}
           )
+          or
+          group by (job, node) (max_over_time(ALERTS{alertname="RollcallNodeUnreachable", alertstate="firing"}[125s]))
+          unless on (job, node) ALERTS{alertname="RollcallNodeUnreachable"}
         for: 1m
         keep_firing_for: 90s
         labels:

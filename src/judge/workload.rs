@@ -163,6 +163,9 @@ pub(crate) struct Memory {
     vacancy: Stopwatch,
     /// Runs while a pod is missing or does not serve.
     shortfall: Stopwatch,
+    /// Whether as many pods served as it wanted, and had done so for long enough to count as recovered.
+    #[serde(default)]
+    had_enough: bool,
     /// The release with which all pods last served, unless they did so for long enough to count as recovered.
     #[serde(default)]
     unproven_release: Option<u64>,

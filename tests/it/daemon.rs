@@ -467,7 +467,7 @@ fn what_is_exported_is_what_is_documented() {
     let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is passing", || daemon.transitions().len() == 1);
     // Services are sampled beside the probes, and not more often than four times a second.
-    let is_sampled = || daemon.get("/metrics").text().contains("rollcall_service_instances");
+    let is_sampled = || daemon.get("/metrics").text().contains("rollcall_service_instances{");
     wait_for("its service is sampled", is_sampled);
     let text = daemon.get("/metrics").text();
     let shown: BTreeSet<&str> =

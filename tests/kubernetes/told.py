@@ -59,20 +59,10 @@ def chat_url(name):
 
 
 def alerts(release):
-    """Every alert in every message, as ((name, service), alert).
-
-    Prometheus repeats the end of an alert for 15 minutes, and Alertmanager then lists it in the page
-    for another alert of its group. That is no second end; a second message about the end is one.
-    """
-    ends = set()
+    """Every alert in every message, as ((name, service), alert)."""
     for message in list(messages):
         for alert in message["alerts"] if message["release"] == release else []:
             labels = alert["labels"]
-            if alert["status"] == "resolved":
-                end = alert["fingerprint"], alert["startsAt"], alert["endsAt"]
-                if end in ends and message["status"] == "firing":
-                    continue
-                ends.add(end)
             if labels["alertname"] != "RollcallWatchdog":
                 about = labels["alertname"], labels.get("service_name")
                 yield about, alert | {"at": message["at"], "to": message["receiver"]}

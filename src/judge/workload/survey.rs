@@ -86,8 +86,13 @@ impl Memory {
             self.end_shortfall(newest.map(|it| it.release), steady == serving, now);
         }
         self.shortfall.restart(progress);
-        self.stuck.follow(live.clone().any(|it| it.0.is_stuck()).then_some(now), STEADY, now);
         let allowance = live.clone().map(|it| it.0.allowance(grace)).max().unwrap_or(grace);
+        // Time in which only an extra pod of a rollout was starting does not count against a real shortfall.
+        if self.had_enough && serving < wanted && !self.shortfall.shows(allowance, now) {
+            self.shortfall.restart(Some(now));
+        }
+        self.had_enough = serving >= wanted && (self.had_enough || steady >= wanted);
+        self.stuck.follow(live.clone().any(|it| it.0.is_stuck()).then_some(now), STEADY, now);
         let is_batch = matches!(controller.kind, Kind::Job | Kind::CronJob)
             || (present > 0 && live.clone().all(|it| it.0.may_complete));
 

@@ -33,6 +33,8 @@ pub(super) type Withheld = BTreeMap<ServiceName, Hold>;
 pub(super) struct Hold {
     /// Since when its statuses call for a page, and the last sample does not.
     ahead_of_sample: Option<Timestamp>,
+    /// Since when it has alerts, and no failure in the last sample. After a restart, the failure is far older.
+    unsampled: Option<Timestamp>,
 }
 
 /// What decides about the alerts of one service.
@@ -56,6 +58,8 @@ impl Context<'_> {
         let (sampled_at, present) = (self.incidents.sampled_at(), self.incidents.present());
         let standing = present.standings.get(self.service.as_str());
         let is_starting = present.unsteady.starting.contains(self.service.as_str());
+        let unsampled =
+            self.withheld.get(self.service).and_then(|it| it.unsampled).unwrap_or(self.now);
         let withholds = match standing {
             Some(it) => {
                 it.is_muted
@@ -66,7 +70,7 @@ impl Context<'_> {
                         .as_deref()
                         .is_some_and(|root| self.stands_in(root, &present.standings))
             }
-            None => is_starting || self.awaits_sample(findings, sampled_at),
+            None => is_starting || self.awaits_sample(findings, sampled_at, unsampled),
         };
         let before = findings.firing.len();
         if withholds {
@@ -102,7 +106,10 @@ impl Context<'_> {
                 alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
             }
         }
-        hold.or_else(|| (findings.firing.len() < before).then(Hold::default))
+        let unsampled = standing.is_none().then_some(unsampled);
+        hold.or_else(|| {
+            (findings.firing.len() < before).then_some(Hold { ahead_of_sample: None, unsampled })
+        })
     }
 
     /// Keeps the pages of a service that has only just recovered, so that a relapse does not ring again.
@@ -167,7 +174,7 @@ impl Context<'_> {
             {
                 return true;
             }
-            hold = Some(Hold { ahead_of_sample });
+            hold = Some(Hold { ahead_of_sample, unsampled: None });
             // One that another daemon may have sent stays in the ledger, so that it can be ended.
             findings.unverified.insert(Arc::clone(labels));
             is_known
@@ -191,22 +198,28 @@ impl Context<'_> {
         u128::from(self.now.millis().abs_diff(since_ms)) < wait.as_millis()
     }
 
-    /// Whether the service has only just failed, and the next sample will say more about it.
-    fn awaits_sample(&self, findings: &Findings, sampled_at: Option<Timestamp>) -> bool {
+    /// Whether the failure of the service has only just been `noticed`, and the next sample will say more about it.
+    fn awaits_sample(
+        &self,
+        findings: &Findings,
+        sampled_at: Option<Timestamp>,
+        noticed: Timestamp,
+    ) -> bool {
         let of_outage = findings.firing.iter().filter(|it| is_of_outage(it));
         let Some(since) = of_outage.map(|it| it.since_ms).min() else { return false };
         let depends = |view: &InstanceView| view.instance.meta.get(dependencies::KEY).is_some();
-        let wait = if sampled_at.is_some_and(|at| at.millis() < since)
+        let present = self.incidents.present();
+        let wait = if sampled_at.map_or(present.is_starting, |at| at.millis() < since)
             || self.incidents.mutes.concern(self.service.as_str())
             || self.instances.iter().any(depends)
         {
             SAMPLE_WAIT
-        } else if self.incidents.present().is_sampled {
+        } else if present.is_sampled {
             self.sample_wait()
         } else {
             return false;
         };
-        self.is_within(wait, since)
+        self.is_within(wait, noticed.millis())
     }
 }
 

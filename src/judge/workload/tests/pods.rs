@@ -119,6 +119,26 @@ fn rollouts_that_follow_each_other_at_once_have_an_allowance_each() {
 }
 
 #[test]
+fn a_rolling_update_in_which_enough_pods_serve_leaves_a_whole_allowance_to_what_follows() {
+    for seconds in [2, 200] {
+        let mut world = World::of(2);
+        world.create().wait(200).ready(2).replace(0).wait(seconds);
+        assert_eq!(world.tally(), [2, 1, 0, 0]);
+        // Between two verdicts, the last pod gets ready and a Recreate begins.
+        world.pods.clear();
+        assert_eq!(world.create().create().until(Down), Some(301));
+    }
+}
+
+#[test]
+fn an_extra_pod_that_is_blocked_gets_no_more_time_when_the_last_old_one_goes() {
+    let mut world = World::of(1);
+    assert_eq!(until(world.create(), [1, 0, 0, 1]), Some(301));
+    world.pods.remove(0);
+    assert_eq!(world.until(Down), Some(1));
+}
+
+#[test]
 fn a_pod_that_is_evicted_as_soon_as_it_serves_renews_the_allowance_only_once() {
     let mut world = World::of(1);
     for _ in 0..2 {

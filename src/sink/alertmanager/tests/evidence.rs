@@ -106,6 +106,28 @@ async fn the_first_alerts_wait_twelve_seconds_for_a_sample_that_is_late() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failure_from_before_a_restart_waits_for_its_sample_too() {
+    for is_muted in [true, false] {
+        let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
+        let rig = Rig::new(folder.path(), &["a"]);
+        rig.observe("a", FAILS);
+        sleep(Duration::from_secs(60)).await;
+        rig.alerter.incidents.load(folder.path()).await;
+        if is_muted {
+            rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
+        }
+        rig.run(async {
+            assert_eq!(rig.sent_within(11_000).await, "");
+            if is_muted {
+                rig.sample();
+            }
+            assert_eq!(rig.sent_within(2_500).await, if is_muted { "" } else { "+* +a" });
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_sample_does_not_cut_a_delay_short() {
     after_one_failure(false, async |rig| {
         let incidents = &rig.alerter.incidents;
