@@ -87,11 +87,7 @@ impl Memory {
         }
         self.shortfall.restart(progress);
         let allowance = live.clone().map(|it| it.0.allowance(grace)).max().unwrap_or(grace);
-        // Time in which only an extra pod of a rollout was starting does not count against a real shortfall.
-        if self.had_enough && serving < wanted && !self.shortfall.shows(allowance, now) {
-            self.shortfall.restart(Some(now));
-        }
-        self.had_enough = serving >= wanted && (self.had_enough || steady >= wanted);
+        self.discount_surge(serving >= wanted, steady >= wanted, allowance, now);
         self.stuck.follow(live.clone().any(|it| it.0.is_stuck()).then_some(now), STEADY, now);
         let is_batch = matches!(controller.kind, Kind::Job | Kind::CronJob)
             || (present > 0 && live.clone().all(|it| it.0.may_complete));
@@ -120,6 +116,20 @@ impl Memory {
         self.wanted = if is_batch { 0 } else { wanted };
         self.trouble.follow((tally.troubled() > 0).then_some(now), recovery, now);
         Survey { controller, pods, tally, steady, progress, allowance, is_batch }
+    }
+
+    /// Time in which only an extra pod of a rollout was starting does not count against a real shortfall.
+    fn discount_surge(
+        &mut self,
+        has_enough: bool,
+        is_steady: bool,
+        allowance: Millis,
+        now: Millis,
+    ) {
+        if self.had_enough && !has_enough && !self.shortfall.shows(allowance, now) {
+            self.shortfall.restart(Some(now));
+        }
+        self.had_enough = has_enough && (self.had_enough || is_steady);
     }
 
     /// All pods serve, so whatever follows has a whole allowance: a pipeline may begin its next rollout at once.
