@@ -158,11 +158,16 @@ impl Standby {
         delivery: &Delivery<Message>,
     ) -> HashMap<&'a str, usize> {
         // The index of the latest message, and of the first that matters. The receiver may have had an
-        // end, so nothing before it is sent, nor the end itself if a relapse has followed.
+        // end, so nothing before it is sent, nor the end itself if a relapse has followed. Nor is
+        // a message of another severity than the latest: it is no longer true.
         let mut by_key = HashMap::<&str, (usize, usize)>::new();
         for (index, (_, message)) in kept.iter().enumerate() {
             let (latest, first) = by_key.entry(&message.key).or_insert((index, index));
-            if message.event.is_last() || kept[*latest].1.event.is_last() {
+            let before = &kept[*latest].1;
+            if message.event.is_last()
+                || before.event.is_last()
+                || before.severity != message.severity
+            {
                 *first = index;
             }
             *latest = index;

@@ -132,6 +132,24 @@ async fn a_new_leader_does_not_repeat_an_end_that_a_relapse_has_followed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_leader_does_not_repeat_a_warning_about_a_service_that_is_down_by_now() {
+    for (fails_next, expected) in [("web-1", Severity::Warning), ("web", Severity::Critical)] {
+        let (folder, mut world) =
+            (tempfile::tempdir().unwrap(), World::of(&["web-1", "web-2", "web-3"]));
+        world.fail("web-1");
+        play_in(folder.path(), world, async |member| {
+            member.within(25).await;
+            member.world.fail(fails_next);
+            member.within(20).await;
+            member.leads(true);
+            let told: Vec<_> = member.messages(100).await.iter().map(|it| it.severity).collect();
+            assert_eq!(told, [expected]);
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_fell_due_after_the_leader_had_failed_is_sent_at_once() {
     play(async |member| {
         assert_eq!(member.within(6).await, []);
