@@ -66,10 +66,13 @@ def one_prober(target, other_than=None):
         found = probers(target)
         return found if len(found) == 1 and found != [other_than] else None
 
+    # Agents are scraped at different moments, and a new one only after some seconds. So a handover
+    # shows as complete only when every agent has known of the change for a whole scrape interval.
+    ready, seen = len(agents()), "rollcall_kubernetes_agents"
     until(
-        "agents that each agent sees",
-        lambda: total("min(rollcall_kubernetes_agents)"),
-        len(agents()),
+        "the agents that see all others",
+        lambda: total(f"count({seen} == {ready} and {seen} offset 2s == {ready})"),
+        ready,
     )
     found = until(f"one agent probes {target}", settled)
     throughout(f"the agents that probe {target}", lambda: probers(target), found, 4)
