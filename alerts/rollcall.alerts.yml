@@ -1465,10 +1465,14 @@ groups:
 
       # A commit that fails is taken back whole: who registered, locked or put was answered with
       # 500, and statuses wait to be published.
+      # Only for a daemon that goes on running: a kubelet may remove a deleted pod's volume before it
+      # stops the container.
       - alert: RollcallRegistryWriteFailing
         expr: |
-          sum by (job, instance, node) (increase(rollcall_registry_commit_failures_total[5m])) > 0
-        for: 0m
+          sum by (job, instance, node) (
+            increase(rollcall_registry_commit_failures_total[5m]) and rollcall_registry_commit_failures_total
+          ) > 0
+        for: 1m
         labels:
           severity: critical
         annotations:

@@ -39,6 +39,16 @@ tests:
         alertname: RollcallRegistryWriteFailing
         exp_alerts: []
 
+  - name: a data directory that is removed just before its daemon
+    interval: 1m
+    input_series:
+      - series: rollcall_registry_commit_failures_total{job="rollcall", instance="a:8500"}
+        values: 0x10 1 stale
+    promql_expr_test:
+      - eval_time: 20m
+        expr: max_over_time(ALERTS{alertname="RollcallRegistryWriteFailing", alertstate="firing"}[20m])
+        exp_samples: []
+
   - name: deregistrations held back
     interval: 1m
     input_series:
