@@ -5,6 +5,7 @@ use std::{
     io::Write as _,
     path::Path,
     process::{Command, Stdio},
+    thread,
 };
 
 use rustix::process::Signal;
@@ -34,6 +35,18 @@ struct Member {
     client: String,
     peer: String,
     process: Option<Process>,
+}
+
+impl Drop for Etcd {
+    /// A member logs the requests that it was slow to apply, which tells its stall from a client's.
+    #[allow(clippy::print_stderr, reason = "it adds to the output of a failed test")]
+    fn drop(&mut self) {
+        if thread::panicking() {
+            for process in self.members.iter().filter_map(|member| member.process.as_ref()) {
+                eprintln!("{}", process.failure("was part of the failed test"));
+            }
+        }
+    }
 }
 
 impl Etcd {
