@@ -63,7 +63,8 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
     match (exit, obstacle, &controller.replica_failure) {
         (Some(exit), ..) if exit.is_out_of_memory => ended(exit),
         (Some(exit @ Exit { container, code, .. }), ..) if exit.is_loop() => {
-            format!("container {container} is in a crash loop, with exit code {code}")
+            let how = code.map(|code| format!(", with exit code {code}")).unwrap_or_default();
+            format!("container {container} is in a crash loop{how}")
         }
         (_, Some(obstacle), _) if !is_probe(obstacle) => hindered(obstacle),
         (.., Some((_, message))) => format!("pods cannot be created: {message}"),
@@ -83,10 +84,10 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
 }
 
 fn ended(Exit { container, code, is_out_of_memory, .. }: &Exit) -> String {
-    if *is_out_of_memory {
-        format!("container {container} has run out of memory")
-    } else {
-        format!("container {container} has ended with exit code {code}")
+    match code {
+        _ if *is_out_of_memory => format!("container {container} has run out of memory"),
+        Some(code) => format!("container {container} has ended with exit code {code}"),
+        None => format!("container {container} has not been ready since its restart"),
     }
 }
 

@@ -89,7 +89,8 @@ pub(crate) enum Readiness {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Exit {
     pub(crate) container: ArcStr,
-    pub(crate) code: i32,
+    /// `None` if kubelet has lost its record of the exit. The times are then upper bounds.
+    pub(crate) code: Option<i32>,
     pub(crate) is_out_of_memory: bool,
     pub(crate) restarts: u32,
     pub(crate) at: Millis,

@@ -99,7 +99,7 @@ impl World {
     /// Its container ends with the code 3 after so many seconds and restarts.
     fn crash(&mut self, nth: usize, seconds: Millis, restarts: u32) -> &mut Self {
         let (container, at, run) = ("web".into(), self.now, seconds * 1000);
-        let exit = Exit { container, code: 3, restarts, at, run, is_out_of_memory: false };
+        let exit = Exit { container, code: Some(3), restarts, at, run, is_out_of_memory: false };
         self.unready(nth).edit(nth, |pod| (pod.exit, pod.obstacle) = (Some(exit), None))
     }
 

@@ -210,13 +210,18 @@ fn exit(spec: &PodSpec, status: &PodStatus, readiness: Readiness) -> Option<Exit
             (Readiness::Lost { since }, Some(started)) => since > started + SAME_MOMENT,
             _ => false,
         };
-        let last = state
-            .terminated
-            .as_ref()
-            .or(container.last_state.as_ref().and_then(|it| it.terminated.as_ref()))?;
+        if was_ready_since {
+            return None;
+        }
+        let earlier = container.last_state.as_ref().and_then(|it| it.terminated.as_ref());
+        let Some(last) = state.terminated.as_ref().or(earlier) else {
+            // An init container is also run again after a success, when its pod gets a new sandbox.
+            let restarted = started.filter(|_| !is_init(spec, &container.name))?;
+            return unrecorded_exit(status, container, restarted);
+        };
         let has_completed =
             last.exit_code == 0 && (may_complete(spec) || is_init(spec, &container.name));
-        (!was_ready_since && !has_completed).then(|| exit_of(container, last))
+        (!has_completed).then(|| exit_of(container, last))
     });
     exits.max_by_key(|it| (it.is_loop(), it.is_out_of_memory, it.at))
 }
@@ -227,12 +232,25 @@ fn exit_of(container: &ContainerStatus, end: &ContainerStateTerminated) -> Exit 
     let started = millis(end.started_at.as_ref()).filter(|it| *it > 0).unwrap_or(at);
     Exit {
         container: bounded(&container.name, MAX_NAME),
-        code: end.exit_code,
+        code: Some(end.exit_code),
         is_out_of_memory: end.reason.as_deref() == Some("OOMKilled"),
         restarts: container.restart_count.try_into().unwrap_or(0),
         at,
         run: (at - started).max(0),
     }
+}
+
+/// kubelet's garbage collection may remove a dead container while the next one starts. Only the
+/// count of restarts then tells that it has ended.
+fn unrecorded_exit(pod: &PodStatus, container: &ContainerStatus, at: Millis) -> Option<Exit> {
+    Some(Exit {
+        container: bounded(&container.name, MAX_NAME),
+        code: None,
+        is_out_of_memory: false,
+        restarts: u32::try_from(container.restart_count).ok().filter(|it| *it > 0)?,
+        at,
+        run: (at - millis(pod.start_time.as_ref())?).max(0),
+    })
 }
 
 /// The obstacle that explains most.

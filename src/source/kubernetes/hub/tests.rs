@@ -114,6 +114,27 @@ fn an_exit_counts_until_its_container_has_been_ready_again() {
 }
 
 #[test]
+fn a_restart_counts_when_kubelet_has_lost_the_record_of_the_exit() {
+    let config = Config::default();
+    for (pod_age, restarts, running_for, wanted) in [
+        (90, 2, 5, "container web is in a crash loop."),
+        // Its restarts may have been hours apart.
+        (86_400, 2, 5, "0 of 1 pods serve, 1 starting"),
+        (86_400, 2, 50, "container web has not been ready since its restart"),
+        (86_400, 2, 600, "the readiness probe of container web fails"),
+        (90, 0, 50, "the readiness probe of container web fails"),
+    ] {
+        let running = json!({ "running": { "startedAt": ago(running_for) } });
+        let mut patch = with_container(&running, &json!({}));
+        patch["status"]["startTime"] = ago(pod_age).into();
+        patch["status"]["containerStatuses"][0]["restartCount"] = restarts.into();
+        let owner = Owner::of_deployment(&controller("web", &json!({})), &config);
+        let found = judged(&config, &[pod(&patch)], vec![owner]).concat();
+        assert!(found.contains(wanted), "wanted {wanted}, found {found}");
+    }
+}
+
+#[test]
 fn each_reason_for_a_missing_image_names_the_image() {
     for reason in ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"] {
         let patch = with_container(&json!({ "waiting": { "reason": reason } }), &json!({}));
