@@ -208,6 +208,15 @@ impl Pacing {
         self.rests = false;
     }
 
+    /// Keeps the probe that starts now from counting towards the back-off. Otherwise the probes that an
+    /// outage sets off would bring the back-off forward, and the recovery would be seen later.
+    pub(super) fn exempt(&mut self, machine: &Machine, thresholds: &Thresholds) {
+        let counted = self.forgiven.max(thresholds.failures_before_critical());
+        if machine.streak().failures() >= counted {
+            self.forgiven = counted.saturating_add(1);
+        }
+    }
+
     /// Whether the budget has a probe left at this time.
     fn affords(&self, start: Micros, schedule: &Schedule) -> bool {
         let burst = Micros::from(schedule.pace.confirm_probes.max(1));

@@ -446,6 +446,9 @@ impl<P: Prober> Shard<P> {
         let room = room.min(check.definition.schedule.interval);
         if let Some(why) = why {
             row.is_extra = true;
+            if extra::is_reaction(why) {
+                row.pacing.exempt(&row.machine, &check.definition.thresholds);
+            }
             self.partners.metrics.extra(why).inc();
         }
         self.partners.metrics.probes_in_flight(check.target.probe_type()).inc();

@@ -213,7 +213,7 @@ impl<P: Prober> Shard<P> {
 }
 
 /// Whether the probe is a reaction to something that has just happened.
-const fn is_reaction(why: Extra) -> bool {
+pub(super) const fn is_reaction(why: Extra) -> bool {
     match why {
         Extra::Tripwire | Extra::Operator => true,
         Extra::New | Extra::Late | Extra::Confirm | Extra::Asked => false,

@@ -181,6 +181,27 @@ async fn an_operator_has_a_target_asked_at_once_and_as_often_as_ever() {
     assert!(!rig.check_table.recheck(&unknown).await);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_recheck_does_not_bring_the_back_off_forward() {
+    // Among this many, some leave out the first run that they may.
+    let ports = 1..=20;
+    let rig = Rig::new(SETTINGS, dies_at(1));
+    let schedule = Schedule { jitter: 0.0, ..lively(TEN) };
+    rig.check_table.replace(ports.clone().map(|port| registration(port, schedule))).await;
+    sleep(TEN * 3).await;
+    for port in ports.clone() {
+        let key = rig.check_table.instance(&format!("web-{port}")).unwrap().checks[0].key();
+        assert!(rig.check_table.recheck(&key).await);
+    }
+    let since = Instant::now() + Duration::from_millis(1);
+    sleep(TEN * 20).await;
+    let runs_at_full_rate = |port| {
+        let runs: Vec<_> = rig.starts(port).into_iter().filter(|at| *at > since).collect();
+        1 + millis(&runs).iter().take_while(|gap| **gap < 15_000).count()
+    };
+    assert_eq!(ports.map(runs_at_full_rate).min(), Some(10));
+}
+
 /// A target that answers and says when it wants to be asked again.
 fn wishes(seconds: u64) -> impl Fn(u16, usize) -> Act + Send + Sync {
     move |_, _| Act::Wishes(Duration::from_secs(seconds))
