@@ -29,6 +29,7 @@ mutants     default  idle  the planted bugs still apply
 rules       default  idle  rules, runbooks and routing, by promtool and amtool
 dashboards  default  idle  dashboards
 integration quick    200   the real binary
+templates   default  200   the messages of Alertmanager's templates, for up to 10,000 alerts
 unit        quick    110   unit tests
 kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
 drill       default  90    the notifications that each kind of outage gives
@@ -39,7 +40,7 @@ consul      default  60    Consul's clients, and a real Consul
 live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
 catalog     default  100   the tests of Consul's API again, with the catalog in etcd
 browser     default  80    the web page in Chromium
-messages    default  40    messages for people: Alertmanager's templates, the daemon's formats, and what a chat hears
+messages    default  40    messages for people: the daemon's formats, and what a chat hears
 manual      default  50    the examples, first commands and links of the manual
 demo        default  20    deploy/demo
 hub         default  100   the Kubernetes hub: the notifications for workloads that fail in the usual ways
@@ -151,12 +152,16 @@ stage_drill() {
 
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }
 
+stage_templates() {
+    needs_namespace
+    tests/netns.sh --strict tests/messages.py
+}
+
 stage_messages() {
     needs_namespace
     # Its scenes mostly wait, so it runs beside the others.
     tests/netns.sh --strict tests/chats.py "$binary" &
     local chats=$!
-    step tests/netns.sh --strict tests/messages.py
     step tests/netns.sh --strict tests/formats.py "$binary"
     step wait "$chats"
 }
