@@ -26,7 +26,8 @@ class Shop:
             self.targets |= own
             instances = [{"id": key, "address": it.host, "port": it.port} for key, it in own.items()]
             probe = {"tcp": {}} if name == "redis" else {"http": "/actuator/health"}
-            checks = [probe | {"interval": interval}]
+            # A busy machine may stall the targets, which are threads of this process.
+            checks = [probe | {"interval": interval, "timeout": "20s"}]
             self.services.append(
                 {"name": name, "instances": instances, "checks": checks, "depends_on": depends_on}
             )

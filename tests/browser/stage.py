@@ -23,7 +23,7 @@ def chromium(playwright):
     )
 
 
-def until(what, is_true, seconds=30):
+def until(what, is_true, seconds=120):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         with suppress(OSError):

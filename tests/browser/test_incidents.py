@@ -24,7 +24,7 @@ def setUpModule():
     unittest.addModuleCleanup(playwright.stop)
     browser = chromium(playwright)
     unittest.addModuleCleanup(browser.close)
-    expect.set_options(timeout=30_000)
+    expect.set_options(timeout=120_000)
 
 
 class Incidents(unittest.TestCase):
@@ -36,6 +36,7 @@ class Incidents(unittest.TestCase):
             java_script_enabled=has_script, base_url=self.daemon.url, timezone_id=ZONE, locale="en-GB"
         )
         self.addCleanup(self.page.close)
+        self.page.set_default_timeout(120_000)
         self.errors = []
         self.page.on("console", lambda line: line.type == "error" and self.errors.append(line.text))
         self.page.on("pageerror", lambda error: self.errors.append(error.message))

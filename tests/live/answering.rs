@@ -46,13 +46,16 @@ pub(crate) fn what_is_down(stage: &mut Stage) {
 /// The shipped rule is evaluated every five minutes, which is also when Prometheus forgets a series.
 pub(crate) fn the_budget_stays(stage: &mut Stage) {
     let budget = panel("rollcall-slo", "Error budget left (30d)");
-    let rows = stage.monitoring.query_later(budget.own(), 400.0);
-    let left = |service: &str| {
-        let row = rows.iter().find(|row| row.labels["service_name"] == service);
-        row.unwrap_or_else(|| panic!("no {service} in {rows:?}")).values[0]
-    };
+    let (closed, ok) = wait_for("both services have a budget", SOON, || {
+        let rows = stage.monitoring.query_later(budget.own(), 400.0);
+        let left = |service: &str| {
+            let row = rows.iter().find(|row| row.labels["service_name"] == service);
+            row.map(|row| row.values[0]).ok_or_else(|| format!("no {service} in {rows:?}"))
+        };
+        Ok((left("closed")?, left("ok")?))
+    });
     // It has never passed, but minutes are little of a budget for 30 days.
-    assert!(left("closed") > 0.9 && left("closed") < left("ok") && left("ok") <= 1.0, "{rows:?}");
+    assert!(closed > 0.9 && closed < ok && ok <= 1.0, "{closed} and {ok}");
 }
 
 pub(crate) fn maintenance_shows(stage: &mut Stage) {

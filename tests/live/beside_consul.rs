@@ -1,14 +1,7 @@
 //! The daemon beside a real Consul, conda-forge's: a server with ACLs, TLS and a data directory, in a
 //! network namespace that has nothing but loopback.
 
-use std::{
-    fs,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    process::Command,
-    thread,
-    time::Duration,
-};
+use std::{fs, net::SocketAddr, path::PathBuf, process::Command, thread, time::Duration};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -44,7 +37,7 @@ struct Consul {
 }
 
 fn program() -> PathBuf {
-    Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("conda/consul/bin/consul")
+    crate::rig::installed("conda/consul/bin/consul")
 }
 
 impl Consul {

@@ -4,18 +4,18 @@
 //! publish tests of their own have them run as well: py-consul and the official client for Go. What
 //! these tests want and the daemon does not have is listed beside them with the reason.
 //!
-//! `clients/install.sh` gets the clients. One that cannot be had is skipped, with the reason and
+//! `tests/install.sh consul` gets the clients. One that is missing is skipped, with the reason and
 //! counted at the end.
 
 use std::{
-    env, fs,
+    fs,
     path::{Path, PathBuf},
     process::{Command, Output},
 };
 
 use crate::{
     daemon::Daemon,
-    rig::{Proofs, empty_folder, missing, own_python, run, words},
+    rig::{Proofs, empty_folder, lacks, missing, own_python, run, words},
 };
 
 mod answers;
@@ -28,27 +28,33 @@ mod suites;
 /// A statement, the client it needs, and what proves it.
 type Statement = (&'static str, Client, fn(&Clients));
 
-/// A client as `clients/install.sh` names it; nothing if it is among the programs of the stage.
+/// Where a client is in `target`; nothing if it is among the programs of the stage.
 type Client = Option<&'static str>;
+
+const PY_CONSUL: &str = "live-clients/python";
+const NODE: &str = "live-clients/node/round.js";
+const GO: &str = "live-clients/go/client";
+const PROMETHEUS: &str = "conda/prometheus/bin/prometheus";
+const GRPCURL: &str = "conda/grpcurl/bin/grpcurl";
 
 const STATEMENTS: &[Statement] = &[
     ("curl is told what is wrong, word for word", None, answers::errors_are_word_for_word),
     ("curl sees the headers of reads, also of blocking ones", None, answers::reads_have_headers),
-    ("py-consul goes its round", Some("python"), rounds::python),
-    ("the client for Node.js goes its round", Some("node"), rounds::node),
-    ("the official client for Go goes its round", Some("go"), rounds::go),
-    ("py-consul's own tests pass", Some("python"), suites::python),
-    ("the own tests of the client for Go pass", Some("go"), suites::go),
-    ("the own tests of Go's watches pass", Some("go"), suites::go_watches),
+    ("py-consul goes its round", Some(PY_CONSUL), rounds::python),
+    ("the client for Node.js goes its round", Some(NODE), rounds::node),
+    ("the official client for Go goes its round", Some(GO), rounds::go),
+    ("py-consul's own tests pass", Some(PY_CONSUL), suites::python),
+    ("the own tests of the client for Go pass", Some(GO), suites::go),
+    ("the own tests of Go's watches pass", Some(GO), suites::go_watches),
     (
         "Prometheus finds services as they come and go",
-        Some("prometheus"),
+        Some(PROMETHEUS),
         discovery::prometheus_finds_services,
     ),
-    ("py-consul uses mutual TLS and a token across a rotation", Some("python"), secure::python),
-    ("so does the client for Go", Some("go"), secure::go),
-    ("so does Prometheus, to discover and to scrape", Some("prometheus"), secure::prometheus),
-    ("so does grpcurl", Some("grpcurl"), secure::grpcurl),
+    ("py-consul uses mutual TLS and a token across a rotation", Some(PY_CONSUL), secure::python),
+    ("so does the client for Go", Some(GO), secure::go),
+    ("so does Prometheus, to discover and to scrape", Some(PROMETHEUS), secure::prometheus),
+    ("so does grpcurl", Some(GRPCURL), secure::grpcurl),
 ];
 
 /// What is needed besides the clients.
@@ -59,8 +65,6 @@ const PROGRAMS: &[&str] = &["curl", "setpriv"];
 pub(crate) struct Clients {
     /// Configurations, data and logs of this run.
     folder: PathBuf,
-    /// What `clients/install.sh` got.
-    installed: PathBuf,
     python: PathBuf,
 }
 
@@ -72,7 +76,7 @@ impl Clients {
             "the stage lacks {}; tests/run.sh installs what it needs and runs it",
             missing.join(", ")
         );
-        Self { folder: empty_folder(folder), installed: installed(), python: own_python() }
+        Self { folder: empty_folder(folder), python: own_python() }
     }
 
     /// A daemon that knows nothing yet.
@@ -114,25 +118,15 @@ impl Clients {
     }
 }
 
-/// Where `clients/install.sh` has put what it got; `LIVE_CLIENTS` names another folder.
-pub(crate) fn installed() -> PathBuf {
-    let own = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("live-clients");
-    env::var_os("LIVE_CLIENTS").map_or(own, PathBuf::from)
-}
-
-/// Why `clients/install.sh` could not get a program; nothing if it did.
-pub(crate) fn lacks(name: &str) -> Option<String> {
-    let file = |end: &str| installed().join(format!("{name}.{end}"));
-    let reason = fs::read_to_string(file("missing"));
-    assert!(
-        reason.is_ok() || file("ready").exists(),
-        "nobody tried to get {name}; tests/run.sh does"
-    );
-    reason.ok().map(|reason| reason.trim().to_owned())
-}
-
 fn tells_of_failure(line: &str) -> bool {
     ["FAIL", "ERROR", "XPASS", "panic:", "Error:"].iter().any(|word| line.contains(word))
+}
+
+#[test]
+fn py_consul_works_as_it_is() {
+    if crate::testing::in_own_network() {
+        rounds::python_without_bounds_on_time(&Clients::find("py-consul"));
+    }
 }
 
 #[test]
@@ -143,7 +137,7 @@ fn clients_of_consul_hold_locks_across_daemons() {
     let clients = Clients::find("cluster-clients");
     let statement = "the locks of the client for Go hold between processes on different daemons";
     let mut proofs = Proofs::new();
-    match lacks("go") {
+    match lacks(GO) {
         Some(reason) => proofs.skip(statement, &reason),
         None => proofs.add(statement, || cluster::go_locks(&clients)),
     }

@@ -162,10 +162,10 @@ pub(crate) fn items(value: &Value) -> &[Value] {
 }
 
 /// The settings of the stage's daemon. Without backoff, so that critical checks are probed each second
-/// however long the stage takes.
+/// however long the stage takes. No probe times out because the machine is busy.
 pub(crate) fn settings() -> String {
     format!(
-        "check_defaults: {{ interval: 1s, timeout: 800ms, failures_before_critical: {FAILURES}, \
+        "check_defaults: {{ interval: 1s, timeout: 60s, failures_before_critical: {FAILURES}, \
          max_backoff: 1 }}"
     )
 }
@@ -185,7 +185,7 @@ pub(crate) fn services(targets: &Targets) -> String {
         page("ok", "{ http: { path: /ok, body_contains: all is well } }"),
         page("fail", "{ http: { path: /fail } }"),
         page("busy", "{ http: { path: /busy } }"),
-        page("slow", "{ http: { path: /slow } }"),
+        page("slow", "{ http: { path: /slow }, timeout: 800ms }"),
         page(
             "redirect",
             "{ id: judged, http: { path: /redirect } }, \

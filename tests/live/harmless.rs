@@ -18,7 +18,6 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::{
-    clients,
     daemon::{Daemon, items, service},
     http::{accepts, answers_ok, get, get_json, put_json},
     rig::{Proofs, SOON, empty_folder, free_ports, missing, run, wait_for, wait_until, words},
@@ -47,6 +46,9 @@ const GRACEFUL: Duration = Duration::from_secs(4);
 /// About a second, with room for a busy machine; the schedule would take up to a minute.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
+/// A health server on the grpc-go library, in `target`.
+const GRPC_GO: &str = "live-clients/grpc_go/server";
+
 /// A server, and the daemon that probes it as the service `target`.
 #[derive(Debug)]
 struct Probed {
@@ -67,7 +69,7 @@ fn the_daemon_harms_no_server_with_default_checks() {
     let mariadb = start_mariadb(&folder);
     let (one, two) = (start_gunicorn(&folder, 1), start_gunicorn(&folder, 2));
     let nginx = start_nginx(&folder);
-    let grpc = clients::lacks("grpc_go").map_or_else(
+    let grpc = crate::rig::lacks(GRPC_GO).map_or_else(
         || Ok((start_grpc(&folder, "grpc-stopped"), start_grpc(&folder, "grpc-killed"))),
         Err,
     );
@@ -251,7 +253,7 @@ fn start_nginx(folder: &Path) -> Probed {
 
 fn start_grpc(folder: &Path, name: &str) -> Probed {
     let [port] = free_ports();
-    let mut command = Command::new(clients::installed().join("grpc_go/server"));
+    let mut command = Command::new(crate::rig::installed(GRPC_GO));
     command.arg(format!("127.0.0.1:{port}"));
     let mut server = Process::start(folder, name, &command);
     server.wait_ready(|| accepts(port));

@@ -102,10 +102,6 @@ const STATEMENTS: &[Statement] = &[
         "Prometheus knows every metric of the catalogue by its type, and no other",
         observing::every_metric_is_in_the_catalogue,
     ),
-    (
-        "every target is probed once a second, whatever it answers",
-        observing::every_check_is_probed_each_second,
-    ),
     ("every rule is healthy, and every recorded name has data", observing::every_rule_is_healthy),
     (
         "the rules for `/probe` have data, and a failing page fires",
@@ -149,13 +145,21 @@ const STATEMENTS: &[Statement] = &[
     ),
 ];
 
+/// Apart from the statements, because this holds only on a machine with time to spare.
+#[test]
+fn every_target_is_probed_once_a_second_whatever_it_answers() {
+    if testing::in_own_network() {
+        observing::every_check_is_probed_each_second(&Stage::start("live-rate"));
+    }
+}
+
 #[test]
 fn the_daemon_does_what_it_says_beside_real_programs() {
     if !testing::in_own_network() {
         return;
     }
     let mut proofs = Proofs::new();
-    let mut stage = Stage::start();
+    let mut stage = Stage::start("live");
     for (statement, step) in STATEMENTS {
         proofs.add(statement, || step(&mut stage));
     }

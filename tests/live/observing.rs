@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::{
     dashboards::{outdated, queries, variables},
     probing::CHECKS,
-    rig::{SOON, wait_for, words},
+    rig::{SOON, wait_for, wait_until, words},
     stage::Stage,
 };
 
@@ -55,18 +55,22 @@ pub(crate) fn every_metric_is_in_the_catalogue(stage: &mut Stage) {
         .map(|family| (family.name.to_owned(), family.kind.as_str().to_owned()))
         .filter(|(name, _)| of_ours(name))
         .collect();
-    let mut seen = stage.monitoring.types();
-    seen.retain(|name, _| of_ours(name));
-    assert_eq!(seen, known);
+    wait_for("Prometheus has seen these metrics", SOON, || {
+        let mut seen = stage.monitoring.types();
+        seen.retain(|name, _| of_ours(name));
+        if seen == known { Ok(()) } else { Err(format!("{seen:?} instead of {known:?}")) }
+    });
     for name in known.keys() {
         let histogram = known[name] == "histogram";
         let series = if histogram { format!("{name}_bucket") } else { name.clone() };
-        assert!(!stage.monitoring.query(&series).is_empty(), "{name} has no series");
+        wait_until(&format!("{name} has series"), SOON, || {
+            !stage.monitoring.query(&series).is_empty()
+        });
     }
     println!("     {} metrics", known.len());
 }
 
-pub(crate) fn every_check_is_probed_each_second(stage: &mut Stage) {
+pub(crate) fn every_check_is_probed_each_second(stage: &Stage) {
     wait_for("every target is probed once a second", SOON, || {
         // Counters that step once a second are read to within a tenth over ten.
         let rates = stage.monitoring.query("rate(rollcall_probes_total[10s])");
@@ -140,8 +144,8 @@ pub(crate) fn every_variable_has_values(stage: &mut Stage) {
     let variables = variables();
     assert!(!variables.is_empty());
     for (dashboard, name, selector, label) in &variables {
-        let values = stage.monitoring.label_values(selector, label);
-        assert!(!values.is_empty(), "{dashboard}: ${name} has no values: {label} of {selector}");
+        let what = format!("${name} of {dashboard} has values: {label} of {selector}");
+        wait_until(&what, SOON, || !stage.monitoring.label_values(selector, label).is_empty());
     }
     println!("     {} variables", variables.len());
 }

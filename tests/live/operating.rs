@@ -1,10 +1,13 @@
 //! Statements on running the daemon: its command line, its gRPC health, reloading and stopping.
 
-use std::{process::Command, time::Duration};
+use std::{
+    io::Write as _,
+    net::{TcpListener, TcpStream},
+    process::Command,
+};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use crate::{
     daemon::{self, Daemon, items, service},
@@ -14,9 +17,6 @@ use crate::{
     support::{daemon::program, process::Process},
     targets::{ask_health, health_program},
 };
-
-/// How long after its grace period a daemon may still take to end.
-const WIND_UP: Duration = Duration::from_secs(5);
 
 const RELOADED: &str = "rollcall_config_last_reload_successful";
 
@@ -70,7 +70,7 @@ pub(crate) fn probe_tells_by_its_exit_code(stage: &mut Stage) {
         (format!("grpc://127.0.0.1:{}", ports.etcd), 0),
     ];
     for (url, code) in cases {
-        let output = run(program().args(["probe", &url]));
+        let output = run(program().args(["probe", "--timeout=60s", &url]));
         assert_eq!(output.status.code(), Some(code), "{url}: {}", words(&output));
     }
 }
@@ -125,9 +125,7 @@ pub(crate) fn reload_refuses_a_bad_configuration(stage: &mut Stage) {
 }
 
 pub(crate) fn stop_lets_probes_finish(stage: &mut Stage) {
-    // The page takes five seconds, which is less than the probe waits and the daemon grants.
-    let mut daemon = start_with_one_slow_probe(stage, "patient", "grace_period: 20s");
-    let stopped = Instant::now();
+    let (mut daemon, mut probe) = start_with_a_held_probe(stage, "patient", "grace_period: 1h");
     daemon.process.signal(Signal::TERM);
     wait_for("readiness is refused", SOON, || match try_get(daemon.http, "/-/ready") {
         Ok(answer) if answer.status == 503 => Ok(()),
@@ -135,30 +133,29 @@ pub(crate) fn stop_lets_probes_finish(stage: &mut Stage) {
         // The probe is still under way, so the listener must be there.
         Err(error) => panic!("not seen: {error}"),
     });
-    let status = daemon.process.wait_end(Duration::from_secs(20) + WIND_UP);
+    // The daemon ends with the probe, and does not wait out its hour.
+    probe.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").unwrap();
+    let status = daemon.process.wait_end(SOON);
     assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.log());
-    let took = stopped.elapsed();
-    assert!(took < Duration::from_secs(12), "it waited {took:?} although the probe had finished");
 }
 
 pub(crate) fn stop_cuts_probes_after_the_grace_period(stage: &mut Stage) {
-    let mut daemon = start_with_one_slow_probe(stage, "hasty", "grace_period: 1s");
+    let (mut daemon, _probe) = start_with_a_held_probe(stage, "hasty", "grace_period: 5s");
     daemon.process.signal(Signal::TERM);
-    let status = daemon.process.wait_end(Duration::from_secs(1) + WIND_UP);
+    let status = daemon.process.wait_end(SOON);
     assert_eq!(status.code(), Some(0), "{status:?}: {}", daemon.process.log());
 }
 
-/// A daemon whose only probe has just begun and will take seconds.
-fn start_with_one_slow_probe(stage: &Stage, name: &str, settings: &str) -> Daemon {
-    let check = "{ http: { path: /slow }, interval: 10s, timeout: 9s }";
-    let services = service("slow", &[("slow", stage.targets.ports.web)], check);
-    let services = format!("services:\n{services}");
-    let daemon = Daemon::start(&stage.folder, name, settings, &services);
-    // Its place in the interval is anywhere.
-    wait_until("the probe is under way", 2 * SOON, || {
-        daemon.metrics().sum("rollcall_probes_in_flight", &[("protocol", "http")]) == Some(1.0)
-    });
-    daemon
+/// A daemon whose only probe waits up to an hour for an answer, and the connection of that probe.
+fn start_with_a_held_probe(stage: &Stage, name: &str, settings: &str) -> (Daemon, TcpStream) {
+    let target = TcpListener::bind("127.0.0.1:0").unwrap();
+    target.set_nonblocking(true).unwrap();
+    let check = "{ http: { path: / }, interval: 1s, timeout: 1h }";
+    let services = service("held", &[("held", target.local_addr().unwrap().port())], check);
+    let daemon = Daemon::start(&stage.folder, name, settings, &format!("services:\n{services}"));
+    let (probe, _) =
+        wait_for("the probe is under way", SOON, || target.accept().map_err(|it| it.to_string()));
+    (daemon, probe)
 }
 
 /// The configuration without one service.

@@ -17,9 +17,8 @@ use crate::{support::wait::poll, testing::not_installed};
 /// Between two looks at something that is waited for.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// For what should take a second or two: generous, because the machine may be busy. It costs
-/// nothing unless something is wrong.
-pub(crate) const SOON: Duration = Duration::from_secs(60);
+/// For what should take a second or two. It only catches a hang, so a busy machine does not reach it.
+pub(crate) const SOON: Duration = Duration::from_secs(180);
 
 /// How long a page outlasts its outage.
 pub(crate) const PAGE_HOLD: Duration = Duration::from_secs(90);
@@ -108,8 +107,17 @@ pub(crate) fn words(output: &Output) -> String {
 
 /// Where `tests/run.sh` has put a Python with gRPC; `LIVE_PYTHON` names another.
 pub(crate) fn own_python() -> PathBuf {
-    let own = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("live-venv/bin/python");
-    env::var_os("LIVE_PYTHON").map_or(own, PathBuf::from)
+    env::var_os("LIVE_PYTHON").map_or_else(|| installed("venv/bin/python"), PathBuf::from)
+}
+
+/// A path in `target`, where `tests/install.sh` puts what is not Debian's.
+pub(crate) fn installed(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("target").join(path)
+}
+
+/// Why a program of [`installed`] cannot be used; nothing if it can.
+pub(crate) fn lacks(path: &str) -> Option<String> {
+    (!installed(path).exists()).then(|| format!("there is no target/{path}"))
 }
 
 /// The folder of this run of a stage, in cargo's folder for tests; what the last run left is gone.

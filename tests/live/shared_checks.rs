@@ -122,6 +122,27 @@ fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
 }
 
 #[test]
+fn another_daemon_takes_over_an_outage_from_one_that_is_killed() {
+    if !crate::testing::in_own_network() {
+        return;
+    }
+    let mut rig = three_daemons("shared-takeover", |port| web(port, 2));
+    rig.world().down.insert("w0".to_owned());
+    rig.expect(|rig| rig.failing("web"), &["w0"]);
+    rig.expect(Rig::alerts, &["+w0"]);
+
+    let owner = rig.owner("rollcall-shared/w0");
+    drop(rig.daemons.remove(&owner));
+    rig.settle(12);
+    assert_eq!(rig.failing("web"), ["w0"]);
+    assert_eq!(rig.alerts(), ["+w0"]);
+
+    rig.world().down.clear();
+    rig.expect(|rig| rig.failing("web"), &[]);
+    rig.expect(Rig::alerts, &["+w0", "-w0"]);
+}
+
+#[test]
 fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
     if !crate::testing::in_own_network() {
         return;

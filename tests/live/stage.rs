@@ -37,8 +37,8 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// Starts everything.
-    pub(crate) fn start() -> Self {
+    /// Starts everything, in a folder of this name.
+    pub(crate) fn start(name: &str) -> Self {
         let python = own_python();
         let mut programs = PROGRAMS.to_vec();
         programs.push(python.to_str().unwrap());
@@ -48,7 +48,7 @@ impl Stage {
             "the live stage lacks {}; tests/run.sh installs what it needs and runs it",
             missing.join(", ")
         );
-        let folder = empty_folder("live");
+        let folder = empty_folder(name);
         let targets = Targets::start(&folder, &python);
         let services = daemon::services(&targets);
         let daemon = Daemon::start(&folder, "rollcall", &daemon::settings(), &services);

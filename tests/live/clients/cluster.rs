@@ -60,7 +60,7 @@ pub(super) fn go_locks(clients: &Clients) {
         daemon
     }));
     let client = |daemon: &Daemon| {
-        let mut command = Command::new(clients.installed.join("go/client"));
+        let mut command = Command::new(crate::rig::installed(super::GO));
         command.arg(daemon.http.to_string());
         command
     };

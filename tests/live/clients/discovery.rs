@@ -124,7 +124,7 @@ scrape_configs:
     pub(super) fn with_config(clients: &Clients, config: &str) -> Self {
         fs::write(clients.folder.join("discovery.yml"), config).unwrap();
         let [port] = free_ports();
-        let mut command = Command::new(clients.installed.join("prometheus/prometheus"));
+        let mut command = Command::new(crate::rig::installed(super::PROMETHEUS));
         command.args(["--config.file=discovery.yml", "--storage.tsdb.path=discovery"]);
         command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
         let mut process = Process::start(&clients.folder, "discovery", &command);

@@ -2,21 +2,28 @@
 
 use std::process::Command;
 
-use super::Clients;
+use super::{Clients, GO, NODE};
+use crate::rig::installed;
 
 pub(super) fn python(clients: &Clients) {
     let mut command = Command::new(&clients.python);
     round(clients, "python", command.arg(Clients::source("pyconsul/round.py")), str::to_owned);
 }
 
+pub(super) fn python_without_bounds_on_time(clients: &Clients) {
+    let mut command = Command::new(&clients.python);
+    command.arg(Clients::source("pyconsul/round.py")).env("UNTIMED", "yes");
+    round(clients, "python", &mut command, str::to_owned);
+}
+
 pub(super) fn node(clients: &Clients) {
     let mut command = Command::new("node");
     // Beside the client that it loads.
-    round(clients, "node", command.arg(clients.installed.join("node/round.js")), str::to_owned);
+    round(clients, "node", command.arg(installed(NODE)), str::to_owned);
 }
 
 pub(super) fn go(clients: &Clients) {
-    let mut command = Command::new(clients.installed.join("go/client"));
+    let mut command = Command::new(installed(GO));
     round(clients, "go", &mut command, |port| format!("127.0.0.1:{port}"));
 }
 

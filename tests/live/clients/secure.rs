@@ -114,7 +114,7 @@ pub(super) fn python(clients: &Clients) {
 pub(super) fn go(clients: &Clients) {
     let secured = Secured::start(clients, "go");
     let client = |authority, token| {
-        let mut command = secured.command(clients.installed.join("go/client"));
+        let mut command = secured.command(crate::rig::installed(super::GO));
         command.arg(format!("127.0.0.1:{}", secured.daemon.http)).envs([
             ("CONSUL_HTTP_SSL", "true"),
             ("CONSUL_CACERT", authority),
@@ -186,7 +186,7 @@ pub(super) fn grpcurl(clients: &Clients) {
     // gRPC calls a check unknown until it has a result.
     secured.put("/v1/agent/check/pass/service:web", "");
     let call = |authority: &str, token: &str, method: &str| {
-        let mut command = secured.command(clients.installed.join("grpcurl/grpcurl"));
+        let mut command = secured.command(crate::rig::installed(super::GRPCURL));
         command.args(["-cacert", authority, "-cert", "client.pem", "-key", "client.key"]);
         command.args(["-d", r#"{"service": "web"}"#]);
         command.args(["-H", &format!("authorization: Bearer {token}")]);

@@ -21,7 +21,7 @@ const LIMIT_SECONDS: &str = "120s";
 
 pub(super) fn python(clients: &Clients) {
     let folder = clients.folder.join("py-consul");
-    copy(&clients.installed.join("py_consul/tests"), &folder.join("tests"));
+    copy(&crate::rig::installed(super::PY_CONSUL).join("tests"), &folder.join("tests"));
     fs::copy(Clients::source("pyconsul/conftest.py"), folder.join("conftest.py")).unwrap();
     let pytest = |more: &[&str]| {
         let mut command = Command::new(&clients.python);
@@ -72,7 +72,8 @@ fn go_tests(clients: &Clients, name: &str) {
     paths.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
     let folder = clients.folder.join(format!("go-{name}"));
     fs::create_dir_all(&folder).unwrap();
-    let mut command = Command::new(clients.installed.join(format!("go/{name}.test")));
+    let mut command =
+        Command::new(crate::rig::installed(super::GO).with_file_name(format!("{name}.test")));
     command
         .args(["-test.v", "-test.parallel", AT_ONCE, "-test.timeout", LIMIT_SECONDS])
         .args(["-test.skip", &format!("^({skip})$")])

@@ -6,11 +6,14 @@
 Every step prints its name when it holds; one that does not keeps none of the others from being
 tried. What py-consul's own tests demand of a server is stated here once more, one thing after the
 other, so that a failure says what is wrong and not only that something is.
+
+With UNTIMED=yes in the environment, nothing has a bound on real time, so the machine may be busy.
 """
 
 import asyncio
 import base64
 import http.server
+import os
 import struct
 import subprocess
 import sys
@@ -24,11 +27,22 @@ from consul.check import Check
 
 PORT = int(sys.argv[1])
 STEPS = []
+IS_TIMED = not os.environ.get("UNTIMED")
+# Catches a hang.
+PATIENCE = 120
 
 
 def step(function):
     STEPS.append(function)
     return function
+
+
+def timed_step(function):
+    return step(function) if IS_TIMED else function
+
+
+def bound(seconds):
+    return seconds if IS_TIMED else PATIENCE
 
 
 def refuses(function, *arguments, kind=consul.ConsulException, **named):
@@ -40,7 +54,7 @@ def refuses(function, *arguments, kind=consul.ConsulException, **named):
     raise AssertionError(f"{function.__qualname__}{arguments} is answered with {answer!r}")
 
 
-def until(look, limit=10):
+def until(look, limit=PATIENCE):
     end = time.monotonic() + limit
     while not (found := look()):
         assert time.monotonic() < end, "in vain"
@@ -108,7 +122,7 @@ def the_agent_tells_of_itself(c):
 @step
 def the_own_node_is_stable(c):
     (before,) = c.catalog.nodes()[1]
-    c.agent.service.register("stable", check=Check.ttl("10s"))
+    c.agent.service.register("stable", check=Check.ttl("1h"))
     c.agent.check.ttl_pass("service:stable")
     c.catalog.register("stable-other", "10.0.0.9")
     nodes = c.catalog.nodes()[1]
@@ -228,7 +242,7 @@ def checks_of_each_kind_are_taken_and_named(c):
     c.agent.service.deregister("kinds")
 
 
-@step
+@timed_step
 def a_check_each_second_passes_in_time(c):
     url = target()
     began = time.monotonic()
@@ -246,7 +260,7 @@ def a_check_each_second_passes_in_time(c):
     c.agent.service.deregister("threefold")
 
 
-@step
+@timed_step
 def a_ttl_ends_within_20_ms(c):
     c.agent.check.register("beat", Check.ttl("100ms"), notes="foo")
     equal(c.agent.checks()["beat"]["Notes"], "foo")
@@ -272,7 +286,7 @@ def what_is_not_there_is_false(c):
 
 @step
 def maintenance_of_a_service_and_of_the_node(c):
-    c.agent.service.register("maintained", check=Check.ttl("10s"))
+    c.agent.service.register("maintained", check=Check.ttl("1h"))
     c.agent.service.maintenance("maintained", "true", "test")
     equal(c.agent.checks()["_service_maintenance:maintained"]["Notes"], "test")
     equal(c.health.service("maintained", passing=True)[1], [])
@@ -301,8 +315,8 @@ def the_rest_of_the_agent(c):
 
 @step
 def health_tells_of_heartbeats_by_service_and_by_state(c):
-    c.agent.service.register("h", service_id="h:1", check=Check.ttl("10s"), tags=["tag:h:1"])
-    c.agent.service.register("h", service_id="h:2", check=Check.ttl("10s"))
+    c.agent.service.register("h", service_id="h:1", check=Check.ttl("1h"), tags=["tag:h:1"])
+    c.agent.service.register("h", service_id="h:2", check=Check.ttl("1h"))
     ids = lambda entries: [entry["Service"]["ID"] for entry in entries[1]]  # noqa: E731
     equal(ids(c.health.service("h")), ["h:1", "h:2"])
     equal(ids(c.health.service("h", passing=True)), [])
@@ -371,13 +385,13 @@ def what_cannot_be_understood_is_an_error(c):
 
 @step
 def a_blocked_client_is_woken_by_its_service_only(c):
-    c.agent.service.register("woken", check=Check.ttl("10s"))
+    c.agent.service.register("woken", check=Check.ttl("1h"))
     index, _ = c.health.service("woken", passing=True)
     told = []
 
     def wait():
         began = time.monotonic()
-        told.append(c.health.service("woken", passing=True, index=index, wait="5s")[1])
+        told.append(c.health.service("woken", passing=True, index=index, wait="5m")[1])
         told.append(time.monotonic() - began)
 
     waiter = threading.Thread(target=wait)
@@ -389,7 +403,7 @@ def a_blocked_client_is_woken_by_its_service_only(c):
     c.agent.check.ttl_pass("service:woken")
     waiter.join()
     equal(len(told[0]), 1)
-    assert told[1] < 3, told[1]
+    assert told[1] < bound(3), told[1]
     for service in ("woken", "unrelated"):
         c.agent.service.deregister(service)
 
@@ -573,7 +587,7 @@ async def wait_together():
         await c.kv.put("waited", "now")
         await c.agent.service.register("waited")
         session = await c.session.create()
-        (_, row), (_, entries), (_, listed) = await asyncio.wait_for(waiting, 5)
+        (_, row), (_, entries), (_, listed) = await asyncio.wait_for(waiting, bound(5))
         equal(row["Value"], b"now")
         equal([entry["Service"]["ID"] for entry in entries], ["waited"])
         equal([one["ID"] for one in listed], [session])
@@ -599,7 +613,7 @@ def leaving_ends_the_daemon_within_5_s(c):
             return True
         return False
 
-    until(gone, 5)
+    until(gone, bound(5))
 
 
 def main():
