@@ -4,6 +4,9 @@
 # Names the client for conda-forge that this machine has; fails if there is none.
 conda_tool() { command -v micromamba || command -v mamba || command -v conda; }
 
+# conda_has PREFIX PACKAGE...: whether conda_install has made PREFIX from this list.
+conda_has() { [[ -f $1/.installed && $(<"$1/.installed") == "${*:2}" ]]; }
+
 # conda_install PREFIX PACKAGE...
 #
 # Makes PREFIX an environment with exactly these packages (`name` or `name=version`), whose programs
@@ -17,8 +20,7 @@ conda_install() {
     local prefix=$1 tool
     shift
     [[ $prefix == /* ]] || prefix=$PWD/$prefix
-    local stamp=$prefix/.installed
-    if [[ -f $stamp && $(<"$stamp") == "$*" ]]; then
+    if conda_has "$prefix" "$@"; then
         return 0
     fi
     if ! tool=$(conda_tool); then
@@ -37,5 +39,5 @@ conda_install() {
         echo "cannot install $* from conda-forge: $tool failed" >&2
         return 1
     fi
-    echo "$*" >"$stamp"
+    echo "$*" >"$prefix/.installed"
 }

@@ -7,7 +7,7 @@ as_root() {
     elif command -v sudo >/dev/null; then
         sudo "$@"
     else
-        echo "$0: needs root (or sudo) once, to run: $*" >&2
+        echo "$0: this needs root or sudo: $*" >&2
         return 1
     fi
 }
@@ -16,7 +16,7 @@ as_root() {
 packages_of_missing() {
     local program package
     while read -r program package; do
-        PATH=$PATH:/usr/sbin:/usr/local/go/bin command -v "$program" >/dev/null || echo "$package"
+        PATH=$PATH:/usr/sbin command -v "$program" >/dev/null || echo "$package"
     done
 }
 
@@ -32,28 +32,40 @@ apt_get() {
     echo "$said"
 }
 
+# The unit files of systemd, if it runs here. The arguments are those of `systemctl list-unit-files`.
+unit_files() {
+    [[ ! -d /run/systemd/system ]] || systemctl list-unit-files --no-legend "$@" | cut -d ' ' -f 1 | sort
+}
+
 # Installs packages without starting their services, now or at the next boot: the tests start the
-# programs themselves, on ports that are free, and a service would hold the usual ones. The body is
-# a subshell, so that its trap takes the ban on starting back whatever happens.
+# programs themselves, on ports that are free, and a service would hold the usual ones. It removes
+# no package, and leaves the units that were there before as they are.
+#
+# Callers may test its status, which turns `errexit` off in it, so each command's status is checked.
+# The body is a subshell, so that its trap takes the ban on starting back whatever happens.
 install_packages() (
+    fail() {
+        echo "Debian's packages $* could not be installed." >&2
+        echo "Install them as root, and try again: apt-get install --no-install-recommends $*" >&2
+        exit 1
+    }
+    command -v apt-get >/dev/null || {
+        echo "There is no apt-get. Install what Debian calls $*, and try again." >&2
+        exit 1
+    }
     policy=/usr/sbin/policy-rc.d
     if [[ ! -e $policy ]]; then
+        printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null || fail "$@"
         trap 'as_root rm -f "$policy"' EXIT
-        printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
-        as_root chmod 755 "$policy"
+        as_root chmod 755 "$policy" || fail "$@"
     fi
-    apt_get update
-    apt_get install -y --no-install-recommends "$@"
-    if [[ -d /run/systemd/system ]]; then
-        for package in "$@"; do
-            # The units that differ in name from their package.
-            case $package in
-                nginx-light) unit=nginx ;;
-                etcd-server) unit=etcd ;;
-                mariadb-server) unit=mariadb ;;
-                *) unit=$package ;;
-            esac
-            as_root systemctl disable -q "$unit" 2>/dev/null || true
-        done
-    fi
+    units=$(unit_files) || fail "$@"
+    # One source that is out of order fails the update, and the others may have what is needed.
+    apt_get update || true
+    status=0
+    apt_get install -y --no-install-recommends --no-remove --no-upgrade "$@" || status=$?
+    for unit in $(unit_files --state=enabled | comm -23 - <(echo "$units")); do
+        as_root systemctl disable -q "$unit" || status=$?
+    done
+    ((status == 0)) || fail "$@"
 )

@@ -3,10 +3,10 @@
 # static, there is nothing else to run, and the daemon works as nobody, on a read-only root, with
 # one writable volume.
 #
-# Needs root and Rust with its musl target; installs buildah and musl-gcc if apt-get has them. Asks
-# no registry of images: the builder image is a stand-in, an empty root under which this machine's
-# own compilers are mounted. The Dockerfile is the one that is shipped, built with PROFILE=dev for
-# speed unless the environment names another.
+# Needs root, and what `tests/install.sh image` installs. Asks no registry of images: the builder
+# image is a stand-in, an empty root under which this machine's own compilers are mounted. The
+# Dockerfile is the one that is shipped, built with PROFILE=dev for speed unless the environment
+# names another.
 # What cargo made is kept in target/image, so a second run is quick.
 set -euo pipefail
 export LC_ALL=C
@@ -55,23 +55,16 @@ trap 'exit 130' INT TERM
 
 # --- What is needed ------------------------------------------------------------------------
 
-install() {
-    [[ $EUID == 0 ]] && command -v apt-get >/dev/null || return 1
-    apt-get update -qq >/dev/null 2>&1 || true
-    DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
-}
-
-command -v buildah >/dev/null || install buildah || skip "buildah is not here and cannot be installed" INSTALLED
-[[ $EUID == 0 ]] || skip "needs root, to mount the image and to change to the daemon's user"
-for need in curl:curl readelf:binutils ip:iproute2 setpriv:util-linux musl-gcc:musl-tools; do
-    command -v "${need%:*}" >/dev/null || install "${need#*:}" || die "needs ${need%:*}"
+for program in buildah curl readelf ip setpriv musl-gcc; do
+    command -v "$program" >/dev/null || skip "$program is missing" INSTALLED
 done
+[[ $EUID == 0 ]] || skip "needs root, to mount the image and to change to the daemon's user"
 
 target=$(uname -m)-unknown-linux-musl
 command -v cargo >/dev/null || die "needs a Rust toolchain"
 sysroot=$(rustc --print sysroot)
 readonly cargo_home=${CARGO_HOME:-$HOME/.cargo}
-[[ -d $sysroot/lib/rustlib/$target ]] || rustup target add "$target" || die "needs the Rust target $target"
+[[ -d $sysroot/lib/rustlib/$target ]] || die "needs the Rust target $target"
 cargo fetch --quiet --locked --target "$target"
 
 mkdir -p "$keep/cargo"

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Installs what stages of tests/run.sh need, from Debian, PyPI, npm, Go's module proxy and conda-forge.
-# What is there already is left alone. Goes on after a failure.
+# Installs what stages of tests/run.sh need, from Debian, conda-forge, PyPI, npm and Go's module proxy.
+# It removes nothing, and only Debian's packages, Rust's components and the nodes of Kubernetes go
+# outside target/. It stops at the first failure, and says what to do.
 #
-#   tests/install.sh STAGE...
-#   tests/install.sh --compiler  only what the build needs
-
-# shellcheck disable=SC2317 # called through `step`
+#   tests/install.sh NAME...         for these pieces or stages, or for the `build`
+#   tests/install.sh --list NAME...  only name what they need
 set -euo pipefail
 export LC_ALL=C
 
@@ -15,146 +14,216 @@ source tests/conda.sh
 # shellcheck source=tests/debian.sh
 source tests/debian.sh
 
-stages=" $* "
-venv=target/live-venv
-clients=target/live-clients
+venv=target/venv
+kubernetes=$(sed -n 's/^KUBERNETES=//p' tests/kubernetes/cluster.sh)
 
-# Whether one of these stages is to run.
-for_stage() {
-    local stage
-    for stage; do
-        [[ $stages != *" $stage "* ]] || return 0
+# needs STAGE: a plain word is a program from Debian; any other begins with its source.
+needs() {
+    local network='ip unshare setpriv' monitoring='prometheus promtool prometheus-alertmanager amtool'
+    local grpc='pypi:grpcio pypi:grpcio-health-checking'
+    case $1 in
+        build) echo cc jq ;;
+        format) echo rust:rustfmt ;;
+        clippy) echo cc rust:clippy ;;
+        docs) echo cc rust:rustc ;;
+        scripts) echo conda:{shellcheck,actionlint} pypi:{ruff,mypy,types-PyYAML} ;;
+        deny) echo python3 conda:cargo-deny ;;
+        mutants) echo git patch ;;
+        runner) echo python3 git ;;
+        rules) echo promtool amtool ;;
+        dashboards) echo python3 promtool ;;
+        unit | catalog | seeds) echo "$network" etcd etcdctl ;;
+        integration | timed) echo "$network" etcd etcdctl curl haproxy script conda:grpcurl ;;
+        control-plane)
+            echo "$network" jq openssl prometheus-alertmanager conda:{control-plane,helm} pypi:PyYAML
+            ;;
+        agents | hub | hub-workloads | hub-reports | hub-nodes | upgrade-hub)
+            echo "$(needs control-plane)" git nft iptables "$monitoring" conda:prometheus script:nodes
+            ;;
+        drill | drill-smoke) echo "$network $monitoring" python3 etcd faketime redis-server nginx nft ;;
+        verdicts) echo "$network" python3 prometheus etcd ;;
+        templates) echo "$network" python3 prometheus-alertmanager ;;
+        messages) echo "$network" python3 openssl conda:ntfy ;;
+        live-smoke) echo "$network $monitoring $grpc" nginx redis-server etcd dig prometheus-blackbox-exporter ;;
+        live)
+            echo "$(needs live-smoke)" curl gunicorn mariadbd mariadb tinyproxy client:grpc_go
+            echo pypi:{opentelemetry-proto,flask,oauthlib,websockets}
+            ;;
+        etcd-smoke) echo "$network" etcd etcdctl ;;
+        etcd) echo "$(needs etcd-smoke)" dig ;;
+        consul-smoke) echo "$network" nft conda:consul pypi:{py-consul,aiohttp} ;;
+        consul)
+            echo "$(needs consul-smoke) $(needs etcd)" curl node npm conda:{prometheus,grpcurl}
+            echo pypi:{packaging,pytest,pytest-asyncio,pytest-xdist} client:{python,node,go}
+            ;;
+        cluster | upgrade-cluster) echo "$network" git python3 etcd etcdctl prometheus-alertmanager nft ;;
+        browser | browser-smoke) echo "$network" chromium openssl pypi:playwright ;;
+        manual | manual-smoke)
+            echo "$network" git promtool amtool nginx openssl dig curl conda:{consul,helm,prometheus}
+            echo pypi:{markdown-it-py,PyYAML}
+            ;;
+        demo) echo "$network $monitoring" curl nginx redis-server ;;
+        crash-smoke) echo "$network" strace ;;
+        crash) echo "$(needs crash-smoke)" python3 mkfs.ext4 ;;
+        faults) needs crash && needs cluster ;;
+        compat) echo "$network" python3 etcd faketime openssl ;;
+        systemd) echo systemd-analyze systemd-nspawn curl openssl python3 ;;
+        image) echo "$network" cc buildah musl-gcc readelf curl script:musl ;;
+        release-files) echo "$(needs image) $(needs systemd) $(needs agents)" dh make valgrind dig ;;
+        cost) echo cc musl-gcc nginx valgrind strace script:musl ;;
+        install) echo "$network" cc git ;;
+        *) echo "$0: there is no piece or stage $1; see tests/run.sh --list" >&2 && return 2 ;;
+    esac
+}
+
+# The package of a program.
+debian_package() {
+    case $1 in
+        amtool) echo prometheus-alertmanager ;;
+        cc) echo gcc libc6-dev ;;
+        dh) echo debhelper ;;
+        dig) echo bind9-dnsutils ;;
+        etcd) echo etcd-server ;;
+        etcdctl) echo etcd-client ;;
+        ip) echo iproute2 ;;
+        mariadb) echo mariadb-client ;;
+        mariadbd) echo mariadb-server ;;
+        mkfs.ext4) echo e2fsprogs ;;
+        musl-gcc) echo musl-tools ;;
+        nft) echo nftables ;;
+        nginx) echo nginx-light ;;
+        node) echo nodejs ;;
+        promtool) echo prometheus ;;
+        readelf) echo binutils ;;
+        script) echo bsdutils ;;
+        setpriv | unshare) echo util-linux ;;
+        systemd-analyze) echo systemd ;;
+        systemd-nspawn) echo systemd-container ;;
+        tinyproxy) echo tinyproxy-bin ;;
+        *) echo "$1" ;;
+    esac
+}
+
+# The packages of each environment in target/conda.
+declare -A conda_packages=(
+    [actionlint]='actionlint=1.7.12'
+    [cargo-deny]='cargo-deny=0.19.0'
+    [consul]='consul=1.7.3'
+    [control-plane]="kubernetes-server=$kubernetes kubernetes-client=$kubernetes etcd=3.4.16"
+    # Debian 12's Go cannot read the go.mod of the clients.
+    [go]='go-nocgo=1.26.3'
+    [grpcurl]='grpcurl=1.9.3'
+    [helm]='kubernetes-helm=4.2.0'
+    [ntfy]='ntfy=2.21.0'
+    # Debian's Prometheus is built without discovery by Consul and Kubernetes.
+    [prometheus]='prometheus=2.34.0'
+    [shellcheck]='shellcheck=0.9.0'
+)
+
+fail() {
+    echo "$0: $*" >&2
+    exit 1
+}
+
+# The stages of a piece, or else the name itself.
+stages_of() { tests/stages.sh --list | awk -v name="$1" '$1 == name { print $3; n++ } END { if (!n) print name }'; }
+
+# What is needed from a source, without its prefix.
+needed_from() { sed -n "s/^$1://p" <<<"$needed"; }
+
+from_debian() {
+    local program packages=()
+    while read -r program; do
+        [[ -z $program || $program == *:* ]] || PATH=$PATH:/usr/sbin command -v "$program" >/dev/null ||
+            read -ra packages <<<"${packages[*]} $(debian_package "$program")"
+    done <<<"$needed"
+    # Debian keeps the part of Python that makes environments in a package of its own.
+    if [[ $(needed_from pypi) && ! -x $venv/bin/pip ]] && ! python3 -c 'import ensurepip, venv' 2>/dev/null; then
+        packages+=(python3-venv)
+    fi
+    ((${#packages[@]})) || return 0
+    mapfile -t packages < <(printf '%s\n' "${packages[@]}" | sort -u)
+    install_packages "${packages[@]}"
+}
+
+# The lints change with each release of Rust, so they have a toolchain of their own.
+from_rustup() {
+    local version component
+    version=$(tests/stages.sh --lint-toolchain)
+    [[ $(needed_from rust) ]] || return 0
+    command -v rustup >/dev/null || fail "The lints need Rust $version from rustup. Install rustup, and try again."
+    rustup toolchain list | grep "^$version-" >/dev/null ||
+        rustup toolchain install --profile minimal --no-self-update "$version" ||
+        fail "Rust $version could not be installed. Check the network, and try again."
+    for component in $(needed_from rust); do
+        rustup component list --installed --toolchain "$version" | grep "^$component-" >/dev/null ||
+            rustup component add --toolchain "$version" "$component" ||
+            fail "Rust's $component could not be installed. Check the network, and try again."
     done
-    return 1
 }
 
-# Programs with their Debian packages.
-programs() {
-    cat <<'END'
-nginx nginx-light
-redis-server redis-server
-etcd etcd-server
-etcdctl etcd-client
-gunicorn gunicorn
-tinyproxy tinyproxy-bin
-mariadbd mariadb-server
-mariadb mariadb-client
-prometheus prometheus
-promtool prometheus
-prometheus-alertmanager prometheus-alertmanager
-amtool prometheus-alertmanager
-prometheus-blackbox-exporter prometheus-blackbox-exporter
-python3 python3
-dig bind9-dnsutils
-curl curl
-faketime faketime
-haproxy haproxy
-jq jq
-script bsdutils
-shellcheck shellcheck
-openssl openssl
-node nodejs
-npm npm
-go golang-go
-setpriv util-linux
-unshare util-linux
-ip iproute2
-nft nftables
-strace strace
-mkfs.ext4 e2fsprogs
-END
-    ! for_stage manual || echo 'git git'
-    ! for_stage browser || echo 'chromium chromium'
-    ! for_stage systemd package || printf '%s\n' 'systemd-analyze systemd' 'systemd-nspawn systemd-container'
-    ! for_stage image package || printf '%s\n' 'buildah buildah' 'musl-gcc musl-tools' 'readelf binutils'
-    ! for_stage package || printf '%s\n' 'dh debhelper' 'make make' 'valgrind valgrind'
-    ! for_stage cargo-install || echo 'git git'
-    ! for_stage cost || echo 'valgrind valgrind'
+# Without a client for conda-forge, the tests that need its programs are skipped.
+from_conda() {
+    local name packages
+    for name in $(needed_from conda); do
+        read -ra packages <<<"${conda_packages[$name]}"
+        if conda_has "target/conda/$name" "${packages[@]}"; then
+            continue
+        elif ! conda_tool >/dev/null; then
+            echo "NOT INSTALLED: $name, from conda-forge; put micromamba, mamba or conda on PATH to get it"
+        else
+            conda_install "target/conda/$name" "${packages[@]}" ||
+                fail "${packages[*]} could not be installed from conda-forge. Check the network, and try again."
+        fi
+    done
 }
 
-debian() {
+from_pypi() {
     local packages
-    mapfile -t packages < <(
-        programs | packages_of_missing | sort -u
-        # Debian keeps the part of Python that makes environments in a package of its own.
-        python3 -c 'import ensurepip, venv' 2>/dev/null || echo python3-venv
-        ! for_stage package || /usr/bin/python3 -c 'import yaml' 2>/dev/null || echo python3-yaml
-    )
-    ((${#packages[@]} == 0)) || install_packages "${packages[@]}"
+    mapfile -t packages < <(needed_from pypi)
+    ((${#packages[@]})) || return 0
+    [[ -x $venv/bin/pip ]] || python3 -m venv --clear "$venv" ||
+        fail "$venv could not be made. Install Python 3.11 or later with its module venv, and try again."
+    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --constraint tests/constraints.txt "${packages[@]}" ||
+        fail "${packages[*]} could not be installed from PyPI. Check the network, or delete $venv, and try again."
 }
 
-component() { cargo "${1/rustfmt/fmt}" --version >/dev/null 2>&1 || rustup component add "$1"; }
+clients() {
+    local client
+    for client in $(needed_from client); do
+        # from_conda has named the lack of Go.
+        [[ $client != *go || -x target/conda/go/bin/go ]] || continue
+        tests/live/clients/install.sh "$client" ||
+            fail "The test program $client could not be made. Check the network, and try again."
+    done
+}
 
-musl_target() {
+musl() {
     local target
     target=$(uname -m)-unknown-linux-musl
-    [[ -d $(rustc --print sysroot)/lib/rustlib/$target ]] || rustup target add "$target"
+    [[ -d $(rustc --print sysroot)/lib/rustlib/$target ]] || rustup target add "$target" ||
+        fail "Rust's target for musl could not be installed. Run: rustup target add $target"
 }
 
-python_with_grpc() {
-    "$venv/bin/python" -c 'import grpc, grpc_health, opentelemetry.proto' 2>/dev/null || {
-        python3 -m venv --clear "$venv" &&
-            "$venv/bin/python" -m pip install -q 'grpcio>=1.60' 'grpcio-health-checking>=1.60' opentelemetry-proto
-    }
+# Where the machine cannot run nodes, the stage says why.
+nodes() {
+    tests/kubernetes/cluster.sh check 2>/dev/null && [[ -d target/conda/control-plane ]] || return 0
+    tests/kubernetes/cluster.sh install ||
+        fail "The nodes of Kubernetes could not be installed. Check the network, and try again."
 }
 
-# The servers of tests/live/applications.py.
-python_servers() {
-    "$venv/bin/python" -c 'import flask, oauthlib, websockets.sync.server' 2>/dev/null ||
-        "$venv/bin/python" -m pip install -q 'flask>=3,<4' 'oauthlib>=3.2,<4' 'websockets>=15,<17'
-}
+only_list=
+[[ ${1-} != --list ]] || { only_list=yes && shift; }
+(($#)) || { sed -n '6,7s/^# \?//p' tests/install.sh >&2 && exit 2; }
 
-manual_python() {
-    local venv=target/manual-venv
-    "$venv/bin/python" -c 'import markdown_it, yaml' 2>/dev/null || {
-        python3 -m venv --clear "$venv" &&
-            "$venv/bin/python" -m pip install -q 'markdown-it-py>=3,<5' 'PyYAML>=6,<7'
-    }
-}
+needed=$(for name; do for stage in $(stages_of "$name"); do needs "$stage" || exit; done; done)
+[[ $needed != *client:go* && $needed != *client:grpc_go* ]] || needed+=' conda:go'
+needed=$(xargs -n 1 <<<"$needed" | sort -u)
+[[ -z $only_list ]] || exec echo "$needed"
 
-# from_conda PACKAGE [VERSIONS]
-from_conda() { conda_install "target/conda/$1" "$1${2-}" || echo "NOT INSTALLED: $1, from conda-forge"; }
-
-# step COMMAND...: 77 is a skip, which the command has explained.
-failed=0
-step() {
-    local status=0
-    echo "--- [$SECONDS s] $*"
-    "$@" || status=$?
-    if ((status != 0 && status != 77)); then
-        echo "exit status $status: $*"
-        failed=1
-    fi
-}
-
-command -v cc >/dev/null || install_packages gcc libc6-dev
-[[ ${1-} != --compiler ]] || exit 0
-
-step debian
-! for_stage format || step component rustfmt
-! for_stage clippy || step component clippy
-! for_stage scripts || step tests/lint.sh --install
-! for_stage scripts || step from_conda actionlint
-! for_stage deny || step tests/deny.sh --install
-! for_stage integration || step from_conda grpcurl
-! for_stage consul manual || step from_conda consul
-! for_stage messages || step from_conda ntfy
-if for_stage manual; then
-    step manual_python
-    step from_conda kubernetes-helm
-    # As in tests/kubernetes/setup.sh: another list would replace the environment.
-    step from_conda prometheus '>=2.34'
-fi
-if for_stage live etcd consul; then
-    step python_with_grpc
-    step python_servers
-    step tests/live/clients/install.sh "$clients" "$venv/bin/python"
-fi
-! for_stage browser || step tests/browser/run.sh --install
-! for_stage kubernetes hub hub-scenes package || step tests/kubernetes/run.sh --install
-if for_stage package; then
-    step from_conda kubernetes-helm
-    [[ ${PACKAGE_BINARY-} ]] || step musl_target
-    [[ ${PACKAGE_BINARY-} ]] || step release/train.sh --install
-fi
-exit "$failed"
+from_debian
+from_rustup
+from_conda
+from_pypi
+clients
+for script in $(needed_from script); do "$script"; done

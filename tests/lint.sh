@@ -1,9 +1,6 @@
 #!/usr/bin/env bash
 # Checks shell files with shellcheck, Python files with ruff, and Python files that are not tests
-# with mypy. Installs the three if they are missing. Runs from anywhere.
-#
-#   tests/lint.sh            every file that is not exempt
-#   tests/lint.sh --install  only install what is needed
+# with mypy. `tests/install.sh scripts` installs the three. Runs from anywhere.
 set -euo pipefail
 export LC_ALL=C
 
@@ -27,7 +24,6 @@ exempt=(
     tests/debian.sh
     tests/image.sh
     tests/live/clients/consul
-    tests/live/clients/install.sh
     tests/live/clients/pyconsul/conftest.py
     tests/live/clients/pyconsul/round.py
     tests/live/health.py
@@ -36,26 +32,14 @@ exempt=(
     tests/unit.sh
 )
 
-venv=target/lint-venv
-tools=(ruff==0.17.8 mypy==2.5.0 types-PyYAML)
-
-# shellcheck source=tests/debian.sh
-source tests/debian.sh
-
-install_all() {
-    local packages=()
-    command -v shellcheck >/dev/null || packages+=(shellcheck)
-    python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
-    if ((${#packages[@]})); then
-        install_packages "${packages[@]}"
-    fi
-    if [[ $(cat "$venv/installed" 2>/dev/null) != "${tools[*]}" ]]; then
-        rm -rf "$venv"
-        python3 -m venv "$venv"
-        "$venv/bin/python" -m pip install -q "${tools[@]}"
-        echo "${tools[*]}" >"$venv/installed"
-    fi
-}
+venv=target/venv
+shellcheck=target/conda/shellcheck/bin/shellcheck
+for program in "$shellcheck" "$venv"/bin/{ruff,mypy}; do
+    [[ -x $program ]] || {
+        echo "NOT INSTALLED: ${program##*/}, which \`tests/install.sh scripts\` gets"
+        exit 77
+    }
+done
 
 # Prints `shell`, `python` or nothing, by a file's extension or else its first line.
 language_of() {
@@ -75,9 +59,6 @@ language_of() {
     esac
 }
 
-install_all
-[[ ${1-} != --install ]] || exit 0
-
 shell=() python=() typed=()
 while IFS= read -r -d '' file; do
     [[ " ${exempt[*]} " != *" $file "* ]] || continue
@@ -93,7 +74,7 @@ done < <(find . \( -name .git -o -name node_modules -o -path ./target -o -path .
 
 status=0
 if ((${#shell[@]})); then
-    shellcheck --external-sources "${shell[@]}" || status=1
+    "$shellcheck" --external-sources "${shell[@]}" || status=1
 fi
 if ((${#python[@]})); then
     "$venv/bin/ruff" check --quiet --no-cache "${python[@]}" || status=1

@@ -52,9 +52,9 @@ for patch in "${patches[@]}"; do
     name=$(basename "$patch" .patch)
     fresh "$PWD/$patch"
     log=$scratch/$name.log
-    (cd "$scratch" && cargo test --quiet --all-features --lib --no-run) >"$log" 2>&1 ||
+    (cd "$scratch" && cargo test --quiet --lib --no-run) >"$log" 2>&1 ||
         { echo "mutants.sh: $name does not compile: $log" >&2; exit 1; }
-    if (cd "$scratch" && timeout 300 cargo test --quiet --all-features --lib \
+    if (cd "$scratch" && timeout 300 cargo test --quiet --lib \
         scheduler::tests::world::no_world) >"$log" 2>&1; then
         printf '| %s | **no** | |\n' "$name"
     else

@@ -51,7 +51,7 @@ mount -o loop "$work/image" "$mounted" 2>/dev/null || skip "no loop device can b
 "$work/power" cut </dev/null 2>/dev/null || skip "ext4 here cannot be shut down"
 "$work/power" restore
 
-program=(cargo test ${POWERCUT_PROFILE:+--profile "$POWERCUT_PROFILE"} --locked --all-features --test crash --)
+program=(cargo test ${POWERCUT_PROFILE:+--profile "$POWERCUT_PROFILE"} --locked --test crash --)
 [[ -z ${CRASH_PROGRAM-} ]] || program=("$CRASH_PROGRAM")
 CRASH_ROUNDS=${1:-120} CRASH_DIR=$mounted CRASH_CUT=$work/power RUST_BACKTRACE=0 \
     "${program[@]}" --nocapture kill

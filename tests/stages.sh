@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # The stages of tests/run.sh.
 #
-#   tests/stages.sh --list          the table
-#   tests/stages.sh [--idle] STAGE  runs one, whose programs are installed and built
+#   tests/stages.sh --list            the table
+#   tests/stages.sh --lint-toolchain  the version of Rust for the lints
+#   tests/stages.sh STAGE             runs one, whose programs are installed and built
 #
 # A stage that skips something prints `NOT INSTALLED: reason` if it lacks a program, and otherwise
 # `NOT TESTED: reason`. If it cannot go on, it then exits with 77.
@@ -13,51 +14,65 @@ export LC_ALL=C PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 RUST_BACKTRACE=0
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# The name, the smallest set that has the stage, its load, and what it tests.
+# The piece, the phase, the stage, whether it needs the debug build, and what it tests.
 #
-# The load is the percentage of one core that a stage needs to keep its deadlines. Stages begin in
-# this order, as soon as the cores have room for them. `idle` gets what the others leave, and needs
-# no build; `all` runs alone.
+# The stages of a phase run side by side, and the phases one after the other. No stage of the default
+# has a bound on real time. Some of the long pieces have, and their phases leave two cores room for it.
 table() {
     cat <<'END'
-format      quick    idle  cargo fmt
-scripts     quick    idle  shellcheck, ruff, mypy, actionlint
-clippy      quick    idle  lints, with all features and with none
-docs        default  idle  rustdoc, and the client's examples in it
-deny        default  idle  licences, sources and bans of dependencies
-mutants     default  idle  the planted bugs still apply
-rules       default  idle  rules, runbooks and routing, by promtool and amtool
-dashboards  default  idle  dashboards
-integration quick    200   the real binary
-templates   default  200   the messages of Alertmanager's templates, for up to 10,000 alerts
-unit        quick    110   unit tests
-kubernetes  default  120   the Helm chart on three nodes, with Prometheus and Alertmanager
-drill       default  90    the notifications that each kind of outage gives
-verdicts    default  100   one table of outages: pages, incidents, chats, pagers, alerts and rules agree
-cluster     default  130   three etcd members and five daemons under faults
-etcd        default  70    etcd as a target, a source and a store; members; shared checks
-consul      default  60    Consul's clients, and a real Consul
-live        default  60    nginx, Redis, gRPC, gunicorn, MariaDB, Prometheus, Alertmanager, blackbox_exporter
-catalog     default  100   the tests of Consul's API again, with the catalog in etcd
-browser     default  80    the web page in Chromium
-messages    default  40    messages for people: the daemon's formats, and what a chat hears
-manual      default  50    the examples, first commands and links of the manual
-demo        default  20    deploy/demo
-hub         default  100   the Kubernetes hub: the notifications for workloads that fail in the usual ways
-crash       default  40    kills, power cuts, failing and full disks
-systemd     default  30    the unit, under a systemd in a container
-compat      default  20    what earlier releases offered and stored
-faults      release  all   long rounds of kills, power cuts and faults in a cluster
-hub-scenes  release  all   the hub through lost nodes, fail-over and an upgrade, with direct alerts and without
-image       release  all   the container image, with an optimised build
-cost        release  all   instructions and system calls of a probe
-package     release  all   the files of a release, each installed and run
-cargo-install release all  cargo install, from git and from the crate's package
+default       1 unit            build  unit tests
+default       1 integration     build  the real binary
+default       1 rules           -      rules, runbooks and routing, by promtool and amtool
+default       1 dashboards      -      dashboards
+default       1 runner          -      tests/run.sh and its installer
+default       2 control-plane   build  the chart, and an agent and a hub on a real API server
+default       2 drill-smoke     build  a few outages, through Prometheus, Alertmanager and a chat
+default       2 live-smoke      build  nginx, Redis, gRPC, Prometheus, Alertmanager, blackbox_exporter
+default       2 etcd-smoke      build  etcd as the store, and a takeover
+default       2 consul-smoke    build  a real Consul, and py-consul
+default       2 browser-smoke   build  an outage in Chromium
+default       2 manual-smoke    build  the README, and the examples and links of the manual
+default       2 crash-smoke     build  ten kills, and failing and full disks
+default       2 messages        build  messages for people: the daemon's formats, and what a chat hears
+default       2 compat          build  what earlier releases offered and stored
+lint          1 format          -      cargo fmt
+lint          1 scripts         -      shellcheck, ruff, mypy, actionlint
+lint          1 mutants         -      the planted bugs still apply
+lint          1 clippy          -      lints, with Kubernetes and without
+lint          2 docs            -      rustdoc, and the client's examples in it
+lint          2 deny            -      licences, sources and bans of dependencies
+pages         1 drill           build  the notifications that each kind of outage gives
+pages         1 verdicts        build  one table of outages: pages, incidents, chats, pagers, alerts and rules agree
+pages         2 templates       -      the messages of Alertmanager's templates, for up to 10,000 alerts
+pages         3 live            build  real targets, proxies, collectors and Alertmanagers
+pages         3 browser         build  the web page in Chromium
+pages         3 manual          build  every walk through the manual
+pages         3 demo            build  deploy/demo
+stores        1 cluster         build  three etcd members and five daemons under faults
+stores        1 etcd            build  etcd as a target, a source and a store; members; shared checks
+stores        2 consul          build  Consul's clients, and a real Consul
+stores        2 systemd         build  the unit, under a systemd in a container
+stores        3 catalog         build  the tests of Consul's API again, with the catalog in etcd
+stores        3 crash           build  kills, power cuts, failing and full disks
+stores        4 timed           build  bounds on real time, such as those beside hostile targets
+seeds         1 seeds           build  many more worlds, and the property tests with a new seed
+kubernetes    1 agents          build  the Helm chart on three nodes, with Prometheus and Alertmanager
+kubernetes    2 hub             build  the hub's notifications for workloads that fail in the usual ways
+hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
+hub-reports   1 hub-reports     build  every scene of the agents' reports, with direct alerts and without
+hub-nodes     1 hub-nodes       build  the hub through lost nodes and fail-over
+upgrade       1 upgrade-hub     build  from the last release's chart and image
+upgrade       2 upgrade-cluster build  a rolling upgrade of a cluster on etcd, from the last release
+faults        1 faults          build  long rounds of kills, power cuts and faults in a cluster
+package       1 release-files   -      the files of a release, each installed and run
+package       2 cost            -      instructions and system calls of a probe
+package       3 image           -      the image of the Dockerfile
+install       1 install         -      cargo install, from git and from the crate's package
 END
 }
 
-# One set of features for every cargo command, so that nothing is compiled twice.
-features=(--locked --all-features)
+lint_toolchain=1.95.0
+
 binary=$PWD/target/debug/rollcall
 built=target/test-logs/build.json
 
@@ -96,20 +111,62 @@ isolated() {
 }
 
 # test_program SOURCE: what the build has made of the tests in this file. Stages run it without
-# cargo, which would wait for the lints to release the build directory.
+# cargo, which would have them wait for each other.
 test_program() {
     jq --slurp --raw-output --arg source "$(pwd -P)/$1" \
         'map(select(.target.src_path == $source and .profile.test))[0].executable
             // error("no tests of \($source) were built")' "$built"
 }
 
-stage_build() {
-    mkdir -p "$(dirname "$built")"
-    # Also the binary, and the client's examples, which some tests run.
-    cargo test "${features[@]}" --no-run --message-format json-render-diagnostics >"$built"
+# What cargo would set for tests. Cargo itself must not see the first, or it builds `ring` again.
+without_cargo() {
+    export CARGO_MANIFEST_DIR=$PWD
+    : "${PROPTEST_RNG_SEED:=$(sed -n 's/^PROPTEST_RNG_SEED = "\(.*\)"/\1/p' .cargo/config.toml)}"
+    export PROPTEST_RNG_SEED
 }
 
-stage_format() { cargo fmt --all -- --check; }
+# The same build as that of `cargo test`, with the binary and the client's examples, and then the
+# test programs that it leaves out.
+stage_build() {
+    local build=(cargo test --locked --no-run --message-format json-render-diagnostics)
+    mkdir -p "$(dirname "$built")"
+    "${build[@]}" >"$built"
+    "${build[@]}" --test '*' >>"$built"
+}
+
+# --- Computing ----------------------------------------------------------------------------
+
+stage_unit() {
+    local source
+    without_cargo
+    for source in client/src/lib.rs src/main.rs src/lib.rs; do
+        step isolated --strict "$(test_program "$source")"
+    done
+}
+
+stage_integration() {
+    without_cargo
+    isolated --strict "$(test_program tests/it/main.rs)"
+}
+
+stage_rules() { alerts/check.sh; }
+
+stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_queries.py; }
+
+stage_runner() { python3 -m unittest discover --start-directory tests/runner; }
+
+stage_seeds() {
+    export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$SRANDOM}
+    echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
+    without_cargo
+    isolated --strict "$(test_program src/lib.rs)"
+}
+
+# --- Lints --------------------------------------------------------------------------------
+
+lint() { cargo "+$lint_toolchain" "$@"; }
+
+stage_format() { lint fmt --all -- --check; }
 
 stage_scripts() {
     local actionlint=target/conda/actionlint/bin/actionlint
@@ -121,33 +178,27 @@ stage_scripts() {
     fi
 }
 
+# `--all-targets` would leave out the test programs with `test = false`. `--benches` has the unit tests.
 stage_clippy() {
-    step cargo clippy "${features[@]}" --all-targets --keep-going -- -D warnings
-    step cargo clippy --locked --no-default-features -- -D warnings
+    step lint clippy --locked --lib --bins --examples --benches --test '*' --keep-going -- -D warnings
+    step lint clippy --locked --no-default-features -- -D warnings
 }
 
 stage_docs() {
-    step env RUSTDOCFLAGS='-D warnings' cargo doc "${features[@]}" --no-deps
-    step cargo test "${features[@]}" --doc client/src
+    RUSTDOCFLAGS='-D warnings' step lint doc --locked --no-deps
+    step cargo test --locked --doc client/src
 }
 
 stage_deny() { tests/deny.sh; }
 
 stage_mutants() { tests/mutants.sh --check; }
 
-stage_rules() { alerts/check.sh; }
+# --- Pages --------------------------------------------------------------------------------
 
-stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_queries.py; }
+stage_drill() { tests/drill/run.sh "$binary" "$@"; }
 
-stage_kubernetes() { tests/kubernetes/run.sh "$binary"; }
-
-stage_hub() { tests/kubernetes/hub.sh "$binary"; }
-
-stage_hub-scenes() { tests/kubernetes/hub.sh "$binary" --all; }
-
-stage_drill() {
-    needs_namespace
-    tests/drill/run.sh target/debug/rollcall
+stage_drill-smoke() {
+    stage_drill outage/{direct,rules} webhook-across-a-restart/direct cause-redis-dies/chat shared-outage/direct
 }
 
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }
@@ -168,28 +219,18 @@ stage_messages() {
 
 stage_manual() {
     needs_namespace
-    tests/manual/run.sh "$binary"
+    tests/manual/run.sh "$binary" "$@"
 }
 
-# Snapshot tests find their files by this. Cargo must not see it, or it builds `ring` again.
-without_cargo() { export CARGO_MANIFEST_DIR=$PWD; }
+stage_manual-smoke() { stage_manual readme examples links; }
 
-stage_unit() {
-    local source
-    without_cargo
-    for source in client/src/lib.rs src/main.rs src/lib.rs; do
-        step isolated --strict "$(test_program "$source")"
-    done
-}
+stage_browser() { tests/browser/run.sh "$binary" "$@"; }
 
-stage_integration() {
-    without_cargo
-    isolated --strict "$(test_program tests/it/main.rs)"
-}
+stage_browser-smoke() { stage_browser follows_an_outage_of_redis; }
 
-stage_cluster() {
+stage_demo() {
     needs_namespace
-    tests/cluster/run.sh "$binary"
+    DEMO_BINARY=$binary tests/netns.sh deploy/demo/run.sh --once
 }
 
 # live THREADS FILTER...
@@ -198,14 +239,40 @@ live() {
     tests/netns.sh "$(test_program tests/live/main.rs)" --show-output --test-threads "$@"
 }
 
+# live_exactly TEST...: a name that matches nothing is an error.
+live_exactly() {
+    local found
+    found=$("$(test_program tests/live/main.rs)" --list --exact "$@" | grep -c ': test$') || true
+    ((found == $#)) || { echo "tests/live has only $found of these: $*" && return 1; }
+    live $# --exact "$@"
+}
+
 stage_live() {
     local others=("${etcd_modules[@]}" "${consul_modules[@]}")
     live 3 "${others[@]/#/--skip=}"
 }
 
+stage_live-smoke() {
+    live_exactly the_daemon_does_what_it_says_beside_real_programs \
+        blackbox::rollcall_reports_what_blackbox_exporter_does
+}
+
+# --- Stores -------------------------------------------------------------------------------
+
+stage_cluster() { tests/cluster/run.sh "$binary"; }
+
 stage_etcd() { live 2 "${etcd_modules[@]}"; }
 
+stage_etcd-smoke() {
+    live_exactly backend::the_store_does_what_etcd_does \
+        shared_checks::another_daemon_takes_over_an_outage_from_one_that_is_killed
+}
+
 stage_consul() { live 2 "${consul_modules[@]}"; }
+
+stage_consul-smoke() {
+    live_exactly beside_consul::its_catalog_shows_what_the_daemon_finds clients::py_consul_works_as_it_is
+}
 
 # Tests that depend on the daemon's own timers stay on the local store; `api::tests::cluster` covers
 # sessions in etcd.
@@ -217,63 +284,80 @@ stage_catalog() {
         api::tests::{limits,mistyped,register,routes,session,strange,txn}::
 }
 
-stage_browser() { tests/browser/run.sh "$binary"; }
+# kills ROUNDS: and the failing disks.
+kills() { step isolated env CRASH_ROUNDS="$1" "$(test_program tests/crash/main.rs)" --nocapture --test-threads 1; }
 
-# crashes KILLS POWER_CUTS
-crashes() {
-    local program
-    program=$(test_program tests/crash/main.rs)
-    step isolated env CRASH_ROUNDS="$1" "$program" --nocapture --test-threads 1
-    step isolated env CRASH_PROGRAM="$program" tests/powercut.sh "$2"
+# power_cuts ROUNDS
+power_cuts() { step isolated env CRASH_PROGRAM="$(test_program tests/crash/main.rs)" tests/powercut.sh "$1"; }
+
+stage_crash-smoke() { kills 10; }
+
+stage_crash() { kills 40 && power_cuts 15; }
+
+stage_faults() {
+    kills 1000
+    power_cuts 120
+    step tests/cluster/run.sh "$binary" --seed 2 --seconds 600 --faults all
 }
 
-stage_crash() { crashes 40 15; }
-
-stage_compat() {
-    export ROLLCALL_BIN=$binary
-    step isolated tests/compat/check-fixture.py
-    step isolated tests/compat/check-later-fixture.py
-    step isolated tests/compat/check-0.2-fixture.py
-    step isolated tests/compat/surface.py --check
-    step tests/compat/rust-shapes.py --check
-}
-
-stage_demo() {
-    needs_namespace
-    DEMO_BINARY=$binary tests/netns.sh deploy/demo/run.sh --once
+stage_timed() {
+    without_cargo
+    isolated --strict "$(test_program tests/timed/main.rs)" --test-threads 1
 }
 
 stage_systemd() { tests/unit.sh "$binary"; }
 
-stage_faults() {
-    crashes 1000 120
-    step tests/cluster/run.sh "$binary" --seed 2 --seconds 600 --faults all
+stage_compat() {
+    local check
+    export ROLLCALL_BIN=$binary
+    for check in tests/compat/check*-fixture.py; do
+        step isolated "$check"
+    done
+    step isolated tests/compat/surface.py --check
+    step tests/compat/rust-shapes.py --check
 }
 
-stage_image() { PROFILE=fast tests/image.sh; }
+# --- Kubernetes ---------------------------------------------------------------------------
 
-stage_cost() {
-    local optimised=(target/image/cargo/*/fast/rollcall)
-    # The binary of the image, if that is of this code.
-    if [[ ! ${optimised[0]} -nt $binary ]]; then
-        cargo build --locked --package rollcall --profile fast
-        optimised=(target/fast/rollcall)
-    fi
-    tests/cost.sh "${optimised[0]}"
+stage_control-plane() { tests/kubernetes/control-plane.sh "$binary"; }
+
+stage_agents() { tests/kubernetes/run.sh "$binary"; }
+
+stage_hub() { tests/kubernetes/hub.sh "$binary" "$@"; }
+
+stage_hub-workloads() { stage_hub --workloads; }
+
+stage_hub-reports() { stage_hub --reports; }
+
+stage_hub-nodes() { stage_hub --nodes; }
+
+# --- Releases -----------------------------------------------------------------------------
+
+stage_upgrade-hub() { stage_hub --upgrade; }
+
+stage_upgrade-cluster() {
+    local previous
+    previous=$(tests/previous.sh)
+    tests/cluster/upgrade.sh "${PREVIOUS_BINARY:-$previous/target/debug/rollcall}" "$binary"
 }
 
 # PACKAGE_BINARY names a static binary to use instead of building one.
-stage_package() { PROFILE=fast tests/package/run.sh ${PACKAGE_BINARY:+"$PACKAGE_BINARY"}; }
+stage_release-files() { PROFILE=fast tests/package/run.sh ${PACKAGE_BINARY:+"$PACKAGE_BINARY"}; }
 
-stage_cargo-install() { tests/cargo-install.sh; }
+# With the optimised build of `release-files`, which is made here if that stage has not run.
+stage_cost() {
+    local optimised
+    optimised=${PACKAGE_BINARY:-$(release/compile.sh "$(uname -m)-unknown-linux-musl" fast)}
+    tests/cost.sh "$optimised"
+}
+
+stage_image() { tests/image.sh; }
+
+stage_install() { tests/cargo-install.sh; }
 
 case ${1-} in
     --list) table ;;
-    --idle)
-        # Between sessions, only the priority of the session counts.
-        { echo 19 >/proc/self/autogroup; } 2>/dev/null || true
-        exec chrt --idle 0 tests/stages.sh "$2"
-        ;;
-    *) "stage_${1:?usage: $0 --list | [--idle] STAGE}" ;;
+    --lint-toolchain) echo "$lint_toolchain" ;;
+    *) "stage_${1:?usage: $0 --list | --lint-toolchain | STAGE}" ;;
 esac
 exit "$outcome"

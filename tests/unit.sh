@@ -5,8 +5,8 @@
 #
 #   tests/unit.sh [BINARY]      by default target/debug/rollcall, built first
 #
-# Needs root; installs systemd and systemd-container if apt-get has them. The systemd boots in a
-# container over a copy-on-write view of this machine's root, without network; nothing remains.
+# Needs root, and what `tests/install.sh systemd` installs. The systemd boots in a container over
+# a copy-on-write view of this machine's root, without network; nothing remains.
 set -euo pipefail
 export LC_ALL=C
 
@@ -32,13 +32,9 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM
 
-install() {
-    [[ $EUID == 0 ]] && command -v apt-get >/dev/null || return 1
-    apt-get update -qq >/dev/null 2>&1 || true
-    DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
-}
-
-command -v systemd-analyze >/dev/null || install systemd || skip "systemd-analyze cannot be installed" INSTALLED
+for program in systemd-analyze systemd-nspawn curl openssl; do
+    command -v "$program" >/dev/null || skip "$program is missing" INSTALLED
+done
 if (($# == 0)); then
     cargo build --quiet --locked
     binary=target/debug/rollcall
@@ -61,18 +57,14 @@ ok "the configuration is valid"
 
 # --- At work -----------------------------------------------------------------------------------
 
-command -v systemd-nspawn >/dev/null || install systemd-container ||
-    skip "the rest: systemd-container cannot be installed ($passed passed)" INSTALLED
-command -v curl >/dev/null || install curl || die "needs curl"
 [[ $EUID == 0 ]] || skip "the rest: needs root, to boot a container ($passed passed)"
 
 make_container "$work"
 readonly root=$work/top/root
-command install -m 0755 "$binary" "$root/usr/bin/rollcall"
-command install -D -m 0644 "$configuration" "$root/etc/rollcall/rollcall.yml"
-command install -m 0644 "$unit" "$root/etc/systemd/system/rollcall.service"
+install -m 0755 "$binary" "$root/usr/bin/rollcall"
+install -D -m 0644 "$configuration" "$root/etc/rollcall/rollcall.yml"
+install -m 0644 "$unit" "$root/etc/systemd/system/rollcall.service"
 
-command -v openssl >/dev/null || install openssl || die "needs openssl"
 cp deploy/systemd/secure.{conf,yml} "$work/out"
 
 cat >"$work/out/trial.sh" <<'TRIAL'

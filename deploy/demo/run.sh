@@ -123,7 +123,7 @@ if ((${#packages[@]} > 0)); then
     fi
     "${as_root[@]}" apt-get update -qq >/dev/null || true
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -qq -y --no-install-recommends "${packages[@]}" >/dev/null
+        apt-get install -qq -y --no-install-recommends --no-remove "${packages[@]}" >/dev/null
     [[ -z $policy ]] || "${as_root[@]}" rm -f "$policy"
     policy=
     # Nor at the next boot.

@@ -4,7 +4,7 @@
 #
 #   tests/manual/run.sh BINARY [certificate | compose | examples | links | quick_start | readme]...
 #
-# `tests/run.sh --install manual` installs what it needs.
+# `tests/install.sh manual` installs what it needs.
 set -euo pipefail
 
 if [[ ! -f ${1-} || ! -x $1 ]]; then
@@ -19,13 +19,13 @@ programs=$(mktemp -d)
 trap 'rm -r "$programs"' EXIT
 ln -s "$binary" "$programs/rollcall"
 conda=$PWD/target/conda
-export PATH=$programs:$conda/kubernetes-helm/bin:$conda/consul/bin:$conda/prometheus/bin:$PATH:/usr/sbin
+export PATH=$programs:$conda/helm/bin:$conda/consul/bin:$conda/prometheus/bin:$PATH:/usr/sbin
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$PWD/tests
 
-python=target/manual-venv/bin/python
+python=target/venv/bin/python
 for program in "$python" "$conda/prometheus/bin/prometheus" helm consul promtool amtool nginx openssl dig curl git; do
     command -v "$program" >/dev/null || {
-        echo "NOT INSTALLED: $program"
+        echo "NOT INSTALLED: $program, which \`tests/install.sh manual\` gets"
         exit 77
     }
 done

@@ -3,7 +3,7 @@
 #
 #   tests/package/run.sh [BINARY]   with this static binary, or else with one compiled with $PROFILE
 #
-# Needs root, and what `tests/install.sh package` installs.
+# Needs root, and what `tests/install.sh release-files` installs.
 set -euo pipefail
 export LC_ALL=C
 
@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source release/buildah.sh
 # shellcheck source=tests/nspawn.sh
 source tests/nspawn.sh
-PATH=$PATH:$PWD/target/conda/kubernetes-helm/bin
+PATH=$PATH:$PWD/target/conda/helm/bin
 
 die() { echo "FAIL  $*" >&2; exit 1; }
 ok() { echo "ok    $*"; }
