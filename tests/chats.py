@@ -25,7 +25,7 @@ from pathlib import Path
 from threading import Thread
 
 from certificates import Authority, Site
-from formats import DAEMONS, RECEIVERS, Stage, Targets, call, running, wait
+from formats import DAEMONS, PATIENCE, RECEIVERS, Stage, Targets, call, running, wait
 from receivers import (
     ROUTING_KEY,
     Answer,
@@ -124,7 +124,7 @@ class Scene(Stage):
             require(process.poll() is None, "the daemon does not start")
             yield
             process.terminate()
-            require(process.wait(60) == 0, "the daemon does not stop in good order")
+            require(process.wait(PATIENCE) == 0, "the daemon does not stop in good order")
 
     def ask(self, method: str, path: str, body: bytes | None = None) -> str:
         status, answer = call(DAEMONS + self.number, method, path, body)

@@ -64,7 +64,7 @@ TEMPLATE = """{"title": {{ title }}, "text": {{ text }}, "link": {{ link }}}"""
 
 
 def call(port: int, method: str, path: str, body: bytes | None = None) -> tuple[int, bytes]:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE)
     try:
         connection.request(method, path, body)
         answer = connection.getresponse()

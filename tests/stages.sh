@@ -198,7 +198,8 @@ stage_mutants() { tests/mutants.sh --check; }
 stage_drill() { tests/drill/run.sh "$binary" "$@"; }
 
 stage_drill-smoke() {
-    stage_drill outage/{direct,rules} webhook-across-a-restart/direct cause-redis-dies/chat shared-outage/direct
+    stage_drill outage/rules {recovery-one-by-one,maintenance-in-an-outage,webhook-across-a-restart}/direct \
+        cause-redis-dies/chat
 }
 
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }

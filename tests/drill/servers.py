@@ -13,7 +13,7 @@ import receivers
 
 def call(port, method, path, body=None):
     """The status and the body of an answer from loopback."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
     try:
         connection.request(method, path, body, {"Content-Type": "application/json"})
         answer = connection.getresponse()

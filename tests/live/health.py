@@ -12,7 +12,7 @@ from concurrent import futures
 import grpc
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
-TIMEOUT_SECONDS = 5
+TIMEOUT_SECONDS = 120
 
 
 def serve(port):

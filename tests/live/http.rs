@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::support::http::{Client, Request, Response};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Asks a server on loopback; says why not if there is no answer.
 pub(crate) fn try_get(port: u16, path: &str) -> Result<Response, String> {

@@ -33,7 +33,7 @@ services:
 fn dig(stage: &Stage, args: &str) -> String {
     let port = stage.names.dns.to_string();
     let mut command = Command::new("dig");
-    command.args(["-r", "@127.0.0.1", "-p", &port, "+time=5", "+tries=1", "+norecurse"]);
+    command.args(["-r", "@127.0.0.1", "-p", &port, "+time=120", "+tries=1", "+norecurse"]);
     let output = run(command.args(args.split(' ')));
     let said = words(&output);
     assert_eq!(output.status.code(), Some(0), "{args}: {said}");

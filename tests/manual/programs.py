@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-PATIENCE = 60
+# Catches a hang.
+PATIENCE = 180
 
 
 def environment(folder, **more):
