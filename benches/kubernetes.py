@@ -19,7 +19,7 @@ import lab
 import workloads
 from kubernetes_usage import Container, WakeUps, cpu_seconds, mebibytes
 from lab import RUN, WORK, Json, api, path, until
-from scale_processes import Daemon
+from processes import Daemon
 
 PODS = 110
 PERIOD = 10

@@ -4,9 +4,9 @@ import json
 from contextlib import ExitStack
 
 import lab
-import scale_objects
+import objects
 from lab import Json, api, path, until
-from scale_processes import Daemon
+from processes import Daemon
 
 API = "127.0.0.1:8530"
 LISTEN = {"http": API, "grpc": "127.0.0.1:0", "metrics": "127.0.0.1:9851"}
@@ -31,14 +31,13 @@ def run_agent_pod(node: str, address: str) -> Json:
         return [it for it in pods if it["spec"].get("nodeName") == node]
 
     (pod,) = until("the agent's pod", placed)
-    scale_objects.set_running(pod, address, is_ready=True)
+    objects.set_running(pod, address, is_ready=True)
     return pod
 
 
 def start(stack: ExitStack, binary: str, node: str) -> Daemon:
     hub = stack.enter_context(Daemon(binary, "deployments", "rollcall-hub", **LISTEN))
-    request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
-    hub.start("hub", api("POST", request, {"spec": {}})["status"]["token"])
+    hub.start("hub", lab.hub_token())
     lease = path("leases", "rollcall", f"node-{node}")
     until("the Lease for the agent's reports", lambda: lab.call("GET", lease)[0], 200)
     return hub

@@ -14,11 +14,13 @@ from contextlib import contextmanager
 from functools import partial
 
 import lab
-import scale_objects as objects
+import objects
+from api_client import admin, for_each, spawn
 from lab import WORK, api, path, until
-from scale_api import Meter, admin, for_each, spawn, writes
-from scale_nodes import Node
-from scale_processes import CHAT, Daemon, answer_everywhere, messages, silence
+from nodes import Node
+from processes import Daemon
+from scale_api import Meter, writes
+from scale_targets import CHAT, answer_everywhere, messages, silence
 
 # All in seconds. The rest is a multiple of the time after which watches are renewed, and the
 # aftermath outlasts the minute after which workloads are degraded.
@@ -77,9 +79,7 @@ class Benchmark:
         }
 
     def start_hub(self, **env: str) -> None:
-        request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
-        token = api("POST", request, {"spec": {}})["status"]["token"]
-        self.hub.start("hub", token, lab.API, **env)
+        self.hub.start("hub", lab.hub_token(), lab.API, **env)
         time.sleep(SETTLING)
 
     def weigh_hub(self) -> float:

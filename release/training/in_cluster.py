@@ -8,21 +8,15 @@ from pathlib import Path
 import certificates
 import lab
 import metrics
+import objects
 import order
-import scale_objects as objects
+import simulation
 import targets
-from lab import RUN, Json, api, path, until
+from api_client import admin
+from lab import RUN, Json, until
 from metrics import PATIENCE, reaches
-from scale_api import admin, for_each
-from scale_nodes import Node
-from scale_processes import Daemon
 
 NODES = 2
-HUB_LISTEN = {
-    "http": "127.0.0.1:8510",
-    "grpc": "127.0.0.1:8512",
-    "metrics": "127.0.0.1:9851",
-}
 WITHOUT_CAPABILITIES = [
     "setpriv",
     "--no-new-privs",
@@ -32,30 +26,13 @@ WITHOUT_CAPABILITIES = [
 ]
 
 
-def stop(daemon: Daemon) -> None:
-    daemon.close()
-    lab.expect(f"the exit status of {daemon.name}", daemon.process.returncode, 0)
-
-
-class Cluster:
+class Cluster(simulation.Cluster):
     def __init__(self, binary: str) -> None:
-        lab.helm("install", "--create-namespace", config=targets.RECEIVERS)
-        daemon_set = api("GET", path("daemonsets", "rollcall", "rollcall"))
-        self.nodes = [Node(number, daemon_set) for number in range(NODES)]
-        self.node = self.nodes[0]
-        self.workloads = objects.plan(NODES)
-        for_each(Node.join, self.nodes)
-        for_each(lab.create_namespace, {it.namespace for it in self.workloads})
-        for_each(objects.create_workload, self.workloads)
-        for_each(objects.create_pods, self.workloads)
-        self.agent = Daemon(binary, "daemonsets", "rollcall")
-        self.hub = Daemon(binary, "deployments", "rollcall-hub", **HUB_LISTEN)
+        super().__init__(binary, NODES, objects.plan(NODES), targets.RECEIVERS)
 
     def start_hub(self) -> None:
-        request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
-        token = api("POST", request, {"spec": {}})["status"]["token"]
         self.hub.launcher = order.callgrind("hub")
-        self.hub.start("hub", token)
+        self.hub.start("hub", lab.hub_token())
         reaches(self.hub.url, 1, "rollcall_hub_leader")
         reaches(self.hub.url, len(self.workloads), "rollcall_workloads")
         until("the hub gives the agent Services", lambda: self.node.targets)
@@ -106,7 +83,7 @@ class Cluster:
             reaches(url, pods, "rollcall_probes_total")
             for page in "healthy", "ready":
                 lab.status_of(f"{url}/-/{page}")
-        stop(self.agent)
+        self.agent.stop()
 
     def troubled_agent(self) -> None:
         """With the rarer kinds of probes, and a workload that fails and recovers."""
@@ -124,7 +101,7 @@ class Cluster:
         for name in probes:
             self.await_passing(1, name)
         self.outage(next(it for it in self.workloads if it.is_probed))
-        stop(self.agent)
+        self.agent.stop()
 
     def outage(self, workload: objects.Workload) -> None:
         pods = lab.items("pods", workload.namespace, f"app={workload.name}")

@@ -33,7 +33,7 @@ def train(binary: str) -> None:
         cluster.healthy_agent()
         progress("an agent that sees failures")
         cluster.troubled_agent()
-        in_cluster.stop(cluster.hub)
+        cluster.hub.stop()
 
 
 def write_order(binary: str) -> None:

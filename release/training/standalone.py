@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import certificates
 import lab
+import objects
 import order
-import scale_objects as objects
 import targets
 from lab import WORK, Json, until
 from metrics import PATIENCE, reaches

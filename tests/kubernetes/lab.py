@@ -10,6 +10,7 @@ import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -17,6 +18,9 @@ import yaml
 
 T = TypeVar("T")
 Json = dict[str, Any]
+
+# libyaml is ten times as fast, but not every build of PyYAML has it.
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/helm/rollcall"
@@ -27,6 +31,9 @@ WORK = Path(os.environ["WORK"])
 ADDRESS = "10.200.0.1"
 API = f"https://{ADDRESS}:6443"
 IMAGE = {"repository": "localhost/rollcall", "tag": "test"}
+
+# No wait gives up sooner than this many seconds. It is for stages that assert no bound on time.
+PATIENCE = float(os.environ.get("LAB_PATIENCE", "0"))
 
 GROUPS = {
     "cronjobs": "apis/batch/v1",
@@ -62,6 +69,7 @@ def until(
     what: str, look: Callable[[], T], wanted: object = ..., seconds: float = 60
 ) -> T:
     """Waits until `look` returns `wanted`, or without that, anything true."""
+    seconds = max(seconds, PATIENCE)
     end = time.monotonic() + seconds
     while True:
         found = look()
@@ -84,8 +92,9 @@ def throughout(
 
 def attempt(*command: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
     words = [str(word) for word in command]
+    limit = max(240, PATIENCE)
     return subprocess.run(
-        words, input=stdin, capture_output=True, text=True, check=False, timeout=240
+        words, input=stdin, capture_output=True, text=True, check=False, timeout=limit
     )
 
 
@@ -122,8 +131,9 @@ def fetch(
     request: str | urllib.request.Request, tls: ssl.SSLContext = AS_NOBODY
 ) -> tuple[int, str]:
     """The status and body of the response; the status is 0 if there was none."""
+    limit = max(30, PATIENCE)
     try:
-        with urllib.request.urlopen(request, timeout=30, context=tls) as response:
+        with urllib.request.urlopen(request, timeout=limit, context=tls) as response:
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -192,8 +202,15 @@ def helm(*arguments: object, **values: object) -> str:
     )
 
 
+@cache
+def manifest(values: str) -> str:
+    return helm("template", **json.loads(values))
+
+
 def rendered(**values: object) -> list[Json]:
-    return [found for found in yaml.safe_load_all(helm("template", **values)) if found]
+    """The chart's objects, which the caller may change. Helm runs once for each set of values."""
+    text = manifest(json.dumps(values, sort_keys=True))
+    return [found for found in yaml.load_all(text, LOADER) if found]
 
 
 def agent_token(pod: Json | None = None) -> str:
@@ -216,6 +233,18 @@ def agent_token(pod: Json | None = None) -> str:
             {"spec": spec},
         )["status"]["token"]
     )
+
+
+def hub_token() -> str:
+    request = path("serviceaccounts", "rollcall", "rollcall-hub/token")
+    return str(api("POST", request, {"spec": {}})["status"]["token"])
+
+
+def requests_of(account: str) -> list[Json]:
+    """The audit log's events for a service account of the release."""
+    lines = (RUN / "log/audit.log").read_text().split("\n")[:-1]
+    user = f"system:serviceaccount:rollcall:{account}"
+    return [it for it in map(json.loads, lines) if it["user"]["username"] == user]
 
 
 def is_ready(pod: Json) -> bool:

@@ -1,12 +1,13 @@
 """One HTTP server that answers as every target, as the chat and as Alertmanager."""
 
 import socket
+import time
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lab
-import scale_objects as objects
-from scale_api import spawn
+import objects
+from api_client import spawn
 
 URL = f"http://127.0.0.1:{objects.PORT}"
 RECEIVERS = {
@@ -18,7 +19,8 @@ CHAT, ALERTS = "/chat", "/api/v2/alerts"
 # The addresses at which it answers 503.
 failing: set[str] = set()
 connections: set[socket.socket] = set()
-posts: list[tuple[str, str]] = []
+# The path, the body and the time of arrival.
+posts: list[tuple[str, str, float]] = []
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -35,7 +37,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        posts.append((self.path, body.decode()))
+        posts.append((self.path, body.decode(), time.time()))
         self.answer(200)
 
     def answer(self, status: int) -> None:
@@ -67,4 +69,4 @@ def fail(*addresses: str) -> None:
 
 def told(path: str, about: str) -> int:
     """How many messages to this receiver have had the text."""
-    return sum(to == path and about in body for to, body in list(posts))
+    return sum(to == path and about in body for to, body, _ in list(posts))

@@ -1,14 +1,14 @@
-"""The nodes, workloads and pods of the scale benchmark, as kubelets and controllers would write them."""
+"""Nodes, workloads and pods that are only objects, as kubelets and controllers would write them."""
 
 import itertools
 import random
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from ipaddress import IPv4Network
 
+from api_client import admin
 from lab import Json, path
-from scale_api import admin
 
 PODS_PER_NODE = 30
 WORKLOADS_PER_NAMESPACE = 30
@@ -31,6 +31,9 @@ class Workload:
     is_probed: bool
     # The node of each pod, and the last byte of its address.
     places: list[tuple[int, int]]
+    # Further settings of its pods' readiness probe, and further annotations of its Service.
+    probe: Json = field(default_factory=dict)
+    annotations: dict[str, str] = field(default_factory=dict)
 
     @property
     def nodes(self) -> list[int]:
@@ -113,6 +116,7 @@ def template(workload: Workload) -> Json:
         "readinessProbe": {
             "httpGet": {"path": "/healthz", "port": "http"},
             "timeoutSeconds": 2,
+            **workload.probe,
         },
     }
     labels = {"app": workload.name, "team": workload.namespace, "version": "1.8.0"}
@@ -130,7 +134,7 @@ def create_workload(workload: Workload) -> None:
     admin.call("POST", path("deployments", workload.namespace), deployment)
     annotations = {"rollcall.dev/probe": "true"} if workload.is_probed else {}
     service = {
-        "metadata": metadata | {"annotations": annotations},
+        "metadata": metadata | {"annotations": annotations | workload.annotations},
         "spec": {
             "clusterIP": workload.cluster_ip,
             "selector": selector,

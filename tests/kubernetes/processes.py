@@ -1,59 +1,14 @@
-"""The real programs of the scale benchmark: the hub, one agent, and what they talk to."""
+"""An agent or a hub of the installed chart, run without a container."""
 
 import ctypes
-import json
 import tempfile
 import time
 from contextlib import ExitStack
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import lab
-import scale_objects as objects
 import yaml
-from lab import RUN, WORK, Json, api, path
-from scale_api import spawn
-
-CHAT = {
-    "url": f"http://{lab.ADDRESS}:{objects.PORT}/chat",
-    "format": "template",
-    "template": '{"title": {{ title }}, "text": {{ text }}}',
-}
-messages: list[Json] = []
-
-
-class Everyone(BaseHTTPRequestHandler):
-    """Answers as every pod and Service, and as the chat."""
-
-    protocol_version = "HTTP/1.1"
-
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def do_POST(self) -> None:
-        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        messages.append(message | {"at": time.time()})
-        (WORK / "chat.json").write_text(json.dumps(messages, indent=2))
-        self.do_GET()
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-def answer_everywhere() -> None:
-    """The real agent listens on every address, and so answers for its peers."""
-    for network in objects.POD_NETWORK, objects.SERVICE_NETWORK:
-        lab.run("ip", "route", "add", "local", network, "dev", "lo")
-    ThreadingHTTPServer.request_queue_size = 128
-    spawn(ThreadingHTTPServer(("", objects.PORT), Everyone).serve_forever)
-
-
-def silence(addresses: list[str]) -> None:
-    rule = f"ip daddr {{ {', '.join(addresses)} }} drop"
-    chain = f"chain input {{ type filter hook input priority 0; {rule}; }}"
-    lab.run("nft", "--file", "-", stdin=f"table ip lost {{\n{chain}\n}}\n")
+from lab import RUN, WORK, api, path
 
 
 class Daemon(ExitStack):
@@ -95,8 +50,15 @@ class Daemon(ExitStack):
         process = lab.background(f"{self.name}-{self.starts}", *command, **env)
         self.process = self.enter_context(process)
         self.pid = self.process.pid
-        ready = f"{self.url}/-/ready"
-        lab.until(f"{self.name} is ready", lambda: lab.status_of(ready), 200, 120)
+        lab.until(f"{self.name} is ready", self.readiness, 200, 120)
+
+    def readiness(self) -> int:
+        lab.expect(f"the exit status of {self.name}", self.process.poll(), None)
+        return lab.status_of(f"{self.url}/-/ready")
+
+    def stop(self) -> None:
+        self.close()
+        lab.expect(f"the exit status of {self.name}", self.process.returncode, 0)
 
     def series(self) -> list[str]:
         status, text = lab.fetch(f"{self.url}/metrics")

@@ -1,4 +1,4 @@
-"""What runs on a node of the scale benchmark: kubelet's heartbeat, and a simulated agent."""
+"""What runs on a node that is only an object: kubelet's heartbeat, and a simulated agent."""
 
 import base64
 import gzip
@@ -7,9 +7,9 @@ import random
 import time
 
 import lab
-import scale_objects as objects
+import objects
+from api_client import Client, admin, spawn
 from lab import Json, path
-from scale_api import Client, admin, spawn
 
 HEARTBEAT = 10
 
