@@ -16,13 +16,19 @@ binary=$(readlink -f "$1")
 shift
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source=/dev/null
+# shellcheck source=tests/kubernetes/setup.sh
 source tests/kubernetes/setup.sh
+# shellcheck source=tests/debian.sh
+source tests/debian.sh
 
-reason=$(obstacle)
-[[ -z $reason ]] || die "$reason"
-install_tools >&2 <<'END'
+"$cluster" check
+tests/install.sh agents >&2
+mapfile -t packages < <(packages_of_missing <<'END'
 nginx nginx-light
 prometheus-blackbox-exporter prometheus-blackbox-exporter
 END
+)
+((${#packages[@]} == 0)) || install_packages "${packages[@]}" >&2
+reason=$(obstacle agents target/conda/prometheus/bin/prometheus)
+[[ -z $reason ]] || die "$reason"
 in_cluster 1 "$binary" "$PWD/target/kubernetes/bench" benches/kubernetes.py "$binary" "$@"

@@ -30,9 +30,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=tests/kubernetes/setup.sh
 source tests/kubernetes/setup.sh
 
-reason=$(obstacle)
+"$cluster" check
+tests/install.sh agents >&2
+reason=$(obstacle agents)
 [[ -z $reason ]] || die "$reason"
-install_tools >&2 </dev/null
 
 # The others would replace or delete the benchmark's pods, and start those of the chart.
 export ROLLCALL_K8S_CONTROLLERS=node-lifecycle-controller,serviceaccount-controller,root-ca-certificate-publisher-controller

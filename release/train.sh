@@ -5,7 +5,7 @@
 #
 #   release/train.sh BINARY FOLDER
 #   release/train.sh --missing      print what this machine lacks, a line for each
-#   release/train.sh --install      install the API server from conda-forge, unless it is there
+#   release/train.sh --install      install the API server, Helm and PyYAML, unless they are there
 #
 # The API server is real, and nodes and pods are only objects, so no root is needed. Everything runs
 # in namespaces of its own: no packet leaves, and no process outlives the run.
@@ -15,10 +15,7 @@ export LC_ALL=C
 die() { echo "train: $*" >&2; exit 1; }
 
 root=$(readlink -f "$(dirname "${BASH_SOURCE[0]}")/..")
-conda=$root/target/conda/control-plane
-# Those of the tests' cluster will do.
-export PATH=$PATH:/usr/sbin:/sbin
-export PATH=$conda/bin:${ROLLCALL_K8S_DIR:-/var/tmp/rollcall-cluster}/tools/bin:$PATH
+export PATH=$root/target/conda/control-plane/bin:$root/target/conda/helm/bin:$PATH:/usr/sbin:/sbin
 isolated=("$root/tests/netns.sh" unshare --pid --fork --kill-child --mount-proc)
 
 has() { command -v "$1" >/dev/null; }
@@ -26,7 +23,7 @@ has_control_plane() { has kube-apiserver && has kube-controller-manager && has k
 
 python_with_yaml() {
     local python
-    for python in "$root/target/kubernetes/venv/bin/python" python3 /usr/bin/python3; do
+    for python in "$root/target/venv/bin/python" python3 /usr/bin/python3; do
         "$python" -c 'import sys, yaml; from datetime import UTC; print(sys.executable)' 2>/dev/null && return
     done
 }
@@ -36,7 +33,7 @@ missing() {
     for tool in valgrind:valgrind nm:binutils ip:iproute2 openssl:openssl dig:bind9-dnsutils setpriv:util-linux; do
         has "${tool%:*}" || echo "${tool%:*}: Debian's package ${tool#*:}"
     done
-    has helm || echo "helm: Helm, which conda-forge has as kubernetes-helm"
+    has helm || echo "helm: release/train.sh --install"
     has_control_plane || echo "kube-apiserver, kube-controller-manager, kubectl and etcd: release/train.sh --install"
     python_with_yaml >/dev/null || echo "Python 3.11 with PyYAML: Debian's package python3-yaml"
     ! has ip || "${isolated[@]}" true 2>/dev/null || echo "namespaces: root, or the permission to create user namespaces"
@@ -44,13 +41,7 @@ missing() {
 
 case $#:${1-} in
     1:--missing) missing && exit ;;
-    1:--install)
-        # shellcheck source=tests/conda.sh
-        source "$root/tests/conda.sh"
-        version=$(sed -n 's/^KUBERNETES=//p' "$root/tests/kubernetes/cluster.sh")
-        has_control_plane || conda_install "$conda" kubernetes-{server,client}="$version" etcd
-        exit
-        ;;
+    1:--install) exec "$root/tests/install.sh" control-plane ;;
     2:[!-]*) [[ -f $1 && -x $1 ]] || die "$1 is not a program" ;;
     *) sed -n '2,8s/^# \?//p' "${BASH_SOURCE[0]}" >&2 && exit 2 ;;
 esac
@@ -67,7 +58,7 @@ trap 'exit 130' INT TERM
 # controllers would replace the pods.
 env -i PATH="$PATH" HOME="$state" WORK="$work" ROLLCALL_K8S_DIR="$state" \
     ROLLCALL_K8S_CONTROLLERS=node-lifecycle-controller,serviceaccount-controller,endpointslice-controller \
-    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$root/tests/kubernetes:$root/benches:$root/tests" \
+    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$root/tests/kubernetes:$root/tests" \
     "${isolated[@]}" "$root/tests/kubernetes/cluster.sh" control-plane \
     "$python" "$root/release/training/main.py" "$binary" ||
     die "the training run failed; its logs are in $work"

@@ -333,11 +333,11 @@ def rules_and_dashboards():
     expect("its port", only("Service", probing)["spec"]["ports"][0]["port"], 9115)
 
 
-def operator_objects():
-    """the API server accepts the PodMonitor and the PrometheusRule"""
-    crds = os.environ["PROMETHEUS_OPERATOR_CRDS"]
+def define_operator_objects():
+    """False if there are no definitions."""
+    crds = os.environ.get("PROMETHEUS_OPERATOR_CRDS")
     if not crds:
-        return "the PodMonitor and the PrometheusRule: PROMETHEUS_OPERATOR_CRDS names no directory"
+        return False
     # The directory may also have those of the Gateway API, which shared.py defines.
     for file in sorted(Path(crds).glob("*.y*ml")):
         if "group: monitoring.coreos.com" in file.read_text():
@@ -348,7 +348,15 @@ def operator_objects():
         "--for=condition=Established",
         "--all",
         "customresourcedefinitions",
+        "--timeout=240s",
     )
+    return True
+
+
+def operator_objects():
+    """the API server accepts the PodMonitor and the PrometheusRule"""
+    if not define_operator_objects():
+        return "the PodMonitor and the PrometheusRule: PROMETHEUS_OPERATOR_CRDS names no directory"
     manifest = helm("template", fullnameOverride="everything", **EVERYTHING)
     said = run(
         "kubectl",
@@ -384,3 +392,16 @@ def kustomization():
         expect("where the policy applies", namespace_of(found), "plain")
     finally:
         run("kubectl", "delete", "--wait=false", "--kustomize", directory)
+
+
+# Those that need no node.
+SCENARIOS = (
+    manifests_in_step,
+    least_permissions,
+    least_permissions_of_hub,
+    secure_values,
+    cluster_values,
+    bad_values,
+    rules_and_dashboards,
+    operator_objects,
+)

@@ -24,7 +24,10 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "dashboards"))
 import check as promql
 
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 WORKLOADS, PEERS, PORT = 30, 3, 8080
+# In seconds. It is the only deadline, so a starved machine merely delays the test.
+HANG = 240
 # Rows of Grafana's grid, of 38 pixels each, that a screen of 1080 pixels shows.
 FIRST_SCREEN = 24
 # Without a hub, what matters on the Kubernetes dashboard begins below this row.
@@ -64,8 +67,8 @@ def expect(what, found, wanted=True):
 def pod(name, namespace, node, address):
     probe = {
         "httpGet": {"port": PORT, "path": f"/{name}.{namespace}"},
-        "periodSeconds": 1,
-        "timeoutSeconds": 30,
+        "periodSeconds": 5,
+        "timeoutSeconds": 60,
     }
     running = {"running": {"startedAt": "2026-01-01T00:00:00Z"}}
     container = {"name": "app", "ready": True, "started": True, "state": running}
@@ -135,6 +138,8 @@ def agent(port, *values):
     binary, helm = sys.argv[1:]
     template = [helm, "template", ROOT / "deploy/helm/rollcall"]
     template += ["--show-only=templates/configmap.yaml", f"--set=metrics.port={port}"]
+    # A check that is stale for one of the agents would have other series there.
+    template += ["--set=config.scheduler.stale_after=100"]
     done = subprocess.run([*template, *values], capture_output=True, check=False)
     expect(f"helm: {done.stderr.decode()}", done.returncode, 0)
     with tempfile.TemporaryDirectory() as name:
@@ -155,7 +160,7 @@ class Scrape:
     def __init__(self, url):
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
-            text = direct.open(url, timeout=30).read().decode()
+            text = direct.open(url, timeout=HANG).read().decode()
         except OSError:
             text = ""
         # Each agent probes its peers at its own port.
@@ -180,7 +185,7 @@ def settled(url, unhealthy):
     """A scrape in which every target has its verdict, and every failure its series."""
     wanted = {1: WORKLOADS + PEERS - unhealthy, 0: unhealthy}
     wanted |= dict.fromkeys(OF_A_FAILURE, unhealthy)
-    end = time.monotonic() + 60
+    end = time.monotonic() + HANG
     while True:
         scrape = Scrape(url)
         found = Counter(scrape.of("rollcall_target_healthy").values())
@@ -190,13 +195,13 @@ def settled(url, unhealthy):
             return Scrape(url)
         if time.monotonic() > end:
             expect(f"the targets by health at {url}", found, wanted)
-        time.sleep(0.2)
+        time.sleep(1)
 
 
 def shipped_queries():
     """Those of all rules, and of each dashboard's variables, annotations and first screen."""
     for file in ROOT.glob("alerts/*.yml"):
-        for group in yaml.safe_load(file.read_text()).get("groups", []):
+        for group in yaml.load(file.read_text(), LOADER).get("groups", []):
             yield from (rule["expr"] for rule in group["rules"])
     for file in ROOT.glob("dashboards/*.json"):
         board = json.loads(file.read_text())
@@ -218,7 +223,7 @@ def shipped_queries():
 def shipped_selectors():
     return [
         selector
-        for query in shipped_queries()
+        for query in set(shipped_queries())
         for selector, _ in promql.selectors(promql.parse_promql(query))
     ]
 
@@ -267,6 +272,7 @@ def failure_is_shown(full, compact):
 
 
 def main():
+    selectors = shipped_selectors()
     subprocess.run(["ip", "address", "add", "10.9.0.1/16", "dev", "lo"], check=True)
     server = Server(("", PORT), Handler)
     threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -275,7 +281,6 @@ def main():
             stack.enter_context(agent(9850)),
             stack.enter_context(agent(9851, "--set=config.metrics.compact=true")),
         ]
-        selectors = shipped_selectors()
         full, compact = (settled(url, 0) for url in urls)
         default_is_unchanged(full)
         counts = compare(full, compact, selectors)
@@ -286,7 +291,7 @@ def main():
         full, compact = (settled(url, 1) for url in urls)
         compare(full, compact, selectors)
         failure_is_shown(full, compact)
-    print(f"ok    config.metrics.compact leaves {counts}, and all that alerts read")
+    print(f"config.metrics.compact leaves {counts}")
 
 
 if __name__ == "__main__":

@@ -1,44 +1,40 @@
 # shellcheck shell=bash
-# What the Kubernetes stage and benchmark share. To be sourced, in the project's root.
-
-# shellcheck source=/dev/null
-source tests/debian.sh
-# shellcheck source=/dev/null
-source tests/conda.sh
+# What the Kubernetes stages and benchmarks share. To be sourced, in the project's root.
 
 export ROLLCALL_K8S_DIR=${ROLLCALL_K8S_DIR:-/var/tmp/rollcall-cluster}
 export PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 PYTHONPATH=$PWD/tests/kubernetes
-export PATH=$PATH:/usr/sbin
+export PATH=$PATH:/usr/sbin:/sbin
 cluster=$PWD/tests/kubernetes/cluster.sh
-venv=$PWD/target/kubernetes/venv
+venv=$PWD/target/venv
 
-# obstacle: prints why the cluster cannot run here, if it cannot.
+# not_installed STAGE PROGRAM...: prints what is missing of these and of the control plane, if anything.
+not_installed() {
+    local stage=$1 program missing=()
+    for program in target/conda/control-plane/bin/{kube-apiserver,kube-controller-manager,kubectl,etcd} \
+        target/conda/helm/bin/helm ip openssl setpriv "${@:2}"; do
+        command -v "$program" >/dev/null || missing+=("${program##*/}")
+    done
+    "$venv/bin/python" -c 'import yaml' 2>/dev/null || missing+=(PyYAML)
+    ((${#missing[@]} == 0)) || echo "NOT INSTALLED: ${missing[*]}; run tests/install.sh $stage"
+}
+
+# obstacle [STAGE PROGRAM...]: prints why a cluster with nodes cannot run here, if it cannot.
 obstacle() {
-    local reason
-    if ! reason=$("$cluster" check 2>&1); then
+    local stage=${1:-agents} reason
+    if ! reason=$("$cluster" check "$stage" 2>&1); then
         echo "NOT TESTED: Kubernetes ${reason#cluster: }"
-    elif [[ ! -e $ROLLCALL_K8S_DIR/tools/done || ! -x target/conda/prometheus/bin/prometheus ]]; then
-        conda_tool >/dev/null || echo "NOT INSTALLED: Kubernetes needs micromamba, mamba or conda"
+    elif ! grep -qsxF "$(sed -n 's/^KUBERNETES=//p' "$cluster")" "$ROLLCALL_K8S_DIR/tools/done"; then
+        echo "NOT INSTALLED: the programs of Kubernetes' nodes; run tests/install.sh $stage"
+    else
+        not_installed "$stage" target/conda/control-plane/bin/kube-scheduler nft iptables jq "${@:2}"
     fi
 }
 
-# install_tools: the cluster, Prometheus, Python's packages, and the Debian packages on standard
-# input, as for packages_of_missing.
-install_tools() {
-    local packages
-    mapfile -t packages < <(
-        packages_of_missing
-        python3 -c 'import ensurepip, venv' 2>/dev/null || echo python3-venv
-    )
-    ((${#packages[@]} == 0)) || install_packages "${packages[@]}"
-    "$cluster" install
-    # Debian's Prometheus is built without the discovery of Kubernetes. The list is the one of
-    # tests/live/clients/install.sh, as another would replace the environment.
-    conda_install target/conda/prometheus 'prometheus>=2.34'
-    if ! "$venv/bin/python" -c 'import yaml' 2>/dev/null; then
-        python3 -m venv --clear "$venv"
-        "$venv/bin/python" -m pip install -q --disable-pip-version-check 'PyYAML>=6'
-    fi
+# skip_for REASON: ends the stage as skipped, unless REASON is empty.
+skip_for() {
+    [[ $1 ]] || return 0
+    echo "$1"
+    exit 77
 }
 
 # in_cluster NODES BINARY WORK SCRIPT ARG...: starts a cluster that has BINARY as the image

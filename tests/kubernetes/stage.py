@@ -13,7 +13,6 @@ import outages
 import pods
 import reloading
 import shared
-import values
 from lab import agents, await_rollout, create_namespace, expect, helm, until
 from steps import BEGAN, conclude, step
 from workloads import create_deployment, create_service, ready_pods
@@ -68,8 +67,9 @@ def scenarios():
     create_deployment("shop", "api", 1, nodeName="node1")
     create_service("shop", "api", {"probe": "true", "interval": "2s"})
     shared.prepare()
+    chart.define_operator_objects()
 
-    step(chart.kustomization, chart.operator_objects, pods.host_network_agent)
+    step(chart.kustomization, pods.host_network_agent)
     # Before the agents that raise alerts, which would probe these releases too.
     step(*installs.SHIPPED.values(), installs.overrides)
     if not step(install):
@@ -90,12 +90,7 @@ def scenarios():
     gate.create_workloads()
     if not step(upgrade):
         return
-    step(
-        shared.service_moves,
-        chart.manifests_in_step,
-        chart.least_permissions,
-        chart.least_permissions_of_hub,
-    )
+    step(shared.service_moves)
 
     with ThreadPoolExecutor() as pool:
         pool.submit(step, partial(reloading.changed_files, VALUES))
@@ -114,12 +109,6 @@ def scenarios():
     step(
         outages.lost_node,
         partial(dashboard.every_panel_has_data, BEGAN, of_hub=False),
-        chart.bad_values,
-        chart.secure_values,
-        chart.cluster_values,
-        chart.rules_and_dashboards,
-        installs.none_is_left_out,
-        *values.SCENARIOS,
     )
     step(partial(outages.nothing_else, web[0]))
 

@@ -41,4 +41,4 @@ def conclude() -> None:
     passed, failed, skipped = map(verdicts.count, ("ok", "FAIL", "skip"))
     print(f"{passed} passed, {failed} failed, {skipped} not tested")
     if failed:
-        sys.exit(f"the logs and Prometheus' data are in {WORK}")
+        sys.exit(f"the logs are in {WORK}")
