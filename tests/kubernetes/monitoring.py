@@ -183,6 +183,13 @@ def total(expression):
     return sum(values) if values else None
 
 
+def await_scrapes():
+    """Until every daemon has been scraped anew. A sample may be two seconds old, and one scrape may
+    show a change in only some of its families."""
+    now, oldest = time.time(), "min(timestamp(up))"
+    until("a new scrape of every daemon", lambda: (total(oldest) or 0) > now)
+
+
 def labels(expression, *names):
     """One label of each series, or a tuple of several; sorted."""
     rows = sorted(

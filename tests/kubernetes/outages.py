@@ -3,7 +3,15 @@
 import time
 
 from lab import CLUSTER, call, expect, run, until
-from monitoring import health, inhibited, labels, notifications, notified, total
+from monitoring import (
+    await_scrapes,
+    health,
+    inhibited,
+    labels,
+    notifications,
+    notified,
+    total,
+)
 from reloading import containers
 from workloads import create_pod, fail, mend, ready_pods, target_of
 
@@ -74,6 +82,7 @@ def api_outage(pod):
     checks = 'rollcall_target_info{job="rollcall"}'
     probes = 'rollcall_probes_total{service_name="cart.shop"}'
     gates = "rollcall_readiness_gate_updates_total"
+    await_scrapes()
     before = labels(checks, "target", "check", "node"), containers(), total(gates)
 
     began = time.time()
@@ -105,6 +114,7 @@ def api_outage(pod):
     # After the outage kubelet itself may take a minute to hear of a new pod.
     ready_pods("shop", "afterwards")
     until("a pod that is created afterwards", lambda: health("afterwards.shop"), [1])
+    await_scrapes()
     after = labels(
         checks.replace("}", ',target!="afterwards.shop"}'), "target", "check", "node"
     )

@@ -19,7 +19,7 @@ from lab import (
     until,
     write_yaml,
 )
-from monitoring import alerts_since, health, labels, query, total
+from monitoring import alerts_since, await_scrapes, health, labels, query, total
 from workloads import (
     container,
     create_deployment,
@@ -56,6 +56,7 @@ def command_line():
     """kubectl exec … /rollcall ls lists the node's pods"""
     pod = ready_pods("shop", "web", 3)[0]
     agent = agents()[pod["spec"]["nodeName"]]
+    until("its health", lambda: health(target_of(pod)), [1])
     said = run(
         "kubectl",
         "--namespace=rollcall",
@@ -110,6 +111,7 @@ def rolling_update():
         [],
         15,
     )
+    await_scrapes()
     # Targets come and go, but this sum over them stays.
     expect(
         "failed probes",
@@ -229,6 +231,7 @@ def only_kubelet_reaches():
 
     run(CLUSTER, "exec", "node2", "nft", "delete table ip isolation")
     until("its health, once it can be reached", lambda: health("guarded.shop"), [1])
+    await_scrapes()
     expect("unreachable", query(unreachable), [])
 
 
@@ -276,6 +279,7 @@ def recreated_pod():
     create_pod("shop", "db-0", nodeName="node1", containers=[container(start=3)])
     (new,) = ready_pods("shop", "db-0")
     until("the new pod's health", lambda: health("db-0.shop"), [1])
+    await_scrapes()
     addresses = labels('rollcall_target_info{target="db-0.shop"}', "address")
     expect(
         "its address",
@@ -300,6 +304,7 @@ def host_network_pod():
     )
     (pod,) = ready_pods("shop", "host")
     until("its health", lambda: health("host.shop"), [1])
+    await_scrapes()
     addresses = labels('rollcall_target_info{target="host.shop"}', "address")
     expect(
         "its address",
