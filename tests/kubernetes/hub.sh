@@ -1,47 +1,54 @@
 #!/usr/bin/env bash
 # Plays outages and ordinary operation to the hub on a cluster of three real nodes, and compares what
 # Alertmanager and a chat are told with what is due. Where the machine cannot run the cluster (see
-# cluster.sh), says so and exits with 77.
+# cluster.sh), or a program is missing, says so and exits with 77.
 #
-#   tests/kubernetes/hub.sh BINARY           the short scenes, with direct alerts: four minutes
-#   tests/kubernetes/hub.sh BINARY --all     all scenes, also by the rules alone: an hour
-#   tests/kubernetes/hub.sh BINARY SCENE...  these functions of hub_stage.py's modules, in the same way
+#   tests/kubernetes/hub.sh BINARY              the short scenes, with direct alerts
+#   tests/kubernetes/hub.sh BINARY --workloads  workloads, Services and certificates that fail or change
+#   tests/kubernetes/hub.sh BINARY --reports    agents that are restarted, cut off, forged or without a hub
+#   tests/kubernetes/hub.sh BINARY --nodes      lost nodes, lost hubs, a lost API server; the dashboard
+#   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/previous.sh builds
+#   tests/kubernetes/hub.sh BINARY SCENE...     these functions of hub_stage.py's modules
 #
-# The scene `upgrade` builds the previous release from git, unless PREVIOUS_BINARY names its binary.
-# KEEP_CLUSTER=1 leaves the cluster running. Logs are in target/kubernetes/hub.
+# All but the first also play to a second release, which leaves its alerts to the rules.
+# PREVIOUS_BINARY names the last release's binary. KEEP_CLUSTER=1 leaves the cluster running. Logs
+# are in target/kubernetes/STAGE: hub, hub-workloads, hub-reports, hub-nodes or upgrade-hub.
 set -euo pipefail
 export LC_ALL=C
 
-previous=b55c40de
+usage() {
+    echo "usage: $0 BINARY [--workloads | --reports | --nodes | --upgrade | SCENE...]" >&2
+    exit 2
+}
 
-[[ -f ${1-} && -x $1 ]] || { echo "usage: $0 BINARY [--all | SCENE...]" >&2; exit 2; }
+[[ -f ${1-} && -x $1 ]] || usage
 binary=$(readlink -m -- "$1")
 shift
+case $* in
+    --workloads | --reports | --nodes) stage=hub-${1#--} ;;
+    --upgrade) stage=upgrade-hub ;;
+    *-*) usage ;;
+    *) stage=hub ;;
+esac
+[[ ! ${PREVIOUS_BINARY-} ]] || PREVIOUS_BINARY=$(readlink -m -- "$PREVIOUS_BINARY")
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=/dev/null
 source tests/kubernetes/setup.sh
 
-reason=$(obstacle)
-if [[ $reason ]]; then
-    echo "$reason"
-    exit 77
+# monitoring.py says why there are two.
+if (($# == 0)); then
+    skip_for "$(obstacle hub target/conda/prometheus/bin/prometheus prometheus-alertmanager)"
+elif [[ $stage == hub ]]; then
+    skip_for "$(obstacle hub-workloads prometheus prometheus-alertmanager)"
+else
+    skip_for "$(obstacle "$stage" prometheus prometheus-alertmanager)"
 fi
-install_tools <<'END'
-prometheus prometheus
-prometheus-alertmanager prometheus-alertmanager
-END
 
-if [[ " $* " == *" --all "* || " $* " == *" upgrade "* ]]; then
-    export PREVIOUS_SOURCE=$PWD/target/kubernetes/$previous
-    mkdir -p "$PREVIOUS_SOURCE"
-    git archive "$previous" | tar -x -C "$PREVIOUS_SOURCE"
-    if [[ ! ${PREVIOUS_BINARY-} ]]; then
-        (cd "$PREVIOUS_SOURCE" && cargo build --locked --target-dir target)
-        PREVIOUS_BINARY=$PREVIOUS_SOURCE/target/debug/rollcall
-    fi
-    export PREVIOUS_BINARY
+if [[ $stage == upgrade-hub || " $* " == *" upgrade "* ]]; then
+    PREVIOUS_SOURCE=$(tests/previous.sh)
+    export PREVIOUS_SOURCE PREVIOUS_BINARY=${PREVIOUS_BINARY:-$PREVIOUS_SOURCE/target/debug/rollcall}
 fi
 
 export PROMETHEUS_OPERATOR_CRDS='' PYTHONPATH=$PYTHONPATH:$PWD/tests
-in_cluster 3 "$binary" "$PWD/target/kubernetes/hub" tests/kubernetes/hub_stage.py "$@"
+in_cluster 3 "$binary" "$PWD/target/kubernetes/$stage" tests/kubernetes/hub_stage.py "$@"

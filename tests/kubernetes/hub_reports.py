@@ -499,5 +499,5 @@ def no_hub():
 
 
 SHORT = behind_service, named
-LONG = service_alone, rollout, new_image, declared, certificate
+SIDE_BY_SIDE = certificate, rollout, service_alone, new_image, declared, *SHORT
 ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden, no_hub

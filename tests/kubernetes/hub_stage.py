@@ -3,7 +3,6 @@
 import os
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -34,9 +33,14 @@ from lab import (
 from steps import BEGAN, conclude, step
 from told import DIRECT, RULES
 
-SHORT = *hub_reports.SHORT, *hub_workloads.SHORT
-SIDE_BY_SIDE = *hub_workloads.LONG, *hub_reports.LONG, *SHORT
+# More would saturate two cores, and pages would come late.
+AT_ONCE = 3
+
+# The scenes of a round run side by side. Their workloads are cleared away before the next.
+ROUNDS = hub_workloads.ALL, hub_reports.SIDE_BY_SIDE
+SIDE_BY_SIDE = tuple(scene for scenes in ROUNDS for scene in scenes)
 ALONE = *hub_reports.ALONE, *hub_nodes.SCENES
+SHORT = *hub_workloads.SHORT, *hub_reports.SHORT
 
 
 def chats():
@@ -78,13 +82,17 @@ def helm(release, values, chart=CHART, image=IMAGE):
     run("helm", "upgrade", release, chart, *options, stdin=stdin)
 
 
-def install(release, values):
-    """helm install with an Alertmanager and chats in the values, under Pod Security `restricted`"""
+def hub_values():
     term = {"key": "kubernetes.io/hostname", "operator": "NotIn", "values": ["node3"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [term]}]}
     rule = {"requiredDuringSchedulingIgnoredDuringExecution": terms}
     hub = {"grace": f"{hub_workloads.GRACE}s", "affinity": {"nodeAffinity": rule}}
-    helm(release, values | {"hub": hub | {"enabled": True, "reports": True}})
+    return {"hub": hub | {"enabled": True, "reports": True}}
+
+
+def install(release, values):
+    """helm install with an Alertmanager and chats in the values, under Pod Security `restricted`"""
+    helm(release, values | hub_values())
     if release == RULES:
         grant_permissions()
     await_rollout("daemonset", release, "rollcall")
@@ -129,19 +137,34 @@ def upgrade(values):
     run(CLUSTER, "load", archive)
     run("rm", "-r", root, archive)
     chart = Path(os.environ["PREVIOUS_SOURCE"]) / "deploy/helm/rollcall"
-    helm(DIRECT, values, chart, IMAGE | {"tag": "previous"})
+    helm(DIRECT, values | hub_values(), chart, IMAGE | {"tag": "previous"})
     await_rollout("daemonset", DIRECT, "rollcall")
+    await_rollout("deployment", DIRECT, "rollcall-hub")
     hub_workloads.serving("upgrade", 3)
-    until("probes", lambda: monitoring.total('rollcall_targets{state="passing"}'), 9)
+    hub_reports.expose("upgrade")
+    await_upgrade_workload()
+
+
+def await_upgrade_workload():
+    probed = ("upgrade.shop", 3), ("upgrade.shop.svc", 2), ("rollcall-peers", 6)
+    hub_reports.await_probes(*probed)
+    hub_workloads.hub_says("ls --status=passing", "upgrade.shop.deployment")
 
 
 def no_alert():
-    """the upgrade has raised no alert"""
+    """the upgrade has replaced every agent and hub, and has raised no alert"""
+
+    def images():
+        return {it["spec"]["containers"][0]["image"] for it in items("pods", DIRECT)}
+
+    until("the images", images, {"{repository}:{tag}".format(**IMAGE)})
     time.sleep(30)
+    await_upgrade_workload()
     firing = 'alertstate="firing",alertname!="RollcallWatchdog"'
     expect("alerts", monitoring.alerts_since(BEGAN, firing), [])
     expect("direct alerts", list(told.alerts(DIRECT)), [])
-    hub_workloads.remove("upgrade")
+    expect("messages", told.chats, [])
+    hub_reports.withdraw("upgrade")
 
 
 def clear_away():
@@ -150,50 +173,64 @@ def clear_away():
             hub_workloads.remove(each["metadata"]["name"], kind)
 
 
-def scenes(chosen):
+def play_round(scenes, then=()):
+    if scenes:
+        step(*scenes, at_once=AT_ONCE)
+        # Pages take a while to end.
+        step(*then, told.all_ends, at_once=1)
+        clear_away()
+
+
+def dashboard_has_data():
+    """the Kubernetes dashboard's variables have data, and so have the hub's panels"""
+    # The variables offer only what is probed now.
+    hub_workloads.serving("shown")
+    hub_reports.await_probes(("shown.shop", 1))
+    dashboard.every_panel_has_data(BEGAN, of_hub=True)
+
+
+def set_up(with_upgrade):
     create_namespace("shop")
     for release in told.releases:
         create_namespace(release, **RESTRICTED)
     values = {release: values_of(release) for release in told.releases}
-    if "upgrade" in chosen and not step(partial(upgrade, values[DIRECT])):
-        return
+    if with_upgrade and not step(partial(upgrade, values[DIRECT])):
+        return False
     if not step(*(partial(install, *it) for it in values.items()), at_once=1):
-        return
-    if "upgrade" in chosen:
+        return False
+    if with_upgrade:
         step(no_alert)
+    return True
 
-    def staggered(nth, scene):
-        time.sleep(nth * 3)
-        return step(scene)
 
-    together = [it for it in SIDE_BY_SIDE if it.__name__ in chosen]
-    if together:
-        with ThreadPoolExecutor(len(together)) as pool:
-            list(pool.map(staggered, range(len(together)), together))
-        # Pages take a while to end.
-        if "forged" in chosen:
-            step(hub_reports.forged)
-            chosen = [it for it in chosen if it != "forged"]
-        step(told.all_ends)
-        clear_away()
+def play(chosen):
+    for scenes in ROUNDS:
+        play_round([it for it in scenes if it in chosen])
     # Not every choice of scenes has a workload that is down.
-    has_pages = hub_workloads.delays or len(together) == len(SIDE_BY_SIDE)
-    if has_pages and RULES in told.releases:
+    if hub_workloads.delays or set(SIDE_BY_SIDE) <= chosen:
         step(hub_workloads.within_five_seconds)
-    alone = [it for it in ALONE if it.__name__ in chosen]
-    if alone:
+    if alone := [it for it in ALONE if it in chosen]:
         step(*alone, told.all_ends, at_once=1)
-    if "lost_node" in chosen:
-        # The variables offer only what is probed now.
-        hub_workloads.serving("shown")
-        step(partial(dashboard.every_panel_has_data, BEGAN, of_hub=True))
+    if hub_nodes.lost_node in chosen:
+        step(dashboard_has_data)
+
+
+def choose(arguments):
+    choices = {
+        "--workloads": SIDE_BY_SIDE,
+        "--reports": hub_reports.ALONE,
+        "--nodes": hub_nodes.SCENES,
+        # The upgraded hub must page, by what kubelet says and by the agents' reports.
+        "--upgrade": (upgrade, hub_workloads.all_fail, hub_reports.new_image),
+    }
+    choices |= {it.__name__: (it,) for it in (upgrade, *SIDE_BY_SIDE, *ALONE)}
+    if unknown := set(arguments) - choices.keys():
+        sys.exit(f"no such scene: {', '.join(unknown)}; there are {', '.join(choices)}")
+    return {scene for it in arguments for scene in choices[it]}
 
 
 def main(arguments):
-    every = ["upgrade", *(it.__name__ for it in (*SIDE_BY_SIDE, *ALONE))]
-    chosen = every if arguments == ["--all"] else arguments
-    if unknown := set(chosen) - set(every):
-        sys.exit(f"no such scene: {', '.join(unknown)}; there are {', '.join(every)}")
+    chosen = choose(arguments)
     if chosen:
         told.releases.append(RULES)
     with ExitStack() as stack:
@@ -201,7 +238,11 @@ def main(arguments):
         for nth, release in enumerate(told.releases):
             monitor = monitoring.running(release, 20 * nth, keep_firing=bool(chosen))
             stack.enter_context(monitor)
-        scenes(chosen or [it.__name__ for it in (*SHORT, hub_reports.forged)])
+        if set_up(with_upgrade=upgrade in chosen):
+            if chosen:
+                play(chosen)
+            else:
+                play_round(SHORT, then=[hub_reports.forged])
     conclude()
 
 

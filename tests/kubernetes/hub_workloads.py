@@ -83,15 +83,25 @@ def hub(*arguments):
     return run(*exec_in, "/rollcall", *arguments)
 
 
+def hub_says(arguments, *words):
+    """The replica that answers may be the standby, which judges on its own and so a moment later."""
+
+    def lacking():
+        said = hub(*arguments.split())
+        return None if all(it in said for it in words) else said
+
+    until(f"what {arguments} says without {words}", lacking, None)
+
+
 def all_fail():
     """three of three pods fail an exec probe: a page that names all three, which ls and incidents show"""
     pods = serving("all-fail", 3, readinessProbe=EXEC)
     for pod in pods:
         fail(pod)
     paged("all-fail", "readiness probe of container web", *map(name_of, pods))
-    told.says("ls", hub("ls", "--status=critical"), ["all-fail.shop.deployment"])
-    told.says("explain", hub("explain", "all-fail.shop.deployment"), map(name_of, pods))
-    told.says("incidents", hub("incidents"), ["all-fail.shop"])
+    hub_says("ls --status=critical", "all-fail.shop.deployment")
+    hub_says("explain all-fail.shop.deployment", *map(name_of, pods))
+    hub_says("incidents", "all-fail.shop")
     for pod in pods:
         mend(pod)
 
@@ -237,14 +247,23 @@ def within_five_seconds():
     expect("late ones", [name for name, it in delays.items() if max(it) >= 6], [])
 
 
+# Those that nobody may be told of come first, so that they are watched for as long as the others take.
 SHORT = (
+    paused,
+    slow_start,
+    scaled,
+    job_retry,
+    missing_image,
     all_fail,
     out_of_memory,
-    missing_image,
-    slow_start,
-    paused,
-    scaled,
     unschedulable,
-    job_retry,
 )
-LONG = crash_loop, cron_job, bad_rollout, one_fails, seen_by_agents, startup_probe
+ALL = (
+    crash_loop,
+    startup_probe,
+    *SHORT,
+    cron_job,
+    bad_rollout,
+    one_fails,
+    seen_by_agents,
+)
