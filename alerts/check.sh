@@ -2,8 +2,17 @@
 # Checks everything in this directory: rules, their unit tests, coverage and style of the
 # alerts, runbooks, the Alertmanager configuration and its routes. Runs from anywhere, and
 # needs promtool and amtool. One line per step; exit status 1 if any step failed.
+#
+#   alerts/check.sh [--quick]    --quick leaves out the unit tests that take longest
 set -euo pipefail
-export LC_ALL=C
+# promtool would spend a quarter of its time on collecting garbage.
+export LC_ALL=C GOGC=400
+
+case ${1-} in
+    '') left_out=() ;;
+    --quick) left_out=(tests/{delivery,kubernetes-{nodes,reports,targets,work},scrape-15s,slo-pages-15s,slo-slow}.yml) ;;
+    *) echo "usage: $0 [--quick]" >&2 && exit 2 ;;
+esac
 
 cd "$(dirname "${BASH_SOURCE[0]}")"
 runbooks=../docs/runbooks
@@ -230,6 +239,7 @@ for file in "${rule_files[@]}"; do
 done
 step "promtool check config prometheus.yml" promtool check config prometheus.yml
 for file in "${test_files[@]}"; do
+    [[ " ${left_out[*]} " != *" $file "* ]] || continue
     step "promtool test rules $file" promtool test rules "$file"
 done
 

@@ -30,7 +30,7 @@ needs() {
         deny) echo python3 conda:cargo-deny ;;
         mutants) echo git patch ;;
         runner) echo python3 git ;;
-        rules) echo promtool amtool ;;
+        rules | rules-long) echo promtool amtool ;;
         dashboards) echo python3 promtool ;;
         unit | catalog | seeds) echo "$network" etcd etcdctl ;;
         integration | timed) echo "$network" etcd etcdctl curl haproxy script conda:grpcurl ;;

@@ -47,7 +47,8 @@ pages         2 templates       -      the messages of Alertmanager's templates,
 pages         3 live            build  real targets, proxies, collectors and Alertmanagers
 pages         3 browser         build  the web page in Chromium
 pages         3 manual          build  every walk through the manual
-pages         3 demo            build  deploy/demo
+pages         4 demo            build  deploy/demo
+pages         4 rules-long      -      the rules again, with their longest unit tests
 stores        1 cluster         build  three etcd members and five daemons under faults
 stores        1 etcd            build  etcd as a target, a source and a store; members; shared checks
 stores        2 consul          build  Consul's clients, and a real Consul
@@ -149,7 +150,9 @@ stage_integration() {
     isolated --strict "$(test_program tests/it/main.rs)"
 }
 
-stage_rules() { alerts/check.sh; }
+stage_rules() { alerts/check.sh --quick; }
+
+stage_rules-long() { alerts/check.sh; }
 
 stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_queries.py; }
 
