@@ -9,7 +9,8 @@ import lab
 import objects
 import targets
 import told
-from lab import WORK, api, attempt, expect, until
+from installs import await_text, output
+from lab import WORK, api, expect, until
 from simulation import HUB_LISTEN, Cluster
 
 ACCOUNTS = AGENT, HUB = "rollcall", "rollcall-hub"
@@ -85,7 +86,7 @@ def await_permissions():
     patch = "patch", "lease", HUB, "--namespace=rollcall", "--dry-run=server"
     change = '--patch={"spec": {"holderIdentity": "me"}}'
     refusal = "only the Lease of its own node"
-    until("the policy", lambda: refusal in attempt(*agent, *patch, change).stderr)
+    await_text("the policy's refusal", lambda: output(*agent, *patch, change), refusal)
 
 
 def passing():
