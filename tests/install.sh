@@ -35,10 +35,10 @@ needs() {
         unit | catalog | seeds) echo "$network" etcd etcdctl ;;
         integration | timed) echo "$network" etcd etcdctl curl haproxy script conda:grpcurl ;;
         control-plane)
-            echo "$network" jq openssl prometheus-alertmanager conda:{control-plane,helm} pypi:PyYAML
+            echo "$network" openssl conda:{control-plane,helm} pypi:PyYAML
             ;;
         agents | hub | hub-workloads | hub-reports | hub-nodes | upgrade-hub)
-            echo "$(needs control-plane)" git nft iptables "$monitoring" conda:prometheus script:nodes
+            echo "$(needs control-plane)" git jq nft iptables "$monitoring" conda:prometheus script:nodes
             ;;
         drill | drill-smoke) echo "$network $monitoring" python3 etcd faketime redis-server nginx nft ;;
         verdicts) echo "$network" python3 prometheus etcd ;;
