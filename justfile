@@ -7,21 +7,21 @@ default:
 fmt:
     cargo fmt
 
-# Format, lints and documentation.
+# Format, lints, documentation and dependencies.
 lint:
-    tests/run.sh format scripts clippy docs
+    tests/run.sh lint
 
-# Unit and integration tests, or these stages; `tests/run.sh --list` names them.
+# Unit and integration tests, or these pieces or stages; `tests/run.sh --list` names them.
 test *stages="unit integration":
     tests/run.sh {{stages}}
 
-# The default stages, as in CI.
+# The default and the lints, as in CI.
 all:
-    tests/run.sh
+    tests/run.sh default lint
 
-# Also the image, the packages, the cost of a probe and long rounds of faults; any skip fails.
+# Every piece that has not passed on the present files.
 release:
-    tests/run.sh --strict release
+    tests/run.sh release
 
 # The files of a release, in target/dist; see docs/install.md.
 dist *options:
@@ -29,8 +29,8 @@ dist *options:
 
 # Rewrite what is generated: docs/metrics.md, docs/configuration.md, snapshots.
 update:
-    cargo build --examples --all-features
-    UPDATE_EXPECT=1 cargo test --lib --test it --all-features
+    cargo build --examples
+    UPDATE_EXPECT=1 cargo test --lib --test it
 
 # Licences, sources and duplicate versions of dependencies.
 deny:
@@ -42,12 +42,12 @@ bench binary *parts:
 
 # A thousand kills and a hundred power cuts; see docs/testing.md.
 crash:
-    CRASH_ROUNDS=1000 cargo test --profile fast --all-features --test crash -- --nocapture kill
+    CRASH_ROUNDS=1000 cargo test --profile fast --test crash -- --nocapture kill
     POWERCUT_PROFILE=fast tests/powercut.sh 120
 
 # Ten thousand worlds; see docs/testing.md.
 worlds seeds="10000":
-    WORLD_SEEDS={{seeds}} cargo test --profile fast --all-features --lib scheduler::tests::world
+    WORLD_SEEDS={{seeds}} cargo test --profile fast --lib scheduler::tests::world
 
 # Whether the worlds find the bugs planted by tests/mutants; see docs/testing.md.
 mutants:
