@@ -1,10 +1,16 @@
-//! Generates the gRPC code, and tells the crate which compiler builds it, for `rollcall_build_info`.
+//! Refuses other systems than Linux, generates the gRPC code, and tells the crate which compiler
+//! builds it, for `rollcall_build_info`.
 
 use std::{env, error::Error, fs, path::PathBuf, process::Command};
 
 use protox::prost::Message as _;
 
 fn main() -> Result<(), Box<dyn Error>> {
+    let system = env::var("CARGO_CFG_TARGET_OS")?;
+    if system != "linux" {
+        println!("cargo::error=rollcall runs only on Linux, and this build is for {system}");
+        return Ok(());
+    }
     // Such as `rustc 1.95.0 (59807616e 2026-04-14)`.
     let output = Command::new(env::var("RUSTC")?).arg("--version").output()?;
     let line = String::from_utf8(output.stdout)?;
