@@ -6,11 +6,11 @@
 //! than any that was seen.
 //!
 //! ```text
-//! cargo test --all-features --test crash -- --nocapture                     # 40 rounds
-//! CRASH_ROUNDS=1000 cargo test --profile fast --all-features --test crash -- --nocapture kill
+//! cargo test --test crash -- --nocapture    # 40 rounds
+//! CRASH_ROUNDS=1000 cargo test --profile fast --test crash -- --nocapture kill
 //! ```
 //!
-//! `CRASH_SEED` repeats a run's writes, though not the machine's timing. `tests/powercut.sh` runs
+//! `CRASH_SEED` chooses other writes; the machine's timing differs anyway. `tests/powercut.sh` runs
 //! the same with power cuts in the place of kills, by `CRASH_CUT`: a program that is called with
 //! `cut`, cuts when it reads a line, and is called with `restore` once the daemon is gone.
 
@@ -84,7 +84,7 @@ impl Tally {
 #[test]
 fn no_acknowledged_write_is_lost_by_a_kill() {
     let rounds = number("CRASH_ROUNDS").map_or(40, |rounds| u32::try_from(rounds).unwrap());
-    let seed = number("CRASH_SEED").unwrap_or_else(|| u64::from(std::process::id()));
+    let seed = number("CRASH_SEED").unwrap_or(1);
     println!("{rounds} rounds, CRASH_SEED={seed}");
     let own = tempfile::tempdir().unwrap();
     let data = env::var("CRASH_DIR").map_or_else(|_| own.path().to_owned(), PathBuf::from);

@@ -1,9 +1,10 @@
 //! When the gate is written, and that a workload keeps a ready pod however agents interleave.
 
-use std::sync::Mutex;
+use std::{cell::RefCell, sync::Mutex};
 
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
+use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 use serde_json::json;
 use tokio::sync::mpsc;
 
@@ -17,6 +18,11 @@ use crate::{
         row::{Check, CheckShape, Node, Service, ServiceShape},
     },
 };
+
+thread_local! {
+    /// Draws the delays of requests, the same in every run.
+    static DICE: RefCell<Xoshiro256PlusPlus> = RefCell::new(Xoshiro256PlusPlus::seed_from_u64(1));
+}
 
 /// The conditions of a workload's pods, behind requests that take their time.
 #[derive(Default)]
@@ -65,7 +71,8 @@ impl Cluster {
     }
 
     async fn request<T>(&self, effect: impl FnOnce() -> T) -> Result<T, Error> {
-        let pause = || sleep(Duration::from_millis(rand::random_range(0..=self.delay)));
+        let draw = || DICE.with_borrow_mut(|dice| dice.random_range(0..=self.delay));
+        let pause = || sleep(Duration::from_millis(draw()));
         if *self.is_away.lock().unwrap() {
             tokio::time::timeout(Duration::ZERO, std::future::pending::<()>()).await?;
         }
