@@ -1,14 +1,22 @@
-//! A network namespace for a single test, and notices of what a test has to skip. The tests in
-//! `tests/` include this file too.
+//! What makes a test independent of its machine: a network namespace of its own, a clock that load
+//! does not affect, and notices of what it has to skip. The tests in `tests/` include this file too.
 
 #![allow(dead_code, reason = "each test program uses a part of this")]
 
 use std::{
+    cell::Cell,
     env, fs,
     io::{self, Write as _},
+    net::{Ipv4Addr, SocketAddr, UdpSocket},
+    path::PathBuf,
     process::{Command, Stdio},
+    sync::Mutex,
     thread,
+    time::Duration,
 };
+
+use socket2::{Domain, Socket, Type};
+use tokio::{task::JoinHandle, time};
 
 const NETNS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/netns.sh");
 
@@ -34,6 +42,9 @@ pub(crate) fn in_own_network() -> bool {
         assert_ne!(namespace, left, "the test is still in the namespace that it should have left");
         return true;
     }
+    if !is_installed(&["bash", "unshare", "ip"]) {
+        return false;
+    }
     let trial = Command::new(NETNS).arg("true").output().expect(NETNS);
     if !trial.status.success() {
         let why = String::from_utf8_lossy(&trial.stderr);
@@ -58,6 +69,85 @@ pub(crate) fn in_own_network() -> bool {
     said.lines().filter(|line| !line.is_empty()).for_each(|line| println!("  {line}"));
     assert!(output.status.success() && (is_shown || said.contains(" 1 passed;")), "see above");
     false
+}
+
+/// Like [`in_own_network`], for a test that starts etcd.
+#[must_use]
+pub(crate) fn in_own_network_with_etcd() -> bool {
+    is_installed(&["etcd", "etcdctl", "setpriv"]) && in_own_network()
+}
+
+/// Whether a test has the programs that it needs besides `sh` and coreutils. If not, a notice names
+/// the missing ones, and the test is to return.
+#[must_use]
+pub(crate) fn is_installed(programs: &[&str]) -> bool {
+    let missing: Vec<_> = programs.iter().copied().filter(|it| find(it).is_none()).collect();
+    if !missing.is_empty() {
+        not_installed(&format!("needs {}", missing.join(", ")));
+    }
+    missing.is_empty()
+}
+
+/// Where a program is. The `PATH` of a user who is not root may lack the folders of servers.
+pub(crate) fn find(program: &str) -> Option<PathBuf> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let folders = env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
+    folders.map(|folder| folder.join(program)).find(|file| file.is_file())
+}
+
+/// An address that refuses TCP and UDP. No other test can be given its port.
+pub(crate) fn closed_port() -> SocketAddr {
+    static TAKEN: Mutex<Vec<(Socket, UdpSocket)>> = Mutex::new(Vec::new());
+    loop {
+        // It does not listen.
+        let tcp = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+        tcp.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("a free port");
+        let address = tcp.local_addr().ok().and_then(|it| it.as_socket()).expect("it is bound");
+        if let Ok(udp) = UdpSocket::bind(address) {
+            // It takes datagrams only from itself.
+            udp.connect(address).expect("loopback has a route");
+            TAKEN.lock().expect("no holder panics").push((tcp, udp));
+            return address;
+        }
+    }
+}
+
+thread_local! {
+    /// How many [`SteppedClock`]s this thread has.
+    static STEPPED: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Real time returns when the last of these is dropped.
+#[derive(Debug)]
+pub(crate) struct SteppedClock(JoinHandle<()>);
+
+/// Paused time for a test with real sockets, whose two ends both run on the test's thread.
+///
+/// Time that is merely paused leaps to the next deadline while bytes are still on their way. This
+/// clock advances by a millisecond whenever no task has anything to do, and never faster than real
+/// time. So neither computing nor a wait for a core counts towards a timeout.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "the task ends with the clock")]
+pub(crate) fn stepped_clock() -> SteppedClock {
+    if STEPPED.replace(STEPPED.get() + 1) == 0 {
+        time::pause();
+    }
+    SteppedClock(tokio::spawn(async {
+        loop {
+            // Timers round up to the next millisecond.
+            time::sleep(Duration::from_nanos(1)).await;
+            thread::sleep(Duration::from_millis(1));
+        }
+    }))
+}
+
+impl Drop for SteppedClock {
+    fn drop(&mut self) {
+        self.0.abort();
+        if STEPPED.replace(STEPPED.get() - 1) == 1 && !thread::panicking() {
+            time::resume();
+        }
+    }
 }
 
 /// Tells that the test skips something that this machine does not allow.

@@ -274,7 +274,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(1)).await;
             go.send(()).unwrap();
         });
-        let large = offload.run(LARGE, || wait.recv_timeout(Duration::from_secs(10)));
+        let large = offload.run(LARGE, || wait.recv_timeout(Duration::from_secs(60)));
         assert!(large.await.is_ok(), "the other task had no thread");
         assert_eq!(small.await, "small");
     }

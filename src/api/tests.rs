@@ -46,7 +46,6 @@ mod acknowledgement;
 mod agent;
 mod backend;
 mod catalog;
-#[cfg(feature = "live")]
 mod cluster;
 mod consul;
 mod events;

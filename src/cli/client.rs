@@ -348,7 +348,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_daemon_that_is_not_there_is_named() {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = crate::testing::closed_port();
         let mut client = Client { options: Box::default() };
         client.options.address = Some(free.to_string().parse().unwrap());
         let error = client.json::<()>("/").await.unwrap_err().to_string();

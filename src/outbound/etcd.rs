@@ -22,7 +22,6 @@ mod pool;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
-#[cfg(feature = "live")]
 mod tests;
 
 use self::pool::{Kind, Pool};

@@ -295,7 +295,7 @@ mod tests {
         let network = Network::default().with_kubernetes_egress(&egress::Config::default());
         let endpoint = Endpoint::new("localhost".parse().unwrap(), server.address.port());
         let target = target(HttpGet::default(), Destination::Chosen, endpoint);
-        let observation = network.probe(&target, Duration::from_secs(20)).await;
+        let observation = network.probe(&target, Duration::from_secs(60)).await;
         assert_eq!(observation.outcome.reason(), Some(crate::model::Reason::Denied));
         assert_eq!(server.connections(), 0);
     }

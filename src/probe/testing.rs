@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::time::{ClockId, clock_gettime};
 use serde::de::DeserializeOwned;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -19,11 +20,13 @@ pub(super) mod dns;
 
 use super::{Endpoint, Network, Poller, Probe, ProbeSpec, Prober, Target, Ticket};
 use crate::model::{Answer, Observation, Outcome};
+pub(super) use crate::testing::closed_port;
 
-/// A timeout long enough never to matter, for tests that do not wait for it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+/// A timeout long enough never to matter, for tests that do not wait for it. Even a quarter of it
+/// passes only in a hang.
+pub(super) const PATIENCE: Duration = Duration::from_secs(240);
 
-/// How long after its timeout a probe may end on a busy machine.
+/// How long after its timeout a probe may end, on a stepped clock.
 pub(super) const SLACK: Duration = Duration::from_millis(500);
 
 /// A server that runs a script on every connection; stops with the test.
@@ -126,11 +129,6 @@ pub(super) async fn hold<S: AsyncRead + Unpin>(stream: &mut S) {
     while matches!(stream.read(&mut sink).await, Ok(1..)) {}
 }
 
-/// An address where nothing listens.
-pub(super) fn closed_port() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
-
 /// An address that drops every connection attempt, because its backlog is full.
 pub(super) struct Deaf {
     pub(super) address: SocketAddr,
@@ -230,11 +228,17 @@ pub(super) async fn landed<T: Ticket>(plain: &mut Poller<T>) -> Vec<(T, Option<O
     }
 }
 
-/// Probes once, and asserts that the timeout was kept.
+/// Probes once on a stepped clock, and asserts that the timeout was kept.
 pub(super) async fn ask_within(target: &Target, timeout: Duration) -> Observation {
+    let _clock = crate::testing::stepped_clock();
     let observation = probe(target, timeout).await;
     assert!(observation.duration < timeout + SLACK, "{observation:?}");
     observation
+}
+
+/// How long this thread has computed. A wait for a core does not count.
+pub(super) fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
 }
 
 /// The result in a few words: `success 200`, `failure status 500`, `failure dns`.

@@ -39,6 +39,7 @@ async fn a_timeout_of_any_length_is_accepted() {
     let target = plain(&server);
     let observation = Network::default().probe(&target, Duration::MAX).await;
     assert_eq!(verdict(&observation), "success 200");
+    let _clock = crate::testing::stepped_clock();
     // Polled once at least: on a fast loopback it may even succeed.
     let observation = Network::default().probe(&target, Duration::ZERO).await;
     assert!(observation.duration < SLACK, "{observation:?}");

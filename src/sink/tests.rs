@@ -3,8 +3,8 @@
 //! pages were due, as `reminders` does for the reminders of a chat.
 //!
 //! ```text
-//! WORLD_SEEDS=1000 cargo test --all-features --lib sink::tests
-//! WORLD_SEED=123   cargo test --all-features --lib sink::tests::no_world
+//! WORLD_SEEDS=1000 cargo test --lib sink::tests
+//! WORLD_SEED=123   cargo test --lib sink::tests::no_world
 //! ```
 
 mod jobs;

@@ -31,7 +31,6 @@ mod steps;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
-#[cfg(feature = "live")]
 mod tests;
 
 pub(super) use self::sessions::end_sessions;

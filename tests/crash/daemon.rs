@@ -9,10 +9,8 @@ use std::{
 use crate::support::{
     daemon::{Daemon, Launcher, QUIET, UNTHROTTLED},
     http::Client,
+    wait::TIMEOUT,
 };
-
-/// Longer than a response may ever take; then the daemon hangs.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts the daemon and waits until it is ready.
 pub(crate) fn start(launcher: Launcher, data: &Path) -> Daemon {

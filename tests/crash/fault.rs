@@ -16,7 +16,7 @@ use crate::{
         http::{Client, Request},
         wait::wait_for,
     },
-    testing::{not_installed, not_tested},
+    testing::{is_installed, not_tested},
     writer::{self, Answers, Moment, OnError, Writer, Wrong},
 };
 
@@ -69,18 +69,11 @@ fn totals(writers: &[Writer]) -> (u64, u64) {
     (acknowledged, writers.iter().map(|writer| writer.refused).sum())
 }
 
-fn is_there(program: &str, argument: &str) -> bool {
-    let mut command = Command::new(program);
-    let status = command.arg(argument).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    status.is_ok_and(|status| status.success())
-}
-
 /// The last sync of a file that failed is not asked again: what was written is taken back, the
 /// writer is told, and the log goes on in a new file.
 #[test]
 fn a_sync_that_fails_is_a_write_refused() {
-    if !is_there("strace", "-V") {
-        not_installed("needs strace");
+    if !is_installed(&["strace"]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

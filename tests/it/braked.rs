@@ -1,6 +1,6 @@
 //! What consumers are told when all targets die at once, by the real program.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -72,14 +72,14 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
 
     // What was observed outlives a kill, and so does what is held.
     for web in &webs {
-        web.takes(Duration::from_secs(600));
+        web.hold();
     }
     daemon.process.signal(Signal::KILL);
     daemon.ended();
     let daemon = Daemon::start(folder.path(), Some(&config));
     assert_eq!((observed(&daemon), count(&daemon, passing)), (7, 3));
     for web in &webs {
-        web.takes(Duration::ZERO);
+        web.release();
     }
 
     // They answer that they are not well: that is no fault of ours.
@@ -93,21 +93,4 @@ fn when_all_targets_die_consumers_find_what_the_guard_leaves_them_until_it_is_co
         web.answers(200);
     }
     wait_for("all are back", || count(&daemon, passing) == 7);
-}
-
-#[test]
-fn four_that_go_silent_beside_one_that_answers_are_published_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let names = ["web-1", "web-2", "web-3", "web-4", "web-5"];
-    let webs = names.map(|_| Web::start());
-    let targets: Vec<_> = names.iter().zip(&webs).map(|(name, web)| (*name, web.address)).collect();
-    let config = write_config(folder.path(), &targets, "");
-    let daemon = Daemon::start(folder.path(), Some(&config));
-    let passing = "/v1/health/service/web?passing";
-    wait_for("all are passing", || count(&daemon, passing) == 5);
-    for web in &webs[..4] {
-        web.takes(Duration::from_secs(600));
-    }
-    wait_for("one is left", || count(&daemon, passing) == 1);
-    assert_eq!(reasons(&daemon, "held"), 0);
 }

@@ -7,6 +7,7 @@ mod balancing;
 mod examples;
 mod fallback;
 mod proxy;
+mod stage;
 mod streams;
 
 use std::{net::SocketAddr, path::Path, time::Duration};

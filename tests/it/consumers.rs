@@ -13,9 +13,7 @@ use crate::support::{
     wait::TIMEOUT,
 };
 
-#[cfg(feature = "live")]
 mod grpcurl;
-#[cfg(feature = "live")]
 mod haproxy;
 
 #[test]

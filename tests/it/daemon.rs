@@ -92,7 +92,7 @@ services:
 - name: job
   instances: [{{ id: job-1, address: 127.0.0.1, port: 1 }}]
   checks:
-  - {{ id: well, exec: {{ args: [echo, disk 7%] }} }}
+  - {{ id: well, exec: {{ args: [echo, disk 7%] }}, timeout: 1m }}
   - {{ id: hangs, exec: {{ args: [/bin/sh, -c, 'sleep 100 & echo $$ $! >> "$0"; wait', "{}"] }} }}
 "#,
         pids.display()
@@ -126,6 +126,9 @@ services:
 #[cfg(target_os = "linux")]
 #[test]
 fn programs_have_none_of_the_daemons_capabilities() {
+    if !crate::testing::is_installed(&["setpriv", "grep"]) {
+        return;
+    }
     let privileged = || {
         let mut command = Command::new("setpriv");
         // Otherwise root's programs have all of them anyway.
@@ -134,7 +137,7 @@ fn programs_have_none_of_the_daemons_capabilities() {
         command
     };
     if !privileged().arg("true").status().is_ok_and(|status| status.success()) {
-        crate::testing::not_tested("needs root, and setpriv");
+        crate::testing::not_tested("needs root");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -143,7 +146,7 @@ fn programs_have_none_of_the_daemons_capabilities() {
 services:
 - name: job
   instances: [{ id: job-1, address: 127.0.0.1, port: 1 }]
-  checks: [{ id: may, exec: { args: [grep, CapEff, /proc/self/status] }, interval: 1s, timeout: 900ms }]
+  checks: [{ id: may, exec: { args: [grep, CapEff, /proc/self/status] }, interval: 1s, timeout: 1m }]
 ";
     fs::write(&config, text).unwrap();
     let daemon = Daemon::start_by(Launcher::through(privileged()), folder.path(), Some(&config));
@@ -168,8 +171,7 @@ fn a_kill_loses_no_status_and_a_restart_tells_no_change() {
     // Evidence counts for three intervals and a timeout; a restart must fit in.
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
     let text = fs::read_to_string(&config).unwrap();
-    let text =
-        text.replace("200ms", "5s").replace("150ms", "2s").replace("critical: 3", "critical: 1");
+    let text = text.replace("200ms", "5s").replace("critical: 3", "critical: 1");
     fs::write(&config, text).unwrap();
     let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is critical", || daemon.transitions() == ["web-1 http unknown critical status"]);
@@ -202,7 +204,6 @@ fn a_kill_loses_no_count_of_failures() {
     let web = Web::start();
     web.answers(500);
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    fs::write(&config, fs::read_to_string(&config).unwrap().replace("150ms", "30s")).unwrap();
     let failures = |daemon: &Daemon| {
         let services = daemon.json("/v1/rollcall/services");
         services[0]["instances"][0]["checks"][0]["consecutive_failures"].as_u64().unwrap()
@@ -212,7 +213,7 @@ fn a_kill_loses_no_count_of_failures() {
     let before = failures(&daemon);
     wait_for("it has failed again", || failures(&daemon) > before);
     // No further probe ends, however late the kill comes.
-    web.takes(Duration::from_secs(60));
+    web.hold();
     let last = failures(&daemon);
     daemon.process.signal(Signal::KILL);
     daemon.ended();
@@ -252,8 +253,6 @@ fn no_check_goes_critical_because_a_kill_lost_results() {
     // The target counts requests, and that of a tripwire could take the one that succeeds.
     let only_probes = "check_defaults: { tripwire: false }\n";
     let config = write_config(folder.path(), &targets.collect::<Vec<_>>(), only_probes);
-    // On a busy machine the one success must not become a timeout.
-    fs::write(&config, fs::read_to_string(&config).unwrap().replace("150ms", "30s")).unwrap();
     for life in 0..8 {
         let daemon = Daemon::start(folder.path(), Some(&config));
         let (probes, many) = ("rollcall_scheduler_lag_seconds_count", f64::from(200 + 7 * life));
@@ -274,7 +273,7 @@ fn nothing_that_was_shown_is_undone_by_a_kill() {
 services:
 - name: clock
   instances: [{ id: clock-1, address: 127.0.0.1, port: 1 }]
-  checks: [{ id: now, exec: { args: [date, +%s%N] }, interval: 1s, timeout: 30s }]
+  checks: [{ id: now, exec: { args: [date, +%s%N] }, interval: 1s, timeout: 1m }]
 ";
     fs::write(&config, text).unwrap();
     // Both grow with each probe.
@@ -335,16 +334,15 @@ fn a_reload_takes_over_what_changed_and_a_bad_file_changes_nothing() {
 fn a_signal_stops_it_in_order_with_readiness_first() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
-    web.takes(Duration::from_secs(2));
-    let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    let text = fs::read_to_string(&config).unwrap();
-    fs::write(&config, text.replace("150ms", "10s")).unwrap();
+    web.hold();
+    let config = write_config(folder.path(), &[("web-1", web.address)], "grace_period: 1h\n");
     let daemon = Daemon::start(folder.path(), Some(&config));
     let flying = "rollcall_probes_in_flight{protocol=\"http\"}";
     wait_for("a probe is under way", || daemon.metric(flying) == Some(1.0));
     daemon.process.signal(Signal::TERM);
     wait_for("readiness says no", || daemon.get("/-/ready").status == 503);
     assert_eq!(daemon.get("/-/healthy").status, 200);
+    web.release();
     let Exit { status, log } = daemon.ended();
     assert_eq!(status.code(), Some(0), "{log}");
     assert!(log.contains("\"to\":\"passing\""), "the probe under way finished: {log}");
@@ -359,7 +357,7 @@ fn a_second_signal_ends_it_at_once() {
     web.takes(Duration::from_secs(3600));
     let config = write_config(folder.path(), &[("web-1", web.address)], "grace_period: 1h\n");
     let text = fs::read_to_string(&config).unwrap();
-    fs::write(&config, text.replace("150ms", "1h")).unwrap();
+    fs::write(&config, text.replace("timeout: 1m", "timeout: 1h")).unwrap();
     let daemon = Daemon::start(folder.path(), Some(&config));
     let flying = "rollcall_probes_in_flight{protocol=\"http\"}";
     wait_for("a probe is under way", || daemon.metric(flying) == Some(1.0));
@@ -423,9 +421,9 @@ fn a_log_that_nobody_reads_stops_nothing() {
     let targets: Vec<_> = ids.iter().map(|id| (id.as_str(), web.address)).collect();
     let config = write_config(folder.path(), &targets, "log: { filter: debug, format: json }\n");
     // Nobody tells the ports of a daemon whose log is not read.
-    let [http, grpc, dns] = [(); 3].map(|()| unused_address().unwrap());
+    let [http, grpc] = [(); 2].map(|()| unused_address().unwrap());
     let launcher = Launcher::new().current_dir(folder.path()).config(&config).log(Log::Unread);
-    let daemon = launcher.listen(Addresses { http, grpc, dns: Some(dns) }).ready();
+    let daemon = launcher.listen(Addresses { http, grpc, dns: None }).ready();
     let probed = |daemon: &Daemon| {
         let series = "rollcall_probes_total{check=\"http\",service_name=\"web\",protocol=\"http\",target=\"web-7\"}";
         daemon.metric(series).unwrap_or(0.0)

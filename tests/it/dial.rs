@@ -9,7 +9,7 @@ use crate::support::{
 
 /// The verdict that `rollcall probe` prints, run by a command that ends in it.
 fn verdict(mut command: Command, url: &str) -> String {
-    let output = command.args(["--json", "--timeout", "2s", url]).output().unwrap();
+    let output = command.args(["--json", "--timeout", "60s", url]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     format!("{} {}", json["outcome"], json["reason"]).replace('"', "")
@@ -36,6 +36,9 @@ fn proxies_of_the_environment_are_ignored() {
 
 #[test]
 fn a_host_without_a_route_says_nothing_of_its_targets() {
+    if !crate::testing::is_installed(&["unshare"]) {
+        return;
+    }
     let apart = |url: &str| {
         let mut command = Command::new("unshare");
         command.args(["--user", "--map-root-user", "--net", BINARY]);

@@ -15,7 +15,7 @@ fn passing(daemon: &Daemon, service: &str) -> Vec<String> {
     all.as_array().unwrap().iter().map(|it| it["Service"]["ID"].as_str().unwrap().into()).collect()
 }
 
-const CHECKS: &str = "refresh: 1s, checks: [{ tcp: {}, interval: 1s, timeout: 900ms }]";
+const CHECKS: &str = "refresh: 1s, checks: [{ tcp: {}, interval: 1s, timeout: 1m }]";
 
 #[test]
 fn a_list_at_a_url_outlasts_its_server_and_a_restart() {

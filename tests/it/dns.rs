@@ -16,7 +16,7 @@ use crate::{
     support::{daemon::Daemon, responder::web::Web, wait::wait_for},
 };
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 fn query(name: &str, kind: RecordType) -> Vec<u8> {
     let mut message = Message::new(99, MessageType::Query, OpCode::Query);

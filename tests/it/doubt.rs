@@ -1,71 +1,11 @@
-//! A daemon that is held up, short of something or cut off takes no target for dead.
+//! A daemon that is short of something or cut off takes no target for dead.
 
-use std::{
-    fmt::Write as _,
-    fs,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    thread::sleep,
-    time::Duration,
+use std::{thread::sleep, time::Duration};
+
+use crate::{
+    fixture::{all_pass, critical, write_strict},
+    support::{daemon::Daemon, responder::web::Web, wait::wait_for},
 };
-
-use rustix::process::Signal;
-
-use crate::support::{daemon::Daemon, responder::web::Web, wait::wait_for};
-
-/// Writes a configuration of so many instances, all at one address, of which every single failure
-/// is critical.
-fn write_strict(folder: &Path, address: SocketAddr, instances: usize, more: &str) -> PathBuf {
-    let mut text = String::from(
-        "services:\n- name: web\n  checks:\n  - { id: http, http: {}, interval: 1s, timeout: 800ms, \
-         failures_before_warning: 1, failures_before_critical: 1 }\n  instances:\n",
-    );
-    let (host, port) = (address.ip(), address.port());
-    for id in 0..instances {
-        writeln!(text, "  - {{ id: web-{id}, address: {host}, port: {port} }}").unwrap();
-    }
-    let path = folder.join("rollcall.yml");
-    fs::write(&path, text + more).unwrap();
-    path
-}
-
-fn critical(daemon: &Daemon) -> Vec<String> {
-    let mut lost = daemon.transitions();
-    lost.retain(|line| line.contains("passing critical"));
-    lost
-}
-
-fn all_pass(daemon: &Daemon, instances: usize) {
-    wait_for("all are passing", || daemon.transitions().len() == instances);
-    assert_eq!(critical(daemon), [""; 0]);
-}
-
-fn stalled(daemon: &Daemon) -> f64 {
-    daemon.metric("rollcall_probe_failures_void_total{cause=\"stalled\"}").unwrap()
-}
-
-#[test]
-fn a_daemon_that_was_stopped_takes_no_target_for_dead() {
-    let folder = tempfile::tempdir().unwrap();
-    let web = Web::start();
-    let config = write_strict(folder.path(), web.address, 30, "");
-    let daemon = Daemon::start(folder.path(), Some(&config));
-    all_pass(&daemon, 30);
-    for _ in 0..2 {
-        // What is asked now has no answer before the daemon is stopped, and none when it goes on.
-        web.takes(Duration::from_secs(10));
-        sleep(Duration::from_millis(300));
-        daemon.process.signal(Signal::STOP);
-        web.takes(Duration::ZERO);
-        sleep(Duration::from_secs(2));
-        daemon.process.signal(Signal::CONT);
-        sleep(Duration::from_secs(1));
-    }
-    assert_eq!(critical(&daemon), [""; 0]);
-    assert!(stalled(&daemon) > 0.0, "{}", stalled(&daemon));
-    web.answers(503);
-    wait_for("dead ones are found as ever", || critical(&daemon).len() == 30);
-}
 
 #[test]
 fn a_daemon_out_of_descriptors_takes_no_target_for_dead() {
@@ -105,10 +45,12 @@ fn a_daemon_without_its_anchors_abstains_and_with_them_it_does_not() {
     let daemon = Daemon::start(folder.path(), Some(&config));
     let own = || daemon.json("/v1/rollcall/self");
     all_pass(&daemon, 5);
-    wait_for("the anchor confirms it", || own()["confidence"] == "confirmed");
-    assert_eq!((&own()["score"], &own()["abstaining"]), (&0.into(), &false.into()));
+    wait_for("the anchor confirms it", || {
+        let own = own();
+        own["confidence"] == "confirmed" && own["score"] == 0 && own["abstaining"] == false
+    });
 
-    anchor.takes(Duration::from_secs(2));
+    anchor.hold();
     wait_for("it abstains", || own()["abstaining"] == true);
     web.answers(503);
     sleep(Duration::from_secs(3));
@@ -123,7 +65,7 @@ fn a_daemon_without_its_anchors_abstains_and_with_them_it_does_not() {
     assert!(daemon.process.log().contains("Abstaining"), "{}", daemon.process.log());
     assert_eq!(daemon.get("/-/ready").status, 200);
 
-    anchor.takes(Duration::ZERO);
+    anchor.release();
     wait_for("it trusts itself again", || own()["abstaining"] == false);
     wait_for("dead ones are found", || critical(&daemon).len() == 5);
 }

@@ -1,6 +1,6 @@
 //! Asking the daemon why a check is as it is, and having it ask a target.
 
-use std::{fs, net::TcpListener};
+use std::fs;
 
 use crate::{
     fixture::write_config,
@@ -22,7 +22,7 @@ fn ran(daemon: &Daemon, arguments: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn a_failing_target_is_explained() {
     let folder = tempfile::tempdir().unwrap();
-    let refuses = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let refuses = crate::testing::closed_port();
     let config = write_config(folder.path(), &[("web-1", refuses)], "explain_attempts: 4\n");
     let daemon = Daemon::start(folder.path(), Some(&config));
     let id = "/v1/rollcall/explain/web-1:http";

@@ -38,6 +38,9 @@ fn start(folder: &Path, config: &str) -> Daemon {
 
 #[test]
 fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
+    if !crate::testing::is_installed(&["curl"]) {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let config = "heartbeats:
   - { name: backup, cron: '30 2 * * *', time_zone: Europe/Berlin, grace: 1h, token_file: backup.token }
@@ -87,6 +90,9 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
 
 #[test]
 fn a_report_counts_whatever_becomes_of_its_log() {
+    if !crate::testing::is_installed(&["curl"]) {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let daemon =
         start(folder.path(), "heartbeats: [{ name: job, ttl: 1h, token_file: backup.token }]");
@@ -122,6 +128,9 @@ fn recipe(heading: &str, language: &str) -> String {
 
 #[test]
 fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
+    if !crate::testing::is_installed(&["curl"]) {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let config = recipe("## [A scheduled job]", "yaml").replace("/etc/rollcall/", "");
     let daemon = start(folder.path(), &config.replace("sync.token", "backup.token"));
@@ -180,6 +189,9 @@ fn the_recipe_for_a_cron_job_has_the_days_of_kubernetes_and_warns_without_its_di
 
 #[test]
 fn a_silent_job_turns_critical_and_opens_an_incident() {
+    if !crate::testing::is_installed(&["curl"]) {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let config = format!(
         "heartbeats:
@@ -200,6 +212,9 @@ fn a_silent_job_turns_critical_and_opens_an_incident() {
 
 #[test]
 fn the_listener_for_jobs_serves_nothing_else_and_needs_no_role() {
+    if !crate::testing::is_installed(&["curl"]) {
+        return;
+    }
     let folder = temporary_folder().unwrap();
     let config = "heartbeat_listen: 127.0.0.1:0
 auth: { anonymous_role: reader }

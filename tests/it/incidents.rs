@@ -22,8 +22,7 @@ fn incidents(daemon: &Daemon) -> Vec<Value> {
 }
 
 fn service(name: &str, target: &Web, depends_on: &str) -> String {
-    let check =
-        format!("{{ http: 'http://{}/', interval: 500ms, timeout: 450ms }}", target.address);
+    let check = format!("{{ http: 'http://{}/', interval: 500ms, timeout: 1m }}", target.address);
     format!("- {{ name: {name}, depends_on: [{depends_on}], checks: [{check}] }}\n")
 }
 
@@ -72,9 +71,11 @@ fn an_outage_of_a_dependency_is_one_incident_across_a_restart() {
     assert!(printed(&daemon, &["none"]).contains("unknown incident \"none\""));
 }
 
-#[cfg(feature = "live")]
 #[test]
 fn the_daemons_of_a_cluster_show_the_same_incident() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let mut etcd = crate::support::etcd::Etcd::start(1);
     let (redis, web, api) = (Web::start(), Web::start(), Web::start());
     let start = |node: &str, own: String| {
@@ -107,9 +108,11 @@ fn the_daemons_of_a_cluster_show_the_same_incident() {
     everywhere("it is out of date", &|report| report["stale"] == true);
 }
 
-#[cfg(feature = "live")]
 #[test]
 fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let mut etcd = crate::support::etcd::Etcd::start(1);
     let (own, shared, folder) = (Web::start(), Web::start(), tempfile::tempdir().unwrap());
     let (config, endpoint) = (folder.path().join("rollcall.yml"), etcd.endpoints().remove(0));
@@ -223,9 +226,11 @@ fn an_acknowledgement_survives_a_restart_and_changes_no_status() {
     assert!(ack(&daemon, &["none"]).contains("unknown incident \"none\""));
 }
 
-#[cfg(feature = "live")]
 #[test]
 fn an_acknowledgement_holds_for_a_whole_cluster() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let (mut etcd, web) = (crate::support::etcd::Etcd::start(1), Web::start());
     let (folder, endpoint) = (tempfile::tempdir().unwrap(), etcd.endpoints().remove(0));
     let start = |node: &str| {
@@ -298,7 +303,7 @@ fn wrong_dependencies_in_the_file_are_reported() {
 #[test]
 fn the_rules_learn_of_delays_and_of_the_objectives_that_are_set() {
     let (folder, target) = (tempfile::tempdir().unwrap(), Web::start());
-    let check = format!("http: 'http://{}/', interval: 500ms, timeout: 450ms", target.address);
+    let check = format!("http: 'http://{}/', interval: 500ms, timeout: 1m", target.address);
     let text = format!(
         "alerting: {{ notify_after: 1h }}
 services:

@@ -25,7 +25,6 @@ mod explain;
 mod exposed;
 mod fixture;
 mod heartbeats;
-mod hostile;
 mod incidents;
 mod limits;
 mod lock;

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -184,8 +184,8 @@ fn who_drains_and_is_told_to_end_deregisters_at_once() {
     let mut draining = run(&["deregister", "web", "--drain", "1h"]);
     let there = || daemon.get("/v1/agent/checks").text().contains("_service_maintenance:web");
     wait_for("it is in maintenance", there);
-    let killed = Command::new("kill").args(["-TERM", &draining.id().to_string()]).status().unwrap();
-    assert!(killed.success() && draining.wait().unwrap().success());
+    kill_process(Pid::from_child(&draining), Signal::TERM).unwrap();
+    assert!(draining.wait().unwrap().success());
     assert_eq!(daemon.get("/v1/agent/service/web").status, 404);
 }
 

@@ -42,8 +42,13 @@ fn isolated(script: &str) -> Command {
 }
 
 /// Probes all URLs of both families after `setup`, and returns `outcome reason` by URL. Returns
-/// nothing if this user may not create a namespace.
+/// nothing if a program is missing, or this user may not create a namespace.
 fn verdicts(setup: &str, timeout: &str) -> Vec<(String, String)> {
+    let programs =
+        if setup.contains("nft") { &["unshare", "ip", "nft"][..] } else { &["unshare", "ip"] };
+    if !crate::testing::is_installed(programs) {
+        return Vec::new();
+    }
     if !isolated("true").status().is_ok_and(|status| status.success()) {
         crate::testing::not_tested("needs a user namespace");
         return Vec::new();

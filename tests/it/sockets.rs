@@ -33,6 +33,9 @@ fn sockets(daemon: &Daemon) -> usize {
 
 #[test]
 fn without_privileges_each_target_has_a_socket_within_the_limit_on_probes_in_flight() {
+    if rustix::process::geteuid().is_root() && !crate::testing::is_installed(&["setpriv"]) {
+        return;
+    }
     let webs: Vec<_> = (0..60).map(|n| (format!("w{n}"), Web::start())).collect();
     let targets: Vec<_> = webs.iter().map(|(id, web)| (id.as_str(), web.address)).collect();
     // Up to a dozen are for listeners, clients and signals.

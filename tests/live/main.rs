@@ -10,7 +10,7 @@
 //! its own, so they can run side by side; configurations, data and logs are left in `target/tmp`.
 //!
 //! `tests/run.sh live etcd consul` installs the programs that are needed and runs this; by hand it is
-//! `cargo test --all-features --test live MODULE:: -- --nocapture`.
+//! `cargo test --test live MODULE:: -- --nocapture`.
 
 #![allow(
     clippy::unwrap_used,

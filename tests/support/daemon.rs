@@ -5,12 +5,14 @@ mod launcher;
 
 use std::{
     fs, io,
-    net::{SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr},
     path::Path,
     process::{Command, ExitStatus, Stdio},
+    sync::Mutex,
     time::Duration,
 };
 
+use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
 pub(crate) use self::launcher::{Addresses, Launcher, Log};
@@ -122,7 +124,14 @@ pub(crate) fn temporary_folder() -> io::Result<TempDir> {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))
 }
 
-/// An address on loopback whose port was free a moment ago.
+/// An address on loopback that refuses TCP connections until a server is told to listen there. The
+/// kernel gives its port to nobody else.
 pub(crate) fn unused_address() -> io::Result<SocketAddr> {
-    TcpListener::bind("127.0.0.1:0")?.local_addr()
+    static TAKEN: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+    let address = socket.local_addr()?.as_socket().expect("it is an IP socket");
+    TAKEN.lock().expect("no holder panics").push(socket);
+    Ok(address)
 }

@@ -66,7 +66,7 @@ impl Rig {
 
 #[tokio::test]
 async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -90,7 +90,7 @@ async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
 
 #[tokio::test]
 async fn a_read_waits_for_a_mirror_that_lags() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -133,7 +133,7 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
         "kv/gone?recurse",
         "session/list",
     ];
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let indexes = async |rig: &Rig| {
@@ -162,13 +162,13 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
 
 #[tokio::test]
 async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
     let (a, b) = daemons(&etcd).await;
     a.catalog(web("web-1")).await;
-    let uri = |known: &Answered| format!("/v1/health/service/web?index={}&wait=50s", known.index());
+    let uri = |known: &Answered| format!("/v1/health/service/web?index={}&wait=2m", known.index());
     let first = a.get("/v1/health/service/web").await;
     let at_b = uri(&first);
     let (second, ()) = tokio::join!(b.get(&at_b), async {
@@ -182,12 +182,12 @@ async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
     let (late, started) = (daemon(&etcd), Instant::now());
     let third = late.get(&uri(&second)).await;
     assert_eq!(third.json().as_array().unwrap().len(), 1);
-    assert!(third.index() > second.index() && started.elapsed() < Duration::from_secs(50));
+    assert!(third.index() > second.index() && started.elapsed() < Duration::from_secs(120));
 }
 
 #[tokio::test]
 async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_everywhere() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -201,16 +201,18 @@ async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_every
     let (client, lease) = (&a.shared.as_ref().unwrap().replica.client, note.text.parse().unwrap());
     let left = async || client.time_to_live(lease).await.unwrap().unwrap().as_secs();
     sleep(Duration::from_secs(3)).await;
-    let before = left().await;
+    let (before, renewed) = (left().await, Instant::now());
     assert_eq!(b.put(&format!("/v1/session/renew/{id}"), "").await.json()[0]["ID"], json!(id));
-    assert!((before + 1..=200).contains(&left().await) && before > 100, "{before}");
+    let after = left().await;
+    let least = 199_u64.saturating_sub(renewed.elapsed().as_secs());
+    assert!((least..=200).contains(&after) && (101..198).contains(&before), "{before}, {after}");
     let (index, ended) = (a.get("/v1/kv/k").await.index(), Instant::now());
     client.revoke(lease).await.unwrap();
-    let released = a.get(&format!("/v1/kv/k?index={index}&wait=50s")).await.json();
+    let released = a.get(&format!("/v1/kv/k?index={index}&wait=2m")).await.json();
     assert_eq!(released[0]["Session"], Value::Null);
     a.put(&format!("/v1/session/renew/{id}"), "").await.begins(404, "Session id");
     while a.put(&format!("/v1/kv/k?acquire={next}"), "").await.json() == false {
-        assert!(ended.elapsed() < Duration::from_secs(50), "the delay does not end");
+        assert!(ended.elapsed() < Duration::from_secs(120), "the delay does not end");
         sleep(Duration::from_millis(100)).await;
     }
     assert!(ended.elapsed() >= Duration::from_secs(3));
@@ -219,7 +221,7 @@ async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_every
 
 #[tokio::test]
 async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -247,7 +249,7 @@ async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
 
 #[tokio::test]
 async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -266,7 +268,7 @@ async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
             let check = row::Check { id: "serfHealth".into(), ..Default::default() };
             a.put_rows([check.on(&"node-1".into()).into()]).await;
         }
-        a.get(&format!("/v1/session/list?index={index}&wait=50s")).await.says(200, "[]");
+        a.get(&format!("/v1/session/list?index={index}&wait=2m")).await.says(200, "[]");
         let tables = a.view.catalog().read();
         assert!(
             tables.pairs("").all(|pair| pair.session.is_empty() && pair.value.len() == 400 << 10)
@@ -276,7 +278,7 @@ async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
 
 #[tokio::test]
 async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = quick_etcd();
@@ -284,7 +286,7 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
     let session = a.session(json!({"TTL": "100s"})).await;
     a.put("/v1/kv/k", "1").await.says(200, "true");
     let index = a.index();
-    let watch = format!("/v1/kv/k?consistent&index={index}&wait=50s");
+    let watch = format!("/v1/kv/k?consistent&index={index}&wait=2m");
     let (watched, ()) = tokio::join!(a.get(&watch), async {
         a.blocks().await;
         etcd.kill(0);
@@ -321,7 +323,7 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
 
 #[tokio::test]
 async fn a_write_that_etcd_does_not_answer_has_an_unknown_outcome() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();

@@ -10,6 +10,10 @@ use tokio::{
 
 use super::*;
 
+/// Catches a hang.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// On a stepped clock, sooner than any timeout of the server.
 const SOON: Duration = Duration::from_secs(5);
 
 struct Served {
@@ -42,6 +46,7 @@ impl Served {
     }
 
     async fn ends(&mut self) {
+        let _clock = crate::testing::stepped_clock();
         timeout(SOON, self.tasks.join_next()).await.expect("the listener ends").unwrap().unwrap();
     }
 }
@@ -50,7 +55,7 @@ async fn until(stream: &mut TcpStream, what: &str) -> String {
     let mut text = String::new();
     while !text.contains(what) {
         let mut buffer = [0; 4096];
-        let read = timeout(SOON, stream.read(&mut buffer)).await;
+        let read = timeout(PATIENCE, stream.read(&mut buffer)).await;
         let read = read.unwrap_or_else(|_| panic!("no {what} in {text}")).unwrap();
         assert!(read > 0, "no {what} in {text}");
         text.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
@@ -71,7 +76,7 @@ async fn idle_connections_and_streams_end_at_once_on_stop() {
     served.rig.stop.cancel();
     served.ends().await;
     for stream in [&mut idle, &mut events] {
-        timeout(SOON, stream.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+        timeout(PATIENCE, stream.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
     }
     assert!(TcpStream::connect(served.address).await.is_err());
 }
@@ -130,6 +135,7 @@ async fn no_client_can_take_all_connections() {
 
 #[tokio::test]
 async fn a_clients_address_is_what_its_rate_is_limited_by() {
+    let _clock = crate::testing::stepped_clock();
     let mut rig = Rig::new(&[]).await;
     rig.limits.requests_per_second = NonZeroU32::MIN;
     rig.limits.request_burst = NonZeroU32::MIN;

@@ -20,7 +20,6 @@ use crate::{
 };
 
 #[cfg(test)]
-#[cfg(feature = "live")]
 mod tests;
 
 /// For this long without knowing who leads, a candidate goes by what it has last seen.

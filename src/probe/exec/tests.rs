@@ -1,4 +1,4 @@
-//! Exec probes: exit codes, output, and that nothing outlives them. Real processes, in real time.
+//! Exec probes: exit codes, output, and that nothing outlives them. Real processes.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -14,8 +14,8 @@ use crate::{
     },
 };
 
-/// Long enough for a shell to start on a busy machine.
-const SHORT: Duration = Duration::from_millis(600);
+/// A timeout that passes only when a test says so.
+const HOUR: Duration = Duration::from_secs(3600);
 
 fn target(args: &[&str]) -> Target {
     let endpoint: Endpoint = testing::endpoint("169.254.169.254:1".parse().unwrap());
@@ -30,6 +30,28 @@ async fn ask(target: &Target, timeout: Duration) -> Observation {
     let observation = Network::default().probe(target, timeout).await;
     assert!(observation.duration < timeout + SLACK, "{observation:?}");
     observation
+}
+
+/// Probes a script, and lets the timeout pass once that has created the file `$0`.
+async fn ask_until_ready(target: impl Fn(&[&str]) -> Target, script: &str) -> Observation {
+    let folder = tempfile::tempdir().unwrap();
+    let ready = folder.path().join("ready");
+    let target = target(&["/bin/sh", "-c", script, ready.to_str().unwrap()]);
+    let expire = async {
+        becomes(|| ready.exists()).await;
+        let clock = crate::testing::stepped_clock();
+        // What it has written is read meanwhile.
+        sleep(Duration::from_millis(20)).await;
+        clock
+    };
+    let network = Network::default();
+    let mut asked = Box::pin(network.probe(&target, HOUR));
+    let _clock = tokio::select! {
+        early = &mut asked => panic!("{early:?}"),
+        clock = expire => clock,
+    };
+    tokio::time::advance(HOUR).await;
+    timeout(SLACK, asked).await.expect("it ends with its timeout")
 }
 
 /// Outcome and detail.
@@ -90,12 +112,13 @@ async fn the_exit_code_decides() {
 
 #[tokio::test]
 async fn a_check_in_consuls_form_shows_what_the_program_wrote() {
-    let target = |script: &str| {
-        let args = ["/bin/sh", "-c", script].map(Into::into).to_vec();
+    let program = |args: &[&str]| {
+        let args = args.iter().map(|&arg| arg.into()).collect();
         let spec =
             AnySpec::Exec(Spec { args, form: Dialect::Consul { shown: 4096 }, is_stopped: false });
         testing::target(&spec, testing::endpoint("169.254.169.254:1".parse().unwrap()))
     };
+    let target = |script: &str| program(&["/bin/sh", "-c", script]);
     for (script, outcome, output) in [
         ("echo out; exit 1", "warning status", "out"),
         ("echo out; exit 2", "failure status", "out"),
@@ -104,8 +127,8 @@ async fn a_check_in_consuls_form_shows_what_the_program_wrote() {
         assert_found(&ask(&target(script), PATIENCE).await, outcome, output);
     }
     assert_eq!(target("exit 0").success(Answer::None, None), "");
-    let stuck = ask(&target("echo out; exec sleep 60"), SHORT).await;
-    let output = "Timed out (600ms) running check\n\nout";
+    let stuck = ask_until_ready(program, "echo out; : > \"$0\"; exec sleep 600").await;
+    let output = "Timed out (1h) running check\n\nout";
     assert_found(&stuck, "failure timeout_response", output);
 }
 
@@ -144,27 +167,34 @@ async fn what_is_in_the_pipe_at_the_exit_is_not_lost() {
 
 #[tokio::test]
 async fn endless_output_takes_no_more_memory() {
-    let probe = Probe::prepare(&testing::spec(json!({ "args": ["yes"] }))).unwrap();
-    let mut trace = Trace::new(SHORT, Arc::default());
+    let folder = tempfile::tempdir().unwrap();
+    let written = folder.path().join("written");
+    let script = "yes | head -c 2000000; : > \"$0\"; exec yes";
+    let args = json!({ "args": ["sh", "-c", script, written] });
+    let probe = Probe::prepare(&testing::spec(args)).unwrap();
+    let mut trace = Trace::new(HOUR, Arc::default());
     let permits = Permits::default();
     let asked = super::probe(&probe, &permits, &mut trace);
-    assert!(timeout(SHORT, asked).await.is_err());
+    tokio::select! {
+        early = asked => panic!("{early:?}"),
+        () = becomes(|| written.exists()) => {}
+    }
     assert!(trace.dropped > 1 << 20, "{} bytes", trace.dropped);
     assert!(trace.buffer.capacity() <= 4 * KEPT, "{} bytes", trace.buffer.capacity());
     let fault = expired(&trace);
     assert_eq!(fault.outcome, Outcome::Failure(Reason::TimeoutResponse));
     let detail = probe.detail(&fault, &trace);
-    assert!(detail.starts_with("yes: did not exit within 600ms and was killed: Captured 4096 of"));
+    assert!(detail.starts_with("sh: did not exit within 1h and was killed: Captured 4096 of"));
     assert!(detail.len() < KEPT + 256, "{} bytes", detail.len());
 }
 
 #[tokio::test]
 async fn at_the_timeout_the_whole_group_is_killed_and_reaped() {
-    let observation = ask(&shell("sleep 100 & echo $$ $!; wait"), SHORT).await;
+    let observation = ask_until_ready(target, "sleep 600 & echo $$ $!; : > \"$0\"; wait").await;
     let (outcome, detail) = found(&observation);
     assert_eq!(outcome, "failure timeout_response");
     let (text, pids) = detail.rsplit_once(": ").unwrap();
-    assert_eq!(text, "/bin/sh: did not exit within 600ms and was killed");
+    assert_eq!(text, "/bin/sh: did not exit within 1h and was killed");
     let (own, grandchild) = pids.split_once(' ').unwrap();
     becomes(|| !is_alive(grandchild)).await;
     becomes(|| !Path::new("/proc").join(own).exists()).await;
@@ -172,7 +202,7 @@ async fn at_the_timeout_the_whole_group_is_killed_and_reaped() {
 
 #[tokio::test]
 async fn what_is_left_behind_in_the_group_is_killed_at_the_exit() {
-    let observation = ask(&shell("sleep 100 & echo $!"), PATIENCE).await;
+    let observation = ask(&shell("sleep 600 & echo $!"), PATIENCE).await;
     let (outcome, pid) = found(&observation);
     assert_eq!(outcome, "success");
     assert!(observation.duration < PATIENCE / 4);
@@ -181,15 +211,20 @@ async fn what_is_left_behind_in_the_group_is_killed_at_the_exit() {
 
 #[tokio::test]
 async fn who_holds_the_pipe_besides_is_not_waited_for() {
-    // It tells when it is out of the group, so that it is not killed with it.
-    let script = "mkfifo \"$0\"; setsid sh -c 'echo > \"$0\"; exec sleep 3' \"$0\" & \
+    if !crate::testing::is_installed(&["setsid"]) {
+        return;
+    }
+    // It tells when it is out of the group, so that it is not killed with it, and holds the pipe
+    // until the folder is gone.
+    let script = "mkfifo \"$0\"; \
+                  setsid sh -c 'echo > \"$0\"; while [ -e \"$0\" ]; do sleep 0.1; done' \"$0\" & \
                   read _ < \"$0\"; echo done; exit 1";
     let folder = tempfile::tempdir().unwrap();
     let fifo = folder.path().join("fifo");
     let target = target(&["/bin/sh", "-c", script, fifo.to_str().unwrap()]);
     let observation = ask(&target, PATIENCE).await;
     assert_found(&observation, "warning status", "/bin/sh: exit code 1: done");
-    assert!(observation.duration < Duration::from_secs(2), "{observation:?}");
+    assert!(observation.duration < PATIENCE / 4, "{observation:?}");
 }
 
 #[tokio::test]

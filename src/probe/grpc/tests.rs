@@ -249,6 +249,7 @@ async fn a_restart_between_probes_is_no_failure() {
 
 #[tokio::test]
 async fn a_target_that_is_gone_is_noticed_on_a_kept_connection() {
+    let _clock = crate::testing::stepped_clock();
     let running = start().await;
     let target = grpc(json!({}), running.server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");

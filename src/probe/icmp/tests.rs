@@ -75,6 +75,7 @@ async fn silence_is_a_failure_before_the_time_is_up() {
     if !crate::testing::in_own_network() {
         return;
     }
+    let _clock = crate::testing::stepped_clock();
     // This setting belongs to the namespace.
     std::fs::write("/proc/sys/net/ipv4/icmp_echo_ignore_all", "1").unwrap();
     let target = icmp(json!({ "count": 2, "interval": "1ms" }), "127.0.0.1");

@@ -53,6 +53,7 @@ const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 #[tokio::test]
 async fn each_of_many_has_its_own_result() {
+    let _clock = crate::testing::stepped_clock();
     let well = Server::answering(OK).await;
     let sick = Server::answering("HTTP/1.1 503 x\r\nContent-Length: 0\r\n\r\n").await;
     let silent = Server::start(|mut stream| async move {
@@ -187,6 +188,7 @@ async fn rows_and_buffers_are_used_again() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_response_in_two_writes_does_not_wait_for_a_late_acknowledgement() {
+    let _clock = crate::testing::stepped_clock();
     let server = Server::start(|mut stream| async move {
         stream.set_nodelay(false).unwrap();
         read_request(&mut stream).await;

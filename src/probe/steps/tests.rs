@@ -274,6 +274,7 @@ async fn a_redirect_takes_no_value_to_another_origin() {
 
 #[tokio::test]
 async fn a_timeout_names_its_step() {
+    let _clock = crate::testing::stepped_clock();
     let server = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let target = check(json!([{ "name": "slow", "http": {} }, { "http": {} }]), &server);
     let observation = Network::default().probe(&target, Duration::from_millis(200)).await;

@@ -57,11 +57,6 @@ impl Peer {
     }
 }
 
-/// An address where nobody listens.
-async fn closed_port() -> SocketAddr {
-    UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
-}
-
 async fn ask_saying(spec: Value, answer: &'static [u8]) -> Observation {
     let peer = Peer::answering(Some(answer)).await;
     ask(&udp(spec, peer.endpoint())).await
@@ -70,7 +65,7 @@ async fn ask_saying(spec: Value, answer: &'static [u8]) -> Observation {
 #[tokio::test]
 async fn a_refusal_is_a_failure_whatever_is_expected() {
     for spec in [json!({}), json!({ "send": "x" }), json!({ "expect": "x" })] {
-        let address = closed_port().await;
+        let address = testing::closed_port();
         let observation = ask(&udp(spec, testing::endpoint(address))).await;
         assert_eq!(verdict(&observation), "failure connection_refused");
         let detail = observation.detail.unwrap();

@@ -123,6 +123,7 @@ async fn the_handshake_has_what_is_configured() {
 
 #[tokio::test]
 async fn silence_is_a_timeout() {
+    let _clock = crate::testing::stepped_clock();
     let server = sending(Vec::new()).await;
     let target = check(json!({ "send": "ping", "expect": "pong" }), &server);
     let observation = Network::default().probe(&target, Duration::from_millis(200)).await;

@@ -155,7 +155,7 @@ const RACES: &[(&str, Write, Write, bool)] = &[
 
 #[tokio::test]
 async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_ones_repeat() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -184,7 +184,7 @@ async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_one
 
 #[tokio::test]
 async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -195,7 +195,7 @@ async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
 
 #[tokio::test]
 async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -231,7 +231,7 @@ async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
 
 #[tokio::test]
 async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = Etcd::start(1);
@@ -252,7 +252,7 @@ async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
 
 #[tokio::test]
 async fn a_value_that_cannot_be_read_does_not_hide_the_others() {
-    if !crate::testing::in_own_network() {
+    if !crate::testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);

@@ -30,6 +30,9 @@ fn assert_harmless(what: &str, output: &str) {
 
 #[test]
 fn what_clients_have_written_is_shown_as_text() {
+    if !crate::testing::is_installed(&["script"]) {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(folder.path(), None);
     let encoded: String = url::form_urlencoded::byte_serialize(TEXT.as_bytes()).collect();

@@ -45,6 +45,9 @@ fn reload_reports_what_has_changed_or_what_is_wrong() {
 
 #[test]
 fn bash_completes_commands_and_options() {
+    if !crate::testing::is_installed(&["bash"]) {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     for shell in ["bash", "zsh", "fish"] {
         let ran = run(folder.path(), &format!("completions {shell}"));

@@ -1,40 +1,12 @@
 //! The example client and servers, as processes.
 
-use std::process::Command;
-
 use rustix::process::Signal;
 
-use super::*;
-use crate::support::{daemon::BINARY, process::Process};
-
-/// Where the examples run, and the registry that they use.
-struct Stage<'a> {
-    folder: &'a Path,
-    registry: SocketAddr,
-}
-
-impl Stage<'_> {
-    fn start(&self, name: &str, args: &[&str]) -> Process {
-        let program = Path::new(BINARY).with_file_name("examples").join(name);
-        assert!(program.exists(), "run `cargo build --examples` first");
-        let mut command = Command::new(program);
-        command.args(args).env("ROLLCALL_GRPC", url(self.registry));
-        Process::spawn_logged(name, &mut command, &self.folder.join(format!("{name}.log"))).unwrap()
-    }
-
-    fn server(&self, address: SocketAddr, delay_ms: &str) -> Process {
-        self.start("grpc_server", &[&address.to_string(), delay_ms])
-    }
-}
-
-/// The last totals that the client has printed.
-fn totals(client: &Process) -> Value {
-    client.log().lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
-}
-
-fn served(totals: &Value, address: SocketAddr) -> u64 {
-    totals["served"][address.to_string()].as_u64().unwrap_or(0)
-}
+use super::{
+    stage::{Stage, served, totals},
+    *,
+};
+use crate::support::process::Process;
 
 /// Waits until a server has served further calls.
 fn wait_for_calls(client: &Process, address: SocketAddr) {
@@ -90,20 +62,4 @@ fn no_call_is_lost_through_a_rolling_restart_and_a_stop_of_the_registry() {
         client.log()
     );
     assert!(totals["retried"].as_u64() > Some(0), "{totals}");
-}
-
-#[test]
-fn a_slow_instance_gets_less_than_its_turn() {
-    let folder = tempdir().unwrap();
-    let daemon = Daemon::start(folder.path(), None);
-    let stage = Stage { folder: folder.path(), registry: daemon.grpc };
-    let addresses = [10, 11, 12].map(own_address);
-    let _servers = [(0, "500"), (1, "0"), (2, "0")].map(|(at, ms)| stage.server(addresses[at], ms));
-    wait_for("all are registered", || statuses(&daemon, "demo") == ["passing"; 3]);
-    let client = stage.start("grpc_client", &[]);
-    wait_for("the slow one has served", || served(&totals(&client), addresses[0]) >= 6);
-    let totals = totals(&client);
-    let [slow, one, other] = addresses.map(|address| served(&totals, address));
-    assert!(2 * slow < one.min(other), "{totals}");
-    assert_eq!(totals["lost"], 0);
 }

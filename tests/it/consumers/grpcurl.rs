@@ -1,6 +1,6 @@
 //! grpcurl needs no proto file.
 
-use std::{path::Path, process::Command};
+use std::process::Command;
 
 use serde_json::json;
 
@@ -10,8 +10,7 @@ const GRPCURL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/conda/grpcurl
 
 #[test]
 fn it_lists_and_calls_the_health_service() {
-    if !Path::new(GRPCURL).exists() {
-        crate::testing::not_installed("needs grpcurl");
+    if !crate::testing::is_installed(&[GRPCURL]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -32,8 +32,7 @@ fn start(folder: &Path, settings: &str, resolver: &str) -> (Daemon, Process) {
         daemon.dns.unwrap(),
     );
     fs::write(folder.join("haproxy.cfg"), config).unwrap();
-    let program = ["/usr/sbin/haproxy", "haproxy"].into_iter().find(|it| Path::new(it).exists());
-    let mut haproxy = Command::new(program.unwrap_or("haproxy"));
+    let mut haproxy = Command::new(crate::testing::find("haproxy").unwrap());
     (daemon, Process::start(folder, "haproxy", haproxy.args(["-db", "-f", "haproxy.cfg"])))
 }
 
@@ -53,6 +52,9 @@ fn servers(folder: &Path) -> usize {
 
 #[test]
 fn it_gets_what_fits_and_all_with_a_larger_buffer() {
+    if !crate::testing::is_installed(&["haproxy", "setpriv"]) {
+        return;
+    }
     for (resolver, least) in [("", 29), ("accepted_payload_size 4096", INSTANCES)] {
         let folder = tempfile::tempdir().unwrap();
         let (_daemon, mut haproxy) = start(folder.path(), "", resolver);
@@ -62,6 +64,9 @@ fn it_gets_what_fits_and_all_with_a_larger_buffer() {
 
 #[test]
 fn it_discards_truncated_answers() {
+    if !crate::testing::is_installed(&["haproxy", "setpriv"]) {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let _running = start(folder.path(), "dns: { enable_truncate: true }", "");
     let counted = regex::Regex::new(r"truncated: +[1-9]").unwrap();

@@ -13,6 +13,7 @@ use std::{
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
+    sync::watch,
     time::sleep,
 };
 
@@ -31,6 +32,7 @@ pub(crate) struct Web {
 pub(crate) struct Behaviour {
     status: AtomicU16,
     delay_millis: AtomicU64,
+    is_held: watch::Sender<bool>,
 }
 
 impl Web {
@@ -59,11 +61,21 @@ impl Web {
     pub(crate) fn takes(&self, delay: Duration) {
         self.behaviour.delay_millis.store(millis(delay), Relaxed);
     }
+
+    /// Holds all responses back until [`Self::release`].
+    pub(crate) fn hold(&self) {
+        self.behaviour.is_held.send_replace(true);
+    }
+
+    pub(crate) fn release(&self) {
+        self.behaviour.is_held.send_replace(false);
+    }
 }
 
 impl Behaviour {
     pub(crate) fn new(status: u16, delay: Duration) -> Arc<Self> {
-        Arc::new(Self { status: status.into(), delay_millis: millis(delay).into() })
+        let is_held = watch::Sender::new(false);
+        Arc::new(Self { status: status.into(), delay_millis: millis(delay).into(), is_held })
     }
 
     /// Answers whatever comes first, and closes the connection.
@@ -73,6 +85,7 @@ impl Behaviour {
         if !delay.is_zero() {
             sleep(delay).await;
         }
+        drop(self.is_held.subscribe().wait_for(|is_held| !is_held).await);
         let status = self.status.load(Relaxed);
         let response = format!("HTTP/1.1 {status} So\r\nContent-Length: 0\r\n\r\n");
         stream.write_all(response.as_bytes()).await

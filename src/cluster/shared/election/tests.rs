@@ -78,7 +78,7 @@ impl Daemon {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(40);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while !holds() {
         assert!(Instant::now() < deadline, "not in time: {what}");
         sleep(Duration::from_millis(20)).await;
@@ -87,6 +87,9 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_oldest_candidate_leads_until_it_withdraws_stops_or_loses_its_lease() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let [a, b, c, d] = ["a", "b", "c", "d"].map(|name| Daemon::start(&etcd, name));
     let (a, b, c, d) = tokio::join!(a, b, c, d);
@@ -114,6 +117,9 @@ async fn the_oldest_candidate_leads_until_it_withdraws_stops_or_loses_its_lease(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_that_differ_from_the_candidacies_are_put_right() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let etcd = Etcd::start(1);
     let (a, b) = (Daemon::start(&etcd, "a").await, Daemon::start(&etcd, "b").await);
     let _pager = a.campaign(PAGER).await;
@@ -134,6 +140,9 @@ async fn keys_that_differ_from_the_candidacies_are_put_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_lead_after_some_seconds_without_etcd_and_one_when_it_is_back() {
+    if !crate::testing::in_own_network_with_etcd() {
+        return;
+    }
     let mut etcd = Etcd::start(1);
     let (a, b) = (Daemon::start(&etcd, "a").await, Daemon::start(&etcd, "b").await);
     let (first, second) = (a.campaign(CHAT).await, b.campaign(CHAT).await);

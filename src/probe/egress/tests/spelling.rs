@@ -275,6 +275,7 @@ async fn a_redirect_to_a_denied_address_contacts_nobody() {
 
 #[tokio::test]
 async fn a_name_is_judged_by_what_it_resolves_to() {
+    let _clock = crate::testing::stepped_clock();
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let endpoint = Endpoint::new("localhost".parse().unwrap(), tripwire.address.port());
     let seen = ask(not_here(), &plain()[0], endpoint).await;

@@ -111,7 +111,7 @@ async fn who_registers_checks_from_elsewhere_is_led_no_further_than_three_steps(
     ] {
         let (server, requests) = Server::recording(redirect(301, "next")).await;
         let target = http(json!({ "follow_redirects": 10 }), server.endpoint());
-        let seen = Network::new(policy).probe(&target, Duration::from_secs(10)).await;
+        let seen = Network::new(policy).probe(&target, testing::PATIENCE).await;
         assert_eq!(verdict(&seen), "failure status 301");
         assert_eq!(requests.lock().unwrap().len(), 1 + followed);
     }

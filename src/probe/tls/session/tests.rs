@@ -171,6 +171,7 @@ async fn the_certificate_is_checked_after_a_failure() {
 
 #[tokio::test]
 async fn whoever_does_not_want_it_has_full_handshakes() {
+    let _clock = crate::testing::stepped_clock();
     let counting = Counting::start(|_| ()).await;
     let target = counting.target(&json!({ "resume": false }));
     for n in 1..4 {

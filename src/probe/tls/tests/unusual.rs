@@ -120,6 +120,9 @@ async fn fetch(tls: &Value, server: &OpenSsl, expected: &str, detail: &str) -> O
 
 #[tokio::test]
 async fn p521_and_sha512_are_verified() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", "-newkey ec -pkeyopt ec_paramgen_curve:P-521 -sha512");
     for options in ["-tls1_3", "-tls1_2", "-tls1_3 -groups P-521", "-tls1_2 -groups P-521"] {
@@ -129,6 +132,9 @@ async fn p521_and_sha512_are_verified() {
 
 #[tokio::test]
 async fn without_verification_any_certificate_will_do() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue_version_1("v1");
     keys.issue("critical", &format!("{P256} -addext 1.2.3.4=critical,DER:05:00"));
@@ -158,6 +164,9 @@ async fn without_verification_any_certificate_will_do() {
 
 #[tokio::test]
 async fn a_server_with_cbc_only_is_verified_like_any_other() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", "-newkey rsa:2048");
     for options in [
@@ -182,6 +191,9 @@ async fn a_server_with_cbc_only_is_verified_like_any_other() {
 
 #[tokio::test]
 async fn what_is_too_old_is_named() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", "-newkey rsa:2048");
     let server = keys.serve("own", &format!("-tls1_1 {LAX}"));
@@ -192,6 +204,9 @@ async fn what_is_too_old_is_named() {
 
 #[tokio::test]
 async fn a_certificate_check_passes_where_ours_is_demanded() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", P256);
     keys.issue_version_1("client");
@@ -237,6 +252,9 @@ async fn relay(plan: &Arc<Mutex<Relay>>) -> Server {
 
 #[tokio::test]
 async fn only_the_first_probe_of_a_server_with_cbc_takes_two_connections() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", P256);
     let (old, new) = (keys.serve("own", CBC), keys.serve("own", "-tls1_3"));
@@ -266,6 +284,9 @@ async fn only_the_first_probe_of_a_server_with_cbc_takes_two_connections() {
 
 #[tokio::test]
 async fn a_server_that_lacks_the_key_of_its_certificate_is_refused() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", P256);
     keys.issue_version_1("v1");
@@ -310,6 +331,9 @@ async fn forge(client: &mut TcpStream, server: &mut TcpStream) {
 
 #[tokio::test]
 async fn a_redirect_from_a_modern_server_reaches_one_with_cbc_only() {
+    if !crate::testing::is_installed(&["openssl"]) {
+        return;
+    }
     let keys = Keys::new();
     keys.issue("own", P256);
     let old = keys.serve("own", CBC);

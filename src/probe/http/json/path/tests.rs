@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::Instant;
 
 use super::*;
+use crate::probe::testing::cpu_time;
 
 /// The example of RFC 9535, 1.5, as its tables use it.
 fn bookstore() -> Value {
@@ -113,11 +113,11 @@ fn what_takes_long_to_read_is_refused() {
         assert_eq!(path.parse::<JsonPath>(), Err(JsonPathError::Open), "{path}");
     }
     for path in [format!("$[?{}]", nested(7)), format!("$[?{function}==1]")] {
-        let started = Instant::now();
+        let limit = cpu_time() + Duration::from_secs(3);
         let read = path.parse::<JsonPath>();
         assert_ne!(read, Err(JsonPathError::TooLong), "{path}");
         // Some milliseconds in a release build.
-        assert!(started.elapsed() < Duration::from_secs(3), "{path}");
+        assert!(cpu_time() < limit, "{path}");
     }
 }
 
@@ -191,10 +191,10 @@ fn no_path_takes_long_on_any_body() {
     for path in paths {
         let path: JsonPath = path.parse().unwrap();
         for body in &bodies {
-            let started = Instant::now();
+            let limit = cpu_time() + Duration::from_secs(3);
             evaluated += u32::from(path.select(body, false).is_ok());
             // Some milliseconds in a release build.
-            assert!(started.elapsed() < Duration::from_secs(3), "{path:?}");
+            assert!(cpu_time() < limit, "{path:?}");
         }
     }
     assert!(evaluated > 10, "most are refused: {evaluated} evaluated");
