@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::time::{ClockId, clock_gettime};
 use socket2::{Domain, Socket, Type};
 use tokio::{task::JoinHandle, time};
 
@@ -110,6 +111,18 @@ pub(crate) fn closed_port() -> SocketAddr {
             return address;
         }
     }
+}
+
+/// How long this thread has computed. A wait for a core does not count.
+pub(crate) fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().expect("it is not negative")
+}
+
+/// How many seeds, cases or items a costly test takes: `full` with `ROLLCALL_TEST_SIZE=full`.
+pub(crate) fn size<T>(usual: T, full: T) -> T {
+    let Some(asked) = env::var_os("ROLLCALL_TEST_SIZE") else { return usual };
+    assert_eq!(asked, "full", "ROLLCALL_TEST_SIZE has no other value");
+    full
 }
 
 thread_local! {

@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use rustix::time::{ClockId, clock_gettime};
 use serde::de::DeserializeOwned;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -234,11 +233,6 @@ pub(super) async fn ask_within(target: &Target, timeout: Duration) -> Observatio
     let observation = probe(target, timeout).await;
     assert!(observation.duration < timeout + SLACK, "{observation:?}");
     observation
-}
-
-/// How long this thread has computed. A wait for a core does not count.
-pub(super) fn cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
 }
 
 /// The result in a few words: `success 200`, `failure status 500`, `failure dns`.

@@ -20,8 +20,9 @@ use self::{
     script::{Act, Dice, Fault, MINUTE, Ms, Script},
 };
 
-/// The seeds of a test that takes so many by default.
-fn seeds(default: u64) -> Range<u64> {
+/// The seeds of a test that takes so many by default, and so many at full size.
+fn seeds(usual: u64, full: u64) -> Range<u64> {
+    let default = crate::testing::size(usual, full);
     let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     number("WORLD_SEED")
         .map_or_else(|| 0..number("WORLD_SEEDS").unwrap_or(default), |it| it..it + 1)
@@ -50,7 +51,7 @@ fn fault_of(script: &Script) -> Option<String> {
 
 #[test]
 fn no_world_has_a_false_lost_or_double_page() {
-    let faults = find(seeds(60), |seed| fault_of(&Script::of(seed)));
+    let faults = find(seeds(6, 60), |seed| fault_of(&Script::of(seed)));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
 
@@ -72,7 +73,7 @@ fn first_ring(heard: &Heard, receiver: Receiver, since: Ms) -> Option<Ms> {
 
 #[test]
 fn thirty_percent_of_errors_on_three_instances_page_within_five_minutes() {
-    let all = seeds(100);
+    let all = seeds(10, 100);
     let late = find(all.clone(), |seed| {
         let mut script = Script::only("assets", seed, 6 * MINUTE);
         script.errors("assets", MINUTE..6 * MINUTE, 300);
@@ -88,7 +89,7 @@ fn thirty_percent_of_errors_on_three_instances_page_within_five_minutes() {
 #[test]
 fn hours_with_one_percent_of_errors_page_nobody() {
     let hours: Ms = std::env::var("ERROR_HOURS").map_or(1, |it| it.parse().unwrap());
-    let faults = find(seeds(20), |seed| {
+    let faults = find(seeds(2, 20), |seed| {
         let mut script = Script::only("assets", seed, hours * 60 * MINUTE);
         script.noise = 10;
         fault_of(&script)
@@ -107,7 +108,7 @@ fn a_healthy_fleet_gets_one_probe_in_each_interval() {
 
 #[test]
 fn a_total_outage_reaches_alertmanager_within_two_seconds_of_its_last_verdict() {
-    let late = find(seeds(20), |seed| {
+    let late = find(seeds(6, 20), |seed| {
         let mut script = Script::quiet(&mut Dice::new(seed), seed);
         script.length = 2 * MINUTE;
         script.outage("assets", MINUTE..script.length, seed % 2 == 0);

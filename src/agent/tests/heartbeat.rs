@@ -325,12 +325,12 @@ async fn one_that_has_gone_does_not_expire() {
 
 /// Heartbeats at random times; each check is then silent and must be critical within 20 ms.
 #[tokio::test(start_paused = true)]
-async fn a_hundred_thousand_expire_on_time() {
-    const CHECKS: u64 = 100_000;
+async fn thousands_expire_on_time() {
     const TTL: Duration = Duration::from_secs(10);
+    let checks: u64 = crate::testing::size(5_000, 100_000);
     let rig = Rig::new().await;
     let one = configured::assigned("up", &crate::probe::ProbeSpec::Ttl(TTL));
-    let registrations = (0..CHECKS).map(|n| {
+    let registrations = (0..checks).map(|n| {
         let bare = configured::registration("web", &format!("web-{n}"), &[]);
         Registration { checks: vec![one.clone()], ..bare }
     });
@@ -347,12 +347,12 @@ async fn a_hundred_thousand_expire_on_time() {
         instance: format!("web-{n}").parse().unwrap(),
         check: "up".parse().unwrap(),
     };
-    rig.check_table.remember((0..CHECKS).map(|n| (key(n), Some(expired()))));
+    rig.check_table.remember((0..checks).map(|n| (key(n), Some(expired()))));
     rig.check_table.replace(registrations).await;
     // Spread over nine seconds, in another order than they were registered.
     let at = |n: u64| Duration::from_micros(n.wrapping_mul(0x9E37_79B9_7F4A_7C15) % 9_000_000);
-    let again = (0..CHECKS).step_by(50).map(|n| (at(n + CHECKS), key(n)));
-    let mut beats: Vec<_> = (0..CHECKS).map(|n| (at(n), key(n))).chain(again).collect();
+    let again = (0..checks).step_by(50).map(|n| (at(n + checks), key(n)));
+    let mut beats: Vec<_> = (0..checks).map(|n| (at(n), key(n))).chain(again).collect();
     beats.sort();
     let start = tokio::time::Instant::now();
     let mut last = HashMap::new();

@@ -277,6 +277,8 @@ async fn send_all(requests: Vec<(Method, String, Vec<u8>)>) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(64, 256)))]
+
     #[test]
     fn no_request_does_harm(requests in vec((method(), uri(), body()), 1..12)) {
         let mut runtime = tokio::runtime::Builder::new_current_thread();

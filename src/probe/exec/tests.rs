@@ -184,7 +184,7 @@ async fn endless_output_takes_no_more_memory() {
     let fault = expired(&trace);
     assert_eq!(fault.outcome, Outcome::Failure(Reason::TimeoutResponse));
     let detail = probe.detail(&fault, &trace);
-    assert!(detail.starts_with("sh: did not exit within 1h and was killed: Captured 4096 of"));
+    assert!(detail.starts_with("sh: did not exit within 3600s and was killed: Captured 4096 of"));
     assert!(detail.len() < KEPT + 256, "{} bytes", detail.len());
 }
 
@@ -194,7 +194,7 @@ async fn at_the_timeout_the_whole_group_is_killed_and_reaped() {
     let (outcome, detail) = found(&observation);
     assert_eq!(outcome, "failure timeout_response");
     let (text, pids) = detail.rsplit_once(": ").unwrap();
-    assert_eq!(text, "/bin/sh: did not exit within 1h and was killed");
+    assert_eq!(text, "/bin/sh: did not exit within 3600s and was killed");
     let (own, grandchild) = pids.split_once(' ').unwrap();
     becomes(|| !is_alive(grandchild)).await;
     becomes(|| !Path::new("/proc").join(own).exists()).await;

@@ -21,8 +21,7 @@ mod targets;
 
 use plan::World;
 
-/// Worlds of a run that is not told how many.
-const DEFAULT_SEEDS: u64 = 150;
+use crate::testing::size;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -58,7 +57,7 @@ fn try_out(seed: u64) -> Result<(), String> {
 fn no_world_breaks_a_promise() {
     let seeds = match number("WORLD_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("WORLD_SEEDS").unwrap_or(DEFAULT_SEEDS),
+        None => 0..number("WORLD_SEEDS").unwrap_or_else(|| size(16, 150)),
     };
     let next = AtomicU64::new(seeds.start);
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -85,7 +84,7 @@ fn no_world_breaks_a_promise() {
 /// X1.
 #[test]
 fn the_same_seed_is_the_same_history() {
-    for seed in 0..12 {
+    for seed in 0..size(2, 12) {
         let digest = || run::play(World::of(seed)).digest();
         assert_eq!(digest(), digest(), "seed {seed}");
     }

@@ -82,7 +82,7 @@ impl Script {
 
 #[test]
 fn no_failed_or_missed_run_goes_untold() {
-    let faults = find(seeds(30), |seed| {
+    let faults = find(seeds(2, 30), |seed| {
         let script = Script::of(seed);
         let heard = play::play(&script);
         let fault = oracle::check(&script, &heard).err()?;

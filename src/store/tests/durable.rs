@@ -334,7 +334,7 @@ fn indexes(store: &Store) -> Vec<(Topic, [Index; 2])> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(16, 48)))]
 
     #[test]
     fn a_transaction_that_fails_leaves_no_trace(

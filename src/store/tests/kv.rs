@@ -214,7 +214,7 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(256, 2000)))]
     #[test]
     fn the_store_does_as_the_model_does(ops in vec(op(), 1..40)) {
         let mut tables = Tables::default();
@@ -244,7 +244,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(16, 48)))]
 
     /// `None` ends the process, and another one begins with what is on disk.
     #[test]

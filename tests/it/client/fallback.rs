@@ -44,7 +44,7 @@ async fn a_registration_moves_to_the_second_registry_and_is_cleaned_up_there() {
     assert_eq!(registration.listing(), Listing::Second);
     assert_eq!(statuses(&second, "web"), ["passing"]);
     let explained = second.json("/v1/rollcall/explain/web-127.0.0.1-1");
-    assert_eq!(explained[0]["timeout_seconds"], 60.0, "half the TTL");
+    assert_eq!(explained[0]["interval_seconds"], 60.0, "half the TTL");
     let web = client.follow("web").await.unwrap();
     assert_eq!(ports(&web), [1]);
     proxy.cut();

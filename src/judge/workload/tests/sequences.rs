@@ -87,6 +87,8 @@ fn able(world: &World) -> usize {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(48, 256)))]
+
     #[test]
     fn ordinary_operation_is_always_fine(
         replicas in 1..5_usize,

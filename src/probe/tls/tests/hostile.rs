@@ -80,11 +80,11 @@ async fn a_long_chain_is_no_trouble_and_an_overlong_one_is_refused() {
     let observation = ask_within(&https(&trust, server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "success 200", Some(EXPIRY), "");
     // Nobody who knows none of a hundred authorities searches them for long.
-    let limit = testing::cpu_time() + Duration::from_secs(2);
+    let limit = crate::testing::cpu_time() + Duration::from_secs(2);
     let observation =
         ask_within(&https(&json!({}), server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "failure tls_untrusted", Some(EXPIRY), "");
-    assert!(testing::cpu_time() < limit);
+    assert!(crate::testing::cpu_time() < limit);
     let server = chain_of(&authority, 400).await;
     let observation = ask_within(&https(&trust, server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "failure tls_other", None, "");

@@ -331,10 +331,11 @@ impl Scene {
     }
 }
 
-/// Plays each script. Every target's alert, and that of the service, must have begun once.
+/// Plays every third script, or all at full size. Every target's alert, and that of the service, must
+/// have begun once.
 async fn assert_one_page(scripts: impl IntoIterator<Item = Script>) {
     let mut wrong = Vec::new();
-    for script in scripts {
+    for script in scripts.into_iter().step_by(crate::testing::size(3, 1)) {
         let pages = Scene::play(&script).await;
         if pages != vec![(1, script.outage.end > script.end); script.targets + 1] {
             wrong.push(format!("{script:?}: {pages:?}"));

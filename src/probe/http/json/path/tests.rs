@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::*;
-use crate::probe::testing::cpu_time;
+use crate::testing::cpu_time;
 
 /// The example of RFC 9535, 1.5, as its tables use it.
 fn bookstore() -> Value {
