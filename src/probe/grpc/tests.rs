@@ -197,7 +197,7 @@ async fn in_consuls_form_a_detail_is_consuls() {
 #[tokio::test]
 async fn a_server_without_the_health_service_is_unimplemented() {
     let server = Server::start(|stream| async move {
-        let none = hyper::service::service_fn(async |_| {
+        let none = hyper::service::service_fn(|_| async {
             let answer = Status::unimplemented("").into_http::<String>();
             Ok::<_, std::convert::Infallible>(answer)
         });

@@ -204,9 +204,9 @@ async fn an_update_that_fails_is_counted_and_repeated_later() {
 
 #[tokio::test(start_paused = true)]
 async fn of_pods_that_fail_together_exactly_one_stays() {
-    for (pods, delay) in
-        (1..=4).flat_map(|pods| [0, 1, 5, 50].repeat(5).into_iter().map(move |delay| (pods, delay)))
-    {
+    for (pods, delay) in (1..=4).flat_map(|pods| {
+        [0, 1, 5, 50].repeat(crate::testing::size(1, 5)).into_iter().map(move |delay| (pods, delay))
+    }) {
         let cluster = Cluster { delay, ..Cluster::of(pods, Some(Condition::Passing)) };
         let agent = async |index| {
             let (gate, mut progress) = (gate(&cluster), Progress::default());
