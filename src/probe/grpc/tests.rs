@@ -197,7 +197,7 @@ async fn in_consuls_form_a_detail_is_consuls() {
 #[tokio::test]
 async fn a_server_without_the_health_service_is_unimplemented() {
     let server = Server::start(|stream| async move {
-        let none = hyper::service::service_fn(async |_| {
+        let none = hyper::service::service_fn(|_| async {
             let answer = Status::unimplemented("").into_http::<String>();
             Ok::<_, std::convert::Infallible>(answer)
         });
@@ -249,6 +249,7 @@ async fn a_restart_between_probes_is_no_failure() {
 
 #[tokio::test]
 async fn a_target_that_is_gone_is_noticed_on_a_kept_connection() {
+    let _clock = crate::testing::stepped_clock();
     let running = start().await;
     let target = grpc(json!({}), running.server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");

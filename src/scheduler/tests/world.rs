@@ -3,8 +3,8 @@
 //! all of them is in `check`.
 //!
 //! ```text
-//! WORLD_SEEDS=10000 cargo test --profile fast --all-features --lib scheduler::tests::world
-//! WORLD_SEED=123    cargo test --all-features --lib scheduler::tests::world
+//! WORLD_SEEDS=10000 cargo test --profile fast --lib scheduler::tests::world
+//! WORLD_SEED=123    cargo test --lib scheduler::tests::world
 //! ```
 
 use std::{
@@ -21,8 +21,7 @@ mod targets;
 
 use plan::World;
 
-/// Worlds of a run that is not told how many.
-const DEFAULT_SEEDS: u64 = 150;
+use crate::testing::size;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -32,9 +31,7 @@ fn number(variable: &str) -> Option<u64> {
 /// Plays the world of a seed. Says what was broken, with all it takes to find out why.
 fn try_out(seed: u64) -> Result<(), String> {
     let world = World::of(seed);
-    let again = format!(
-        "replay: WORLD_SEED={seed} cargo test --all-features --lib scheduler::tests::world"
-    );
+    let again = format!("replay: WORLD_SEED={seed} cargo test --lib scheduler::tests::world");
     let played = catch_unwind(AssertUnwindSafe(|| run::play(world.clone())));
     let history =
         played.map_err(|_| format!("seed {seed} ({:?}): it panics\n{again}", world.kind))?;
@@ -60,7 +57,7 @@ fn try_out(seed: u64) -> Result<(), String> {
 fn no_world_breaks_a_promise() {
     let seeds = match number("WORLD_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("WORLD_SEEDS").unwrap_or(DEFAULT_SEEDS),
+        None => 0..number("WORLD_SEEDS").unwrap_or_else(|| size(16, 150)),
     };
     let next = AtomicU64::new(seeds.start);
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
@@ -87,7 +84,7 @@ fn no_world_breaks_a_promise() {
 /// X1.
 #[test]
 fn the_same_seed_is_the_same_history() {
-    for seed in 0..12 {
+    for seed in 0..size(2, 12) {
         let digest = || run::play(World::of(seed)).digest();
         assert_eq!(digest(), digest(), "seed {seed}");
     }
