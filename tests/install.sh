@@ -32,8 +32,8 @@ needs() {
         runner) echo python3 git ;;
         rules | rules-long) echo promtool amtool ;;
         dashboards) echo python3 promtool ;;
-        unit | catalog | seeds) echo "$network" etcd etcdctl ;;
-        integration | timed) echo "$network" etcd etcdctl curl haproxy script conda:grpcurl ;;
+        unit | seeds) echo "$network" openssl ;;
+        integration | timed) echo "$network" nft openssl curl haproxy script conda:grpcurl ;;
         control-plane)
             echo "$network" openssl conda:{control-plane,helm} pypi:PyYAML
             ;;
@@ -49,7 +49,7 @@ needs() {
             echo "$(needs live-smoke)" curl gunicorn mariadbd mariadb tinyproxy client:grpc_go
             echo pypi:{opentelemetry-proto,flask,oauthlib,websockets}
             ;;
-        etcd-smoke) echo "$network" etcd etcdctl ;;
+        etcd-smoke | etcd-unit | catalog) echo "$network" etcd etcdctl ;;
         etcd) echo "$(needs etcd-smoke)" dig ;;
         consul-smoke) echo "$network" nft conda:consul pypi:{py-consul,aiohttp} ;;
         consul)

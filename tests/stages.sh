@@ -54,9 +54,10 @@ stores        1 etcd            build  etcd as a target, a source and a store; m
 stores        2 consul          build  Consul's clients, and a real Consul
 stores        2 systemd         build  the unit, under a systemd in a container
 stores        3 catalog         build  the tests of Consul's API again, with the catalog in etcd
-stores        3 crash           build  kills, power cuts, failing and full disks
-stores        4 timed           build  bounds on real time, such as those beside hostile targets
-seeds         1 seeds           build  many more worlds, and the property tests with a new seed
+stores        3 etcd-unit       build  the unit and integration tests on a real etcd
+stores        4 crash           build  kills, power cuts, failing and full disks
+stores        5 timed           build  bounds on real time, such as those beside hostile targets
+seeds         1 seeds           build  the unit tests at full size and with a new seed, and 1,000 worlds of pages
 kubernetes    1 agents          build  the Helm chart on three nodes, with Prometheus and Alertmanager
 kubernetes    2 hub             build  the hub's notifications for workloads that fail in the usual ways
 hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
@@ -80,6 +81,14 @@ built=target/test-logs/build.json
 # The modules of tests/live by stage. The stage `live` has all others.
 etcd_modules=(backend:: cluster:: etcd_members:: etcd_sources:: shared_checks::)
 consul_modules=(beside_consul:: clients::)
+
+# The unit and integration tests on a real etcd, which has to answer within the daemon's own deadlines.
+etcd_unit_tests=(api::tests::cluster:: cluster::shared::election:: outbound::etcd::tests:: store::etcd::tests::)
+etcd_integration_tests=(
+    incidents::an_acknowledgement_holds_for_a_whole_cluster
+    incidents::an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back
+    incidents::the_daemons_of_a_cluster_show_the_same_incident
+)
 
 # step COMMAND...: if it fails, so does the stage, but only at its end.
 outcome=0
@@ -137,17 +146,23 @@ stage_build() {
 
 # --- Computing ----------------------------------------------------------------------------
 
+# Many of the tests wait for part of their time.
+threads=$(($(nproc) + 2))
+
 stage_unit() {
-    local source
+    local source left_out
+    mapfile -t left_out < <(grep -v '^#' tests/costly.txt)
+    left_out+=("${etcd_unit_tests[@]}")
     without_cargo
     for source in client/src/lib.rs src/main.rs src/lib.rs; do
-        step isolated --strict "$(test_program "$source")"
+        step isolated --strict "$(test_program "$source")" --test-threads "$threads" "${left_out[@]/#/--skip=}"
     done
 }
 
 stage_integration() {
     without_cargo
-    isolated --strict "$(test_program tests/it/main.rs)"
+    isolated --strict "$(test_program tests/it/main.rs)" --test-threads "$threads" \
+        "${etcd_integration_tests[@]/#/--skip=}"
 }
 
 stage_rules() { alerts/check.sh --quick; }
@@ -162,7 +177,9 @@ stage_seeds() {
     export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$SRANDOM}
     echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
     without_cargo
-    isolated --strict "$(test_program src/lib.rs)"
+    export ROLLCALL_TEST_SIZE=full
+    step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]/#/--skip=}"
+    WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world
 }
 
 # --- Lints --------------------------------------------------------------------------------
@@ -278,6 +295,12 @@ stage_consul-smoke() {
     live_exactly beside_consul::its_catalog_shows_what_the_daemon_finds clients::py_consul_works_as_it_is
 }
 
+stage_etcd-unit() {
+    without_cargo
+    step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]}"
+    step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]}"
+}
+
 # Tests that depend on the daemon's own timers stay on the local store; `api::tests::cluster` covers
 # sessions in etcd.
 stage_catalog() {
@@ -299,6 +322,7 @@ stage_crash-smoke() { kills 10; }
 stage_crash() { kills 40 && power_cuts 15; }
 
 stage_faults() {
+    export CRASH_SEED=${CRASH_SEED:-$SRANDOM}
     kills 1000
     power_cuts 120
     step tests/cluster/run.sh "$binary" --seed 2 --seconds 600 --faults all
