@@ -36,6 +36,28 @@ fn start(folder: &Path, config: &str) -> Daemon {
     Daemon::start(folder, Some(&folder.join("rollcall.yml")))
 }
 
+/// The last report is a failure.
+fn report_in_every_way(daemon: &Daemon, job: &str) {
+    let url = format!("http://{}/heartbeat/{job}/{TOKEN}", daemon.http);
+    assert_eq!(said(daemon, job), "passing");
+    for (end, options, expected) in [
+        ("/fail", &[][..], "critical the job has failed"),
+        ("", &[], "passing the job has succeeded"),
+        ("?status=down&msg=no+space&ping=", &[], "critical the job has failed: no space"),
+        ("?status=up&msg=OK&ping=", &[], "passing the job has succeeded: OK"),
+        ("?success=false&error=timeout", &["-X", "POST"], "critical the job has failed: timeout"),
+        ("?success=true", &["-X", "POST"], "passing the job has succeeded"),
+        ("/fail?status=up", &[], "critical the job has failed"),
+        ("/0", &["-d", "12 files\n"], "passing the job has succeeded: 12 files"),
+        ("/3", &["-d", "disk full"], "critical the job has failed with exit status 3: disk full"),
+    ] {
+        assert_eq!(curl(&format!("{url}{end}"), options), (200, "OK\n".to_owned()));
+        assert_eq!(said(daemon, job), expected);
+    }
+    assert_eq!(curl(&format!("{url}/end"), &[]).0, 400);
+    assert_eq!(curl(&format!("{url}x"), &[]), curl(&url.replacen(job, "other", 1), &[]));
+}
+
 #[test]
 fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
     if !crate::testing::is_installed(&["curl"]) {
@@ -48,32 +70,7 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
 ";
     let daemon = start(folder.path(), config);
     for job in ["backup", "sync"] {
-        let url = format!("http://{}/heartbeat/{job}/{TOKEN}", daemon.http);
-        assert_eq!(said(&daemon, job), "passing");
-        for (end, options, expected) in [
-            ("/fail", &[][..], "critical the job has failed"),
-            ("", &[], "passing the job has succeeded"),
-            ("?status=down&msg=no+space&ping=", &[], "critical the job has failed: no space"),
-            ("?status=up&msg=OK&ping=", &[], "passing the job has succeeded: OK"),
-            (
-                "?success=false&error=timeout",
-                &["-X", "POST"],
-                "critical the job has failed: timeout",
-            ),
-            ("?success=true", &["-X", "POST"], "passing the job has succeeded"),
-            ("/fail?status=up", &[], "critical the job has failed"),
-            ("/0", &["-d", "12 files\n"], "passing the job has succeeded: 12 files"),
-            (
-                "/3",
-                &["-d", "disk full"],
-                "critical the job has failed with exit status 3: disk full",
-            ),
-        ] {
-            assert_eq!(curl(&format!("{url}{end}"), options), (200, "OK\n".to_owned()));
-            assert_eq!(said(&daemon, job), expected);
-        }
-        assert_eq!(curl(&format!("{url}/end"), &[]).0, 400);
-        assert_eq!(curl(&format!("{url}x"), &[]), curl(&url.replacen(job, "other", 1), &[]));
+        report_in_every_way(&daemon, job);
     }
     let failed = "critical the job has failed with exit status 3: disk full";
     fs::write(folder.path().join("backup.token"), "another-token-than-before").unwrap();

@@ -204,8 +204,8 @@ async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_every
     let (before, renewed) = (left().await, Instant::now());
     assert_eq!(b.put(&format!("/v1/session/renew/{id}"), "").await.json()[0]["ID"], json!(id));
     let after = left().await;
-    let least = 199_u64.saturating_sub(renewed.elapsed().as_secs());
-    assert!((least..=200).contains(&after) && (101..198).contains(&before), "{before}, {after}");
+    let lowest = 199_u64.saturating_sub(renewed.elapsed().as_secs());
+    assert!((lowest..=200).contains(&after) && (101..198).contains(&before), "{before}, {after}");
     let (index, ended) = (a.get("/v1/kv/k").await.index(), Instant::now());
     client.revoke(lease).await.unwrap();
     let released = a.get(&format!("/v1/kv/k?index={index}&wait=2m")).await.json();

@@ -222,9 +222,9 @@ async fn a_server_without_edns_is_asked_without() {
 
 #[tokio::test]
 async fn a_referral_is_not_held_against_the_target() {
-    let _clock = crate::testing::stepped_clock();
     const OPEN: &str = "inconclusive dns";
     const ABSENT: &str = "failure dns";
+    let _clock = crate::testing::stepped_clock();
     for (has, expected) in [
         ("ns", OPEN),
         ("ns recursive", OPEN),
