@@ -57,7 +57,7 @@ stores        3 catalog         build  the tests of Consul's API again, with the
 stores        3 etcd-unit       build  the unit and integration tests on a real etcd
 stores        4 crash           build  kills, power cuts, failing and full disks
 stores        5 timed           build  bounds on real time, such as those beside hostile targets
-seeds         1 seeds           build  the unit tests at full size and with a new seed, and 1,000 worlds of pages
+seeds         1 seeds           build  unit and integration tests at full size, with a new seed; 1,000 worlds of pages
 kubernetes    1 agents          build  the Helm chart on three nodes, with Prometheus and Alertmanager
 kubernetes    2 hub             build  the hub's notifications for workloads that fail in the usual ways
 hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
@@ -179,6 +179,7 @@ stage_seeds() {
     without_cargo
     export ROLLCALL_TEST_SIZE=full
     step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]/#/--skip=}"
+    step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]/#/--skip=}"
     WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world
 }
 
