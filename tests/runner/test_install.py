@@ -4,7 +4,7 @@ import shutil
 
 from project import Project
 
-TOOLS = "awk bash cat comm cut dirname env grep mkdir rm rmdir sed sort xargs echo"
+TOOLS = "awk bash cat comm cut dirname env grep mkdir nproc rm rmdir sed sort xargs echo"
 
 AS_ROOT = """
 as_root() {
