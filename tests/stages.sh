@@ -11,6 +11,8 @@
 # shellcheck disable=SC2317 # stages are called by name
 set -euo pipefail
 export LC_ALL=C PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 RUST_BACKTRACE=0
+# Only root has these on PATH, and they hold servers such as nginx, and nft.
+export PATH=$PATH:/usr/sbin:/sbin
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -11,13 +11,13 @@ use crate::{
     },
 };
 
-/// The program without `CAP_NET_ADMIN`.
+/// The program without `CAP_NET_ADMIN`, which in a user namespace others than root can have too.
 fn unprivileged() -> Launcher {
-    if !rustix::process::geteuid().is_root() {
-        return Launcher::new();
-    }
     let mut command = Command::new("setpriv");
-    command.args(["--bounding-set=-net_admin", "--inh-caps=-all"]);
+    command.args(["--inh-caps=-all", "--ambient-caps=-all"]);
+    if rustix::process::geteuid().is_root() {
+        command.arg("--bounding-set=-net_admin");
+    }
     Launcher::through(command)
 }
 
@@ -33,7 +33,7 @@ fn sockets(daemon: &Daemon) -> usize {
 
 #[test]
 fn without_privileges_each_target_has_a_socket_within_the_limit_on_probes_in_flight() {
-    if rustix::process::geteuid().is_root() && !crate::testing::is_installed(&["setpriv"]) {
+    if !crate::testing::is_installed(&["setpriv"]) {
         return;
     }
     let webs: Vec<_> = (0..60).map(|n| (format!("w{n}"), Web::start())).collect();
