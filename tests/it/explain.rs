@@ -52,8 +52,9 @@ fn a_probe_that_is_asked_for_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let web = Web::start();
     let config = write_config(folder.path(), &[("web-1", web.address)], "");
-    // So that it does not come to be asked by itself.
-    let text = fs::read_to_string(&config).unwrap().replace("interval: 200ms", "interval: 7d");
+    // No scheduled probe may run, and a new check gets one soon whatever its interval is.
+    let never = "interval: 1d, initial_delay: 1d";
+    let text = fs::read_to_string(&config).unwrap().replace("interval: 200ms", never);
     fs::write(&config, text).unwrap();
     let daemon = Daemon::start(folder.path(), Some(&config));
     let known = || {
@@ -61,6 +62,7 @@ fn a_probe_that_is_asked_for_changes_nothing() {
         explained.as_object_mut().unwrap().remove("next_probe_seconds");
         explained
     };
+    wait_for("it is scheduled", || known()["next_probe"].is_string());
     let before = known();
     assert_eq!(before["observed"]["probes"], 0);
     let (code, said) = ran(&daemon, &["probe", "--check", "web-1:http"]);

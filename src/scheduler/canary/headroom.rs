@@ -67,6 +67,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+    use crate::testing::in_own_network;
 
     #[test]
     fn sockets_of_both_versions_are_counted_and_those_that_wait() {
@@ -78,13 +79,16 @@ mod tests {
 
     #[test]
     fn what_is_opened_is_in_use() {
+        // In a process of its own, since a file that another test closes frees a low number.
+        if !in_own_network() {
+            return;
+        }
         let before = look();
         assert!(before.descriptors.used > 0 && before.descriptors.most > before.descriptors.used);
         assert!(before.ports.most > 0, "{before:?}");
         let many: Vec<_> = (0..50).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let after = look();
-        // Other tests open and close files at the same time, but those held here remain open.
-        assert!(after.descriptors.used >= 50, "{after:?}");
+        assert!(after.descriptors.used >= before.descriptors.used + 50, "{after:?}");
         assert!(after.ports.used >= 50, "{after:?}");
         drop(many);
     }
