@@ -18,10 +18,10 @@ use super::{
     SharedChecks,
     board::{Ballot, Board, Call, Votes, encode},
     slots::Slot,
-    subject::{Definitions, Subject},
+    subject::{self, Definitions, Subject},
 };
 use crate::{
-    judge::{Machine, Verdict, quorum::Vote},
+    judge::{Machine, Maintenance, Streak, Verdict, quorum::Vote},
     model::{Observation, Outcome, Reason},
     monitor::checks::Definition,
     probe::{Prober, Target},
@@ -53,6 +53,8 @@ struct Poll {
     call: Call,
     ballot: Ballot,
     machine: Machine,
+    /// Whether failures have been counted up to the threshold elsewhere, so that one result decides.
+    is_confirming: bool,
     /// Attempts in a row without a result.
     void: u32,
     /// When it is probed next; `None` while a probe is in flight.
@@ -68,9 +70,20 @@ impl Poll {
             call,
             ballot,
             machine: Machine::default(),
+            is_confirming: true,
             void: 0,
             due: Some(now),
             definition: None,
+        }
+    }
+
+    /// Takes note of the verdict in the catalog, until there is a result here. An owner that abstains
+    /// has counted no failures, so its voters count them in its place, starting from that verdict.
+    fn continue_from(&mut self, stored: Verdict) {
+        if self.machine.streak().is_empty() {
+            self.is_confirming = self.call.vote != Vote::Abstain || stored == Verdict::Critical;
+            let verdict = if self.is_confirming { Verdict::Unknown } else { stored };
+            self.machine = Machine::restore(verdict, Streak::NONE, Maintenance::Off);
         }
     }
 
@@ -86,12 +99,12 @@ impl Poll {
             return interval;
         };
         self.void = 0;
-        // The owner has counted up to the threshold, so the first result decides.
-        self.machine.observe(&definition.thresholds.as_in_consul(), outcome);
+        let usual = definition.thresholds;
+        let thresholds = if self.is_confirming { usual.as_in_consul() } else { usual };
+        self.machine.observe(&thresholds, outcome);
         let is_critical = self.machine.verdict() == Verdict::Critical;
         let failures = self.machine.streak().failures();
-        let is_settled =
-            failures >= definition.thresholds.failures_before_critical().saturating_add(BACK_OFF);
+        let is_settled = failures >= thresholds.failures_before_critical().saturating_add(BACK_OFF);
         self.vote(Vote::of(self.machine.verdict()), outcome.reason());
         if is_critical && is_settled { interval * BACK_OFF } else { interval }
     }
@@ -188,6 +201,8 @@ impl Voter {
             let admission = &self.shared.context.admission;
             let definitions = Definitions { admission, tables: &tables, configured: &configured };
             let subject = Subject::new(&poll.call.node, &poll.call.instance);
+            let row = subject.as_ref().and_then(|it| it.status_row(&tables, &poll.call.check));
+            poll.continue_from(row.map_or(Verdict::Unknown, subject::agreed));
             subject.and_then(|subject| definitions.check(&subject, &poll.call.check))
         };
         poll.definition = found.as_ref().map(|(check, _)| Arc::clone(&check.definition));
@@ -269,6 +284,26 @@ mod tests {
         assert_eq!((poll.ballot.vote, &*poll.ballot.reason), (Vote::Passing, ""));
         poll.count(FAILURE);
         assert_eq!(poll.ballot.vote, Vote::Passing, "later on the thresholds apply");
+    }
+
+    #[test]
+    fn failures_that_nobody_has_counted_must_reach_the_threshold() {
+        use Vote::{Abstain, Critical, Passing, Warning};
+        for (owner, stored, expected) in [
+            (Abstain, Verdict::Passing, [Passing, Passing, Critical]),
+            (Abstain, Verdict::Warning, [Warning, Warning, Critical]),
+            (Abstain, Verdict::Critical, [Critical; 3]),
+            (Critical, Verdict::Passing, [Critical; 3]),
+        ] {
+            let mut poll = poll();
+            poll.call.vote = owner;
+            let votes = [0; 3].map(|_| {
+                poll.continue_from(stored);
+                poll.count(FAILURE);
+                poll.ballot.vote
+            });
+            assert_eq!(votes, expected, "the owner votes {owner:?} on what was {stored:?}");
+        }
     }
 
     #[test]
