@@ -45,13 +45,13 @@ lint          1 clippy          -      lints, with Kubernetes and without
 lint          2 docs            -      rustdoc, and the client's examples in it
 lint          2 deny            -      licences, sources and bans of dependencies
 pages         1 drill           build  the notifications that each kind of outage gives
-pages         1 verdicts        build  one table of outages: pages, incidents, chats, pagers, alerts and rules agree
-pages         2 templates       -      the messages of Alertmanager's templates, for up to 10,000 alerts
-pages         3 live            build  real targets, proxies, collectors and Alertmanagers
-pages         3 browser         build  the web page in Chromium
-pages         3 manual          build  every walk through the manual
-pages         4 demo            build  deploy/demo
-pages         4 rules-long      -      the rules again, with their longest unit tests
+pages         2 verdicts        build  one table of outages: pages, incidents, chats, pagers, alerts and rules agree
+pages         3 templates       -      the messages of Alertmanager's templates, for up to 10,000 alerts
+pages         4 live            build  real targets, proxies, collectors and Alertmanagers
+pages         4 browser         build  the web page in Chromium
+pages         4 manual          build  every walk through the manual
+pages         5 demo            build  deploy/demo
+pages         5 rules-long      -      the rules again, with their longest unit tests
 stores        1 cluster         build  three etcd members and five daemons under faults
 stores        1 etcd            build  etcd as a target, a source and a store; members; shared checks
 stores        2 consul          build  Consul's clients, and a real Consul

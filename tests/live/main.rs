@@ -7,7 +7,7 @@
 //!
 //! Everything is started once and the statements are proved in order, each with a line of output.
 //! One that fails does not keep the next from being tried. Each test has a network namespace of
-//! its own, so they can run side by side; configurations, data and logs are left in `target/tmp`.
+//! its own, so they can run side by side; their files and logs are left in `target/tmp/live`.
 //!
 //! `tests/run.sh live etcd consul` installs the programs that are needed and runs this; by hand it is
 //! `cargo test --test live MODULE:: -- --nocapture`.

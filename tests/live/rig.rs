@@ -120,9 +120,10 @@ pub(crate) fn lacks(path: &str) -> Option<String> {
     (!installed(path).exists()).then(|| format!("there is no target/{path}"))
 }
 
-/// The folder of this run of a stage, in cargo's folder for tests; what the last run left is gone.
+/// The folder of this run of a stage; what the last run left is gone. It is in `target/tmp/live`, apart
+/// from those of other test programs, which run at the same time.
 pub(crate) fn empty_folder(stage: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(stage);
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("live").join(stage);
     if folder.exists() {
         fs::remove_dir_all(&folder).unwrap();
     }
