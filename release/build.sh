@@ -136,9 +136,9 @@ make_image() {
     pack "$work/image" oci-layout index.json blobs >"$dist/$name.oci.tar"
 }
 
-# Helm replaces the chart's links to alerts/ and dashboards/ by the files, and warns of each link.
 make_chart() {
     local said
+    said=$(deploy/kubernetes/generate.sh --check 2>&1) || die "$said"
     said=$(helm package deploy/helm/rollcall --destination "$work/chart" 2>&1) || die "$said"
     tar --extract --touch --file "$work/chart/rollcall-$version.tgz" --directory "$work/chart"
     pack "$work/chart" rollcall | gzip --no-name >"$dist/rollcall-$version.tgz"

@@ -75,9 +75,16 @@ rules:
     resources: [configmaps]
     resourceNames: [rollcall-hub-state]
     verbs: [get, update]
+  # The hub creates these two if they are missing. RBAC cannot limit that to a name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [create, list, watch, patch]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [list, watch, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -25,16 +25,15 @@ data:
       dns: "off"
       metrics: '[::]:9850'
 ---
-# The hub keeps its open verdicts here. It needs no permission to create this, and uninstalling removes it.
+# The hub keeps its open verdicts here. This and the Lease are in the chart so that uninstalling removes them.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: rollcall-hub-state
   namespace: "rollcall"
   labels:
+    app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall-hub
-    app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.3.0"
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -68,6 +67,7 @@ spec:
         app.kubernetes.io/name: rollcall-hub
         job: rollcall
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         prometheus.io/port: "9850"
         prometheus.io/scrape: "true"
         rollcall.dev/probe: "false"
@@ -156,6 +156,5 @@ metadata:
   name: rollcall-hub
   namespace: "rollcall"
   labels:
+    app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall-hub
-    app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.3.0"

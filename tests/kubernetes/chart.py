@@ -1,7 +1,9 @@
 """What the chart and the manifests contain, and whether the API server accepts it."""
 
+import base64
 import json
 import os
+import shutil
 from pathlib import Path
 
 import yaml
@@ -11,10 +13,13 @@ from lab import (
     ROOT,
     WORK,
     agents,
+    api,
     attempt,
     await_rollout,
     expect,
     helm,
+    items,
+    path,
     rendered,
     run,
     write_yaml,
@@ -93,7 +98,7 @@ def expect_role(objects, kind, name, wanted):
 
 
 def manifests_in_step():
-    """the chart passes helm lint, and deploy/kubernetes is in step with it"""
+    """the chart passes helm lint, and its copies and deploy/kubernetes are up to date"""
     run("helm", "lint", "--strict", CHART)
     run(ROOT / "deploy/kubernetes/generate.sh", "--check")
 
@@ -115,14 +120,22 @@ def least_permissions():
         ),
     }
     pods_only = {"kubernetes": {"services": False, "ingresses": False}}
-    for values, wanted in ({}, always), (NO_REPORTS, alone), (NO_HUB, alone):
+    reporting = always | {"get nodes"}
+    routes = {"get httproutes", "get grpcroutes"}
+    for values, least, wanted in (
+        ({}, reporting, reporting | routes | {"get services", "get ingresses"}),
+        (NO_REPORTS, always, alone),
+        (NO_HUB, always, alone),
+    ):
         expect(f"with {values}", permissions(**values), wanted)
         expect(
             f"with the gate and {values}",
             permissions(readinessGate={"enabled": True}, **values),
             wanted | {"patch pods/status"},
         )
-        expect(f"pods only, {values}", permissions(config=pods_only, **values), always)
+        expect(f"pods only, {values}", permissions(config=pods_only, **values), least)
+    routes_only = {"kubernetes": pods_only["kubernetes"] | {"routes": True}}
+    expect("routes only", permissions(config=routes_only), reporting | routes)
     leases = {(verb, *LEASES, "*") for verb in ("get", "list", "watch", "patch")}
     expect_role(of_agents(), "Role", "rollcall", leases)
     kinds = {each["kind"] for each in of_agents(**NO_REPORTS)}
@@ -130,7 +143,7 @@ def least_permissions():
 
 
 def least_permissions_of_hub():
-    """the hub may read what it judges, create and patch Leases, and update only its own and its state"""
+    """the hub may read what it judges, create what it lacks, patch Leases, and update only its own and its state"""
 
     def reads(group, *resources):
         return {
@@ -148,7 +161,8 @@ def least_permissions_of_hub():
     routes = reads("gateway.networking.k8s.io", "gateways", "httproutes", "grpcroutes")
     own = (*LEASES, "rollcall-hub"), ("", "configmaps", "rollcall-hub-state")
     at_home = {(verb, *each) for verb in ("get", "update") for each in own}
-    of_nodes = reads(*LEASES) | {(verb, *LEASES, "*") for verb in ("create", "patch")}
+    at_home |= {("create", group, resource, "*") for group, resource, _ in own}
+    of_nodes = reads(*LEASES) | {("patch", *LEASES, "*")}
 
     def probing(**kinds):
         return {"config": {"kubernetes": kinds}}
@@ -168,7 +182,7 @@ def least_permissions_of_hub():
             expect_role(objects, "ClusterRole", "rollcall-hub", judged | everywhere)
             expect_role(objects, "Role", "rollcall-hub", at_home | here)
 
-    # It does not create them, and an upgrade must not overwrite what it wrote.
+    # An upgrade must not overwrite what it wrote.
     empty = {
         (each["kind"], each["metadata"]["name"])
         for each in of_hub()
@@ -333,6 +347,56 @@ def rules_and_dashboards():
     expect("its port", only("Service", probing)["spec"]["ports"][0]["port"], 9115)
 
 
+def without_links():
+    """the chart has no symbolic link, which Flux would drop, and needs no file outside its folder"""
+    expect("links", [it for it in CHART.rglob("*") if it.is_symlink()], [])
+    copy = shutil.copytree(CHART, WORK / "alone")
+    values = "--set=prometheusRule.enabled=true,dashboards.enabled=true"
+    manifest = run("helm", "template", copy, values)
+    for text in "alert: RollcallCheckDown", "rollcall-overview.json":
+        expect(text, text in manifest)
+
+
+def small_objects():
+    """every object fits into the annotation in which Argo CD and kubectl keep what they have applied"""
+    for each in rendered(**EVERYTHING):
+        size = len(json.dumps(each))
+        expect(f"{each['metadata']['name']} with {size} bytes fits", size < 240 << 10)
+
+
+def upgrade_after_loss():
+    """helm upgrades a Lease and a ConfigMap that were created again as by the hub, and keeps what they hold"""
+    name = "lost"
+    newer = shutil.copytree(CHART, WORK / "newer")
+    about = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    write_yaml("newer/Chart.yaml", about | {"version": "99.0.0", "appVersion": "99"})
+    values = f"--set=fullnameOverride={name},dashboards.enabled=true,hub.reports=false"
+    options = f"--namespace={name}", values
+    contents = (
+        ("leases", f"{name}-hub", "spec", {"holderIdentity": "hub"}),
+        ("configmaps", f"{name}-hub-state", "binaryData", {"state.json.gz": "AAAA"}),
+    )
+    # The release is in a namespace that the hubs of the other scenarios leave out.
+    run("helm", "install", name, CHART, "--create-namespace", *options)
+    for chart, was_seen in (newer, True), (CHART, False):
+        for kind, own, key, value in contents:
+            old = api("GET", path(kind, name, own))["metadata"]
+            api("DELETE", path(kind, name, own))
+            seen = {it: old[it] for it in ("labels", "annotations")}
+            marks = seen if was_seen else {"labels": {"rollcall.dev/hub": "lost-hub"}}
+            new = {"metadata": marks | {"name": own}, key: value}
+            api("POST", path(kind, name), new)
+        run("helm", "upgrade", name, chart, *options)
+        for kind, own, key, value in contents:
+            expect(own, api("GET", path(kind, name, own)).get(key), value)
+    # A Secret holds 1 MiB. The rest is room for the PrometheusRule and the user's values.
+    release, *_ = items("secrets", name, "owner=helm")
+    size = len(base64.b64decode(release["data"]["release"]))
+    expect(f"the release of {size} bytes is under 768 KiB", size < 768 << 10)
+    run("helm", "uninstall", name, f"--namespace={name}")
+    expect("Leases after uninstalling", items("leases", name), [])
+
+
 def define_operator_objects():
     """False if there are no definitions."""
     crds = os.environ.get("PROMETHEUS_OPERATOR_CRDS")
@@ -403,5 +467,8 @@ SCENARIOS = (
     cluster_values,
     bad_values,
     rules_and_dashboards,
+    without_links,
+    small_objects,
+    upgrade_after_loss,
     operator_objects,
 )

@@ -8,7 +8,8 @@ import chart
 import installs
 import values
 from lab import ROOT, run
-from one_outage import Scene
+from missing import Sequel
+from one_outage import Scene, audit
 from steps import conclude, play, step
 
 
@@ -31,7 +32,7 @@ def main():
         # One at a time, since the scene mostly waits and other stages share the machine.
         pool.submit(step, *beside, at_once=1)
         # In this thread, since a daemon ends with the thread that has started it.
-        for each in scene.steps():
+        for each in *scene.steps(), *Sequel(scene).steps(), audit:
             if not play(each):
                 break
     conclude()

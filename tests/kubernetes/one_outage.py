@@ -29,8 +29,8 @@ CONFIG = {
         }
     ],
     "scheduler": {"stale_after": 100},
-    # The agent's own pod has the chart's short timeouts.
-    "kubernetes": {"exclude_namespaces": ["rollcall"]},
+    # The agent's own pod has the chart's short timeouts, and chart.py has a release without pods in `lost`.
+    "kubernetes": {"exclude_namespaces": ["rollcall", "lost"]},
 }
 
 # `web` fails. `cart` never does, and has a Service that the hub hands to the agent.
@@ -72,7 +72,7 @@ def is_allowed(account, **request):
     return api("POST", path, review)["status"]["allowed"]
 
 
-def await_permissions():
+def await_roles():
     """The API server enforces roles and admission policies only a moment after it has stored them."""
     leases = {"group": "coordination.k8s.io", "resource": "leases"}
     for account in ACCOUNTS:
@@ -81,6 +81,9 @@ def await_permissions():
                 f"{account} may watch {request}",
                 lambda who=account, it=request: is_allowed(who, verb="watch", **it),
             )
+
+
+def await_policy():
     # The audit log leaves out what the administrator does in another's name.
     agent = "kubectl", f"--as=system:serviceaccount:rollcall:{AGENT}"
     patch = "patch", "lease", HUB, "--namespace=rollcall", "--dry-run=server"
@@ -103,7 +106,7 @@ class Scene(ExitStack):
 
     def steps(self):
         """Each needs those before it."""
-        return self.start, self.healthy, self.fails, self.recovers, self.ends, audit
+        return self.start, self.healthy, self.fails, self.recovers, self.ends
 
     def start(self):
         """helm install; the hub and the agent get ready with the chart's configuration and accounts"""
@@ -112,9 +115,11 @@ class Scene(ExitStack):
             lambda: (WORK / "told.json").write_text(json.dumps(targets.posts, indent=2))
         )
         cluster = Cluster(self.binary, 1, [WEB, CART], CONFIG)
+        self.node = cluster.node
         served = time.monotonic() + STEADY + 1
         self.hub, self.agent = map(self.enter_context, (cluster.hub, cluster.agent))
-        await_permissions()
+        await_roles()
+        await_policy()
         # A new workload that has not served yet would page only after its allowance.
         time.sleep(max(0, served - time.monotonic()))
         self.hub.start("hub", lab.hub_token())

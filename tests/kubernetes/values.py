@@ -270,7 +270,7 @@ def reports_on_and_off():
         for mark in "ROLLCALL_REPORT_LEASE", "lease_prefix", f"kind: {ADMISSION}\n":
             expect(f"{mark} on {version} with {values}", mark in manifest, wanted)
         has_roles = wanted and "rbac" not in values
-        for verbs in "[get, list, watch, patch]", "[create, list, watch, patch]":
+        for verbs in "[get, list, watch, patch]", "[list, watch, patch]":
             expect(f"{verbs} on {version} with {values}", verbs in manifest, has_roles)
 
     old = "--kube-version=v1.29.8-eks-abc"
@@ -462,6 +462,68 @@ def hub_pods():
         expect(kind, [it["name"] for it in only(kind, objects)["subjects"]], ["mine"])
 
 
+def virtual_nodes():
+    """agents stay off Fargate and virtual-kubelet nodes, whatever their own affinity is"""
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+
+    def affinity(part=of_agents, **values):
+        return workload(part(**values))["template"]["spec"].get("affinity")
+
+    def is_not(key, value):
+        return {"key": key, "operator": "NotIn", "values": [value]}
+
+    def any_of(*terms, **others):
+        return {"nodeAffinity": {required: {"nodeSelectorTerms": [*terms]}, **others}}
+
+    fargate = is_not("eks.amazonaws.com/compute-type", "fargate")
+    real = {"matchExpressions": [fargate, is_not("type", "virtual-kubelet")]}
+    for values in {}, {"affinity": None}, {"affinity": any_of()}, NO_HUB:
+        expect(f"with {values}", affinity(**values), any_of(real))
+
+    pool = {"matchExpressions": [is_not("pool", "gpu")]}
+    both = {"matchExpressions": pool["matchExpressions"] + real["matchExpressions"]}
+    name = {"matchFields": [is_not("metadata.name", "node1")]}
+    found = affinity(affinity=any_of(pool, name, {}))
+    expect("with terms", found, any_of(both, name | real, {}))
+
+    wishes = [{"weight": 1, "preference": pool}]
+    preferred = {"preferredDuringSchedulingIgnoredDuringExecution": wishes}
+    pods = {"podAntiAffinity": {required: [{"topologyKey": "zone"}]}}
+    found = affinity(affinity=pods | {"nodeAffinity": preferred})
+    expect("with other kinds", found, pods | any_of(real, **preferred))
+
+    expect("the hub's", affinity(of_hub), None)
+    expect("a cluster's", affinity(**CLUSTER), None)
+
+
+def autoscaler():
+    """the Cluster Autoscaler may evict a hub despite its emptyDir, unless it is told otherwise"""
+    key = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+
+    def mark(objects):
+        return workload(objects)["template"]["metadata"]["annotations"].get(key)
+
+    expect("by default", mark(of_hub()), "true")
+    expect("as told", mark(of_hub(podAnnotations={key: "false"})), "false")
+    expect("the agents'", mark(of_agents()), None)
+
+
+def dead_mans_switch():
+    """the dead man's switch goes to the hub, and to the agents only if there is none"""
+    switch = {"dead_mans_switch": {"url_file": "/secrets/switch/url"}}
+    other = {"notify_after": "1m"}
+    for part, values, alerting, wanted in (
+        (of_hub, {}, switch, switch),
+        (of_agents, {}, switch, None),
+        (of_agents, NO_REPORTS, switch | other, other),
+        (of_agents, NO_HUB, switch, switch),
+        (rendered, CLUSTER, switch, switch),
+    ):
+        config = values.get("config", {}) | {"alerting": alerting}
+        found = yaml.safe_load(configuration(part(**values | {"config": config})))
+        expect(f"{part.__name__} with {values}", found.get("alerting"), wanted)
+
+
 def repeatable():
     """rendering twice gives identical manifests"""
     for values in {}, AGENTS | POLICY, CLUSTER:
@@ -484,5 +546,8 @@ SCENARIOS = (
     agents_beside_hub,
     hub_configuration,
     hub_pods,
+    virtual_nodes,
+    autoscaler,
+    dead_mans_switch,
     repeatable,
 )

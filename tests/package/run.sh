@@ -111,7 +111,6 @@ is "version in the image" "$(buildah_in "$away" run --isolation chroot "$contain
 
 # --- The chart, with that image ----------------------------------------------------------------
 
-# A link that leads out of the chart would leave these out, without an error.
 everything=(--set 'dashboards.enabled=true,prometheusRule.enabled=true,probe.enabled=true,config.insecure=true')
 (cd "$dist" && helm template rollcall "$chart" "${everything[@]}") >"$away/packaged.yaml"
 helm template rollcall deploy/helm/rollcall "${everything[@]}" 2>/dev/null | diff - "$away/packaged.yaml" ||

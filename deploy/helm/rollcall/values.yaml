@@ -20,8 +20,7 @@ config:
   kubernetes:
     # all, annotated (only pods with rollcall.dev/probe: "true") or "off".
     pods: all
-    # Whether to probe annotated Services and Ingresses. False also drops the permission to list them,
-    # which the hub has in place of the agents with hub.reports.
+    # Whether to probe annotated Services and Ingresses. False also drops the permissions to read them.
     services: true
     ingresses: true
     # `routes` does the same for HTTPRoutes and GRPCRoutes. It is as `ingresses` unless you set it.
@@ -34,6 +33,8 @@ config:
   # webhooks: [{ format: slack, url_file: /secrets/chat/url }]
   # Or an Alertmanager:
   # alertmanagers: ["http://alertmanager.monitoring:9093"]
+  # A URL that the leading hub requests every minute, so that another service notices when it stops:
+  # alerting: { dead_mans_switch: { url_file: /secrets/switch/url } }
 
 # A Deployment that gives every workload and node a status and a cause, and pages for them. It shares
 # the other values with the agents, except hostNetwork, serviceAccount, updateStrategy and those it has here.
@@ -173,6 +174,7 @@ tolerations:
   - operator: Exists
 nodeSelector:
   kubernetes.io/os: linux
+# The chart adds to this that agents stay off Fargate and virtual-kubelet nodes, which run no DaemonSet.
 affinity: {}
 # system-node-critical gets an agent onto a full node. Some clusters reserve it for kube-system.
 priorityClassName: ""

@@ -110,6 +110,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   {{- $_ := set $config "blackbox" (merge ($config.blackbox | default dict) (dict "modules_file" "/etc/rollcall/blackbox.yml" "listeners" (list "metrics"))) -}}
 {{- end -}}
 {{- $_ := set $config "listen" $listen -}}
+{{- if and (include "rollcall.hub.enabled" .) (kindIs "map" $config.alerting) -}}
+  {{- /* Only the hub uses it, and agents of an older release would refuse the file during an upgrade. */ -}}
+  {{- if not (unset $config.alerting "dead_mans_switch") -}}
+    {{- $_ := unset $config "alerting" -}}
+  {{- end -}}
+{{- end -}}
 {{- if .Values.cluster.enabled -}}
   {{- if not (dig "cluster" "etcd" "endpoints" list $config) -}}
     {{- fail "cluster.enabled needs config.cluster.etcd.endpoints" -}}
@@ -153,6 +159,20 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, httproutes, grpcroutes]
   verbs: [list, watch]
+{{- end }}
+{{- end }}
+
+{{/* A ClusterRole's rules with which an agent asks, while no hub runs, whether a failing peer or target still exists. */}}
+{{- define "rollcall.existenceRules" -}}
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [get]
+{{- range $rule := include "rollcall.sharedTargetRules" . | fromYamlArray }}
+{{- with without $rule.resources "endpointslices" "gateways" }}
+- apiGroups: {{ toJson $rule.apiGroups }}
+  resources: [{{ join ", " . }}]
+  verbs: [get]
+{{- end }}
 {{- end }}
 {{- end }}
 

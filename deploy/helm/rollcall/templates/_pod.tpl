@@ -1,3 +1,23 @@
+{{/* .Values.affinity, narrowed to the nodes that can run the pod of a DaemonSet. */}}
+{{- define "rollcall.agentAffinity" -}}
+{{- $notVirtual := list
+  (dict "key" "eks.amazonaws.com/compute-type" "operator" "NotIn" "values" (list "fargate"))
+  (dict "key" "type" "operator" "NotIn" "values" (list "virtual-kubelet"))
+-}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- $nodes := $affinity.nodeAffinity | default dict -}}
+{{- $terms := ($nodes.requiredDuringSchedulingIgnoredDuringExecution).nodeSelectorTerms -}}
+{{- /* A node needs to match only one term, so each is narrowed. An empty one matches no node. */ -}}
+{{- range $term := $terms -}}
+  {{- if or $term.matchExpressions $term.matchFields -}}
+    {{- $_ := set $term "matchExpressions" (concat ($term.matchExpressions | default list) $notVirtual) -}}
+  {{- end -}}
+{{- end -}}
+{{- $terms = $terms | default (list (dict "matchExpressions" $notVirtual)) -}}
+{{- $_ := set $nodes "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" $terms) -}}
+{{- toYaml (set $affinity "nodeAffinity" $nodes) -}}
+{{- end }}
+
 {{/* The template of the pods. Takes the root context and "agent", as which a cluster's daemons count too, or "hub". */}}
 {{- define "rollcall.pod" -}}
 {{- $role := last . -}}
@@ -20,6 +40,10 @@
 {{- end -}}
 {{- if $isHub -}}
   {{- $_ := set $annotations "rollcall.dev/probe" "false" -}}
+  {{- /* Its emptyDir would keep its node from being removed, although a successor needs nothing of it. */ -}}
+  {{- $annotations = merge $annotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true") -}}
+{{- else if not .Values.cluster.enabled -}}
+  {{- $own = set (omit $own "affinity") "affinity" (include "rollcall.agentAffinity" . | fromYaml) -}}
 {{- end -}}
 metadata:
   labels:

@@ -17,6 +17,6 @@ data:
   {{ base $path }}: {{ $.Files.Get $path | mustFromJson | toRawJson | quote }}
 {{- end }}
 {{- else }}
-{{- fail "files/dashboards has no dashboards; it must be a symbolic link to the project's dashboards/" }}
+{{- fail "files/dashboards has no dashboards; run deploy/kubernetes/generate.sh" }}
 {{- end }}
 {{- end }}

@@ -56,10 +56,17 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ $name }}-state]
     verbs: [get, update]
+  # The hub creates these two if they are missing. RBAC cannot limit that to a name.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
   {{- if include "rollcall.hub.reports" . }}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [create, list, watch, patch]
+    verbs: [list, watch, patch]
   {{- end }}
 {{- range $kind := list "ClusterRole" "Role" }}
 ---

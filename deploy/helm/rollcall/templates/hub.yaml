@@ -2,6 +2,8 @@
 {{- $name := include "rollcall.hub.fullname" . -}}
 {{- $namespace := include "rollcall.namespace" . | quote -}}
 {{- $labels := include "rollcall.hub.labels" . -}}
+{{- /* The hub owns the labels of what it has created again, and a server-side upgrade may not change those. */ -}}
+{{- $lastingLabels := omit (fromYaml $labels) "app.kubernetes.io/version" "helm.sh/chart" | toYaml -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -13,14 +15,14 @@ data:
   rollcall.yml: |
     {{- include "rollcall.hub.config" . | nindent 4 }}
 ---
-# The hub keeps its open verdicts here. It needs no permission to create this, and uninstalling removes it.
+# The hub keeps its open verdicts here. This and the Lease are in the chart so that uninstalling removes them.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-state
   namespace: {{ $namespace }}
   labels:
-    {{- $labels | nindent 4 }}
+    {{- $lastingLabels | nindent 4 }}
 ---
 # The hub that holds this sends the notifications.
 apiVersion: coordination.k8s.io/v1
@@ -29,7 +31,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
   labels:
-    {{- $labels | nindent 4 }}
+    {{- $lastingLabels | nindent 4 }}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -21,7 +21,7 @@
   {{- end -}}
 {{- end -}}
 {{- if not $groups -}}
-  {{- fail "files/alerts has no rules; it must be a symbolic link to the project's alerts/" -}}
+  {{- fail "files/alerts has no rules; run deploy/kubernetes/generate.sh" -}}
 {{- end -}}
 {{- range $name, $_ := $disabled -}}
   {{- if not (has $name $alerts) -}}

@@ -25,7 +25,9 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
-  {{- if not (include "rollcall.hub.reports" .) }}
+  {{- if include "rollcall.hub.reports" . }}
+  {{- include "rollcall.existenceRules" . | nindent 2 }}
+  {{- else }}
   {{- with include "rollcall.sharedTargetRules" . | trim }}
   {{- . | nindent 2 }}
   {{- end }}

@@ -1,0 +1,1717 @@
+# Alerts on what the rollcall daemon sees (services, targets) and on the daemon itself.
+# They need rollcall.rules.yml loaded beside them.
+#
+# severity: critical = wake somebody, warning = open a ticket, info = context only,
+# none = heartbeat. Every alert has a runbook in docs/runbooks/.
+#
+# The scrape job is assumed to be called "rollcall"; the name occurs in the `up`
+# selectors and in the `job` label of RollcallDown.
+#
+# Several daemons that probe the same targets count as one: everything about a check
+# or a target is aggregated over `instance`.
+#
+# In Kubernetes (see also rollcall-kubernetes.alerts.yml):
+# - `namespace` is that of the target, and `node` that of the pod or agent an alert is
+#   about. label_replace copies them from `target_namespace` and `target_node`, where those
+#   exist. (A template under `labels` that comes out empty would show up in ALERTS as text.)
+# - The Prometheus Operator attaches the agent's own `namespace`, `pod` and `container`
+#   to every series. No alert keeps them, or it would be routed like one about a target.
+# - The service rollcall-peers is left to RollcallNodeUnreachable.
+# - A hub is a daemon with `rollcall_hub_ready`. Its RollcallCheckDown has the protocol "kubernetes".
+#   What is left to it keeps an alert from beginning, but ends none: that would look like a recovery.
+# - Where agents report to the hub, its workloads include Services, Ingresses and routes, with one pod each.
+
+groups:
+  # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
+  # exceed factor * (1 - objective); the short one makes the alert end soon after the
+  # trouble does. One rule serves all checks: each exports its own objective.
+  #
+  # Only an objective that the user has set pages. Older daemons do not say which those are, but any
+  # other than the default of 0.99 is one.
+  #
+  # The windows lag behind a recovery, so they alone do not start a page:
+  # - The check must be failing at this moment, and have been so three to five minutes ago. `for`
+  #   cannot say that: it would start again at each success of a target that fails now and then.
+  #   Once the alert fires, which it reads from ALERTS, the windows keep it firing.
+  # - It takes three failures or a critical target: for a new check, two are a large share.
+  # - It does not fire while RollcallCheckDown pages, nor soon after. Muting it would not do: a
+  #   daemon resolves that alert before Prometheus has seen the recovery.
+  #
+  # None begins while its short window, or ten minutes, holds a failure that a hub has seen.
+  - name: rollcall-slo.alerts
+    rules:
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate1h
+              > on (job, target_namespace, check, service_name)
+            (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate5m
+              > on (job, target_namespace, check, service_name)
+            (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
+            and on (job, target_namespace, check, service_name) (
+              check:rollcall_failing:group
+              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              unless (
+                round(sum by (job, target_namespace, check, service_name) (
+                  increase(rollcall_probe_failures_total[1h])
+                )) < 3
+                unless on (job, check, service_name) rollcall_targets{state="critical"} > 0
+              )
+              or
+              ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
+            )
+            and on (job, target_namespace, check, service_name)
+            (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[10m])
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[10m])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 0m
+        labels:
+          severity: critical
+          long: 1h
+          short: 5m
+        annotations:
+          summary: A check is burning its error budget too fast.
+          description: >-
+            Check {{ $labels.check }} of service {{ $labels.service_name }} failed
+            {{ $value | humanizePercentage }} of the time over the last 1h and is still failing
+            over the last 5m: more than 14.4 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      # No second page for what the faster alert has reported. After critical targets have recovered, it
+      # ends with the 5m window instead of its own.
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate6h
+              > on (job, target_namespace, check, service_name)
+            (6 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate30m
+              > on (job, target_namespace, check, service_name)
+            (6 * (1 - check:rollcall_check_slo_objective:ratio))
+            and on (job, target_namespace, check, service_name) (
+              check:rollcall_failing:group
+              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              unless (
+                round(sum by (job, target_namespace, check, service_name) (
+                  increase(rollcall_probe_failures_total[6h])
+                )) < 3
+                unless on (job, check, service_name) rollcall_targets{state="critical"} > 0
+              )
+              and
+              check:rollcall_probe_failures_per_probes:ratio_rate30m offset 15m
+                > on (job, target_namespace, check, service_name)
+              (6 * (1 - check:rollcall_check_slo_objective:ratio))
+              unless on (job, target_namespace, check, service_name)
+              max_over_time(ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}[30m])
+              or
+              ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
+              unless on (job, target_namespace, check, service_name) (
+                max_over_time(rollcall_targets{state="critical"}[30m]) > 0
+                unless on (job, target_namespace, check, service_name)
+                check:rollcall_probe_failures_per_probes:ratio_rate5m > 0
+              )
+            )
+            and on (job, target_namespace, check, service_name)
+            (rollcall_check_slo_configured or check:rollcall_check_slo_objective:ratio != 0.99)
+            unless on (job, check, service_name) max_over_time(check:rollcall_down:group[30m])
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[30m])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 0m
+        labels:
+          severity: critical
+          long: 6h
+          short: 30m
+        annotations:
+          summary: A check is burning its error budget too fast.
+          description: >-
+            Check {{ $labels.check }} of service {{ $labels.service_name }} failed
+            {{ $value | humanizePercentage }} of the time over the last 6h and is still failing
+            over the last 30m: more than 6 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate1d
+              > on (job, target_namespace, check, service_name)
+            (3 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate2h
+              > on (job, target_namespace, check, service_name)
+            (3 * (1 - check:rollcall_check_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[2h])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1d", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1h
+        labels:
+          severity: warning
+          long: 1d
+          short: 2h
+        annotations:
+          summary: A check is burning its error budget too fast.
+          description: >-
+            Check {{ $labels.check }} of service {{ $labels.service_name }} failed
+            {{ $value | humanizePercentage }} of the time over the last 1d and is still failing
+            over the last 2h: more than 3 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            check:rollcall_probe_failures_per_probes:ratio_rate3d
+              > on (job, target_namespace, check, service_name)
+            (1 * (1 - check:rollcall_check_slo_objective:ratio))
+            and
+            check:rollcall_probe_failures_per_probes:ratio_rate6h
+              > on (job, target_namespace, check, service_name)
+            (1 * (1 - check:rollcall_check_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[6h])
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="3d", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 3h
+        labels:
+          severity: warning
+          long: 3d
+          short: 6h
+        annotations:
+          summary: A check is burning its error budget too fast.
+          description: >-
+            Check {{ $labels.check }} of service {{ $labels.service_name }} failed
+            {{ $value | humanizePercentage }} of the time over the last 3d and is still failing
+            over the last 6h: more than its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+  # What the probes say about services and targets.
+  #
+  # A daemon may send the first three alerts itself. Each of these rules has two parts:
+  # - It begins for what no daemon has delivered (rollcall_alert_delivered). `for` spans two
+  #   scrapes, because a single one may fall between a verdict and its delivery.
+  # - Once it fires (ALERTS), it goes on until the trouble ends, whatever is delivered meanwhile.
+  #   Handing back to the daemon would notify again.
+  #
+  # The annotations `cause`, `since` and `link` come from the service's incident, and are empty for
+  # a daemon that exports none.
+  #
+  # The recording rules are in this group, so that they are never an evaluation behind the alerts.
+  - name: rollcall-checks.alerts
+    rules:
+      # The hubs that are believed. One without the API server has frozen verdicts, so it counts only
+      # if no other has that.
+      - record: instance:rollcall_hub_believed:group
+        expr: |
+          group by (job, instance) (
+            rollcall_hub_ready == 1
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+            or on (job)
+            rollcall_hub_ready == 1
+          )
+
+      # The five minutes after the last hub was ready, in which its verdicts stand.
+      - record: job:rollcall_hub_away:group
+        expr: |
+          group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+          unless on (job) rollcall_hub_ready == 1
+
+      # The workloads that are degraded or down, and the nodes that are leaving, lost or long_lost.
+      - record: service:rollcall_hub_verdict:group
+        expr: |
+          group by (job, target_namespace, target_node, service_name, condition) (
+            (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            service:rollcall_hub_verdict:group and on (job) job:rollcall_hub_away:group
+          )
+
+      # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
+      # fail-over, a delivery is not exported for up to 40 s and a scrape.
+      - record: service:rollcall_hub_due:group
+        expr: |
+          service:rollcall_hub_verdict:group
+          unless on (job, service_name)
+          (
+            (
+              rollcall_service_muted
+              or
+              rollcall_service_delayed
+              or
+              rollcall_service_follows
+              and on (job, dependency)
+              label_replace(service:rollcall_hub_verdict:group{condition="down"}, "dependency", "$1", "service_name", "(.+)")
+            )
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
+          )
+          unless
+          (
+            service:rollcall_hub_verdict:group{condition="degraded"}
+            and on (job, service_name) last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+          )
+          and on (job) instance:rollcall_hub_believed:group
+          or
+          service:rollcall_hub_due:group and on (job) job:rollcall_hub_away:group
+
+      # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
+      - record: service:rollcall_hub_since:min
+        expr: |
+          bottomk by (job, service_name, condition) (1,
+            min by (job, service_name, condition, workload_kind, cause, pods) (
+              (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+              and on (job, instance) instance:rollcall_hub_believed:group
+            )
+          )
+          or on (job, service_name, condition)
+          service:rollcall_hub_since:min
+          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
+
+      # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
+      # the API server is away.
+      - record: service_state:rollcall_hub_pods:max
+        expr: |
+          max by (job, service_name, state) (
+            rollcall_workload_pods
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+          )
+
+      # The workloads whose failure a hub sees.
+      - record: service:rollcall_hub_failing:group
+        expr: |
+          group by (job, service_name) (
+            service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+            or
+            service_state:rollcall_hub_pods:max{state="failing"} > 0
+          )
+
+      # What is left to the hub is so for two more minutes, since agents see a recovery later. All of it
+      # returns to them when the hub's verdicts expire.
+      - record: node:rollcall_left_to_hub:group
+        expr: |
+          group by (job, node) (
+            label_replace(
+              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m]),
+              "node", "$1", "target_node", "(.+)"
+            )
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
+      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
+      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
+      # at which Prometheus has last scraped a node's agent.
+      - record: target_address:rollcall_hub_agent_scraped:group
+        expr: |
+          group by (job, target, address) (
+            label_replace(label_replace(
+              topk by (job, node) (1,
+                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
+              ),
+            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
+          )
+
+      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
+      - record: job:rollcall_hub_scraped_as_probed:group
+        expr: |
+          group by (job) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      - record: instance_target:rollcall_hub_peer_outdated:group
+        expr: |
+          group by (job, instance, target) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target) target_address:rollcall_hub_agent_scraped:group
+            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
+            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      # The other probes between agents.
+      - record: path:rollcall_peer_healthy:max
+        expr: |
+          max by (job, instance, source_node, target) (
+            rollcall_target_healthy{service_name="rollcall-peers"}
+            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
+          )
+
+      # The agents that have only old addresses. They reach no peer, but need not be cut off.
+      - record: instance:rollcall_hub_peers_outdated:group
+        expr: |
+          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
+          unless on (job, instance) path:rollcall_peer_healthy:max
+
+      # A pod that kubelet has only just called unready is starting.
+      - record: service:rollcall_tickets_left_to_hub:group
+        expr: |
+          group by (job, service_name) (
+            max_over_time(service:rollcall_hub_failing:group[2m])
+            or
+            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
+      # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
+      # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
+      #
+      # Absent while a daemon that checks the service exports no counts: it is older, or lacks etcd.
+      # The rules then judge each check by the majority of its own targets.
+      #
+      # A daemon's instances fail with a check of its node, without a critical target of their own. The
+      # service _node pages for them, however many other nodes pass.
+      - record: service:rollcall_paging:bool
+        expr: |
+          sum by (job, service_name) (
+            rollcall_service_instances{service_name!="rollcall-peers", state="critical"}
+            or
+            -rollcall_service_instances{service_name!="rollcall-peers", state=~"passing|warning|pending|stale"}
+            or
+            0 * rollcall_service_instances{service_name!="rollcall-peers"}
+          ) > bool 0
+          unless on (job, service_name)
+          (rollcall_targets > 0 unless on (job, instance, service_name) rollcall_service_instances)
+          or
+          group by (job, service_name) (
+            rollcall_target_healthy{service_name="_node", target="_node"} == 0
+            and on (job, instance) rollcall_service_instances{state="critical"}
+          )
+
+      # The services that page for errors now and then, or for a crash loop, which a scrape may not see
+      # as critical targets. An agent sees only its own pods, so the targets of the daemons that say so
+      # must outnumber those of the others. The value is by how many. An agent that is cut off (see
+      # below) has a say for its pods only.
+      - record: service:rollcall_intermittent_majority:sum
+        expr: |
+          sum by (job, service_name) (
+            rollcall_targets{service_name!="rollcall-peers", state!="maintenance"}
+            and on (job, instance, service_name) rollcall_service_intermittent
+            unless on (job, instance, target_node)
+            (
+              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
+              unless on (job, instance)
+              rollcall_target_healthy{service_name="rollcall-peers"} == 1
+            )
+            or
+            -rollcall_targets{state!="maintenance"}
+            unless on (job, instance, service_name) rollcall_service_intermittent
+          ) > 0
+
+      # The services about which no outage alert begins: a window mutes them, `notify_after` has not
+      # passed, their only critical targets are of instances that are starting, or they fail with a
+      # declared dependency. That must not be one that only warns, as it is to an agent that sees one
+      # pod of many. An agent on a node that is left to the hub begins none at all.
+      - record: service:rollcall_withheld:group
+        expr: |
+          group by (job, instance, service_name) (
+            rollcall_service_muted
+            or
+            rollcall_service_delayed
+            or
+            rollcall_targets and on (job, node) node:rollcall_left_to_hub:group
+            or
+            rollcall_service_instances{state="starting"} > 0
+            and on (job, instance, service_name) rollcall_targets{state="critical"} > 0
+            unless on (job, instance, service_name)
+            (rollcall_service_instances{state="critical"} > 0 or rollcall_service_intermittent)
+            or
+            rollcall_service_follows
+            unless on (job, dependency)
+            label_replace(
+              sum by (job, service_name) (rollcall_targets{state="critical"} > 0 or rollcall_service_intermittent)
+              unless on (job, service_name)
+              (
+                service:rollcall_paging:bool == 1
+                or
+                service:rollcall_intermittent_majority:sum
+                or
+                sum by (job, check, service_name, protocol) (rollcall_targets{state="critical"} > 0)
+                  >
+                sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
+                unless on (job, service_name) service:rollcall_paging:bool
+              ),
+            "dependency", "$1", "service_name", "(.+)")
+          )
+
+      # The critical targets about which their daemon is believed. An agent that reaches none of
+      # several peers is cut off. It is believed about the pods of its node (series with a
+      # `target_node`), but not about other targets.
+      - record: instance_check:rollcall_targets_believed_critical:sum
+        expr: |
+          sum by (job, instance, target_namespace, check, service_name, protocol) (
+            rollcall_targets{service_name!="rollcall-peers", state="critical"} > 0
+            unless on (job, instance, target_node)
+            (
+              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
+              unless on (job, instance)
+              rollcall_target_healthy{service_name="rollcall-peers"} == 1
+            )
+          )
+
+      # The verdict without the failures that are withheld or not believed: whether a page may begin.
+      # A daemon of a cluster that withholds is left out on both sides, for the others count the same
+      # instances. The majority for intermittent errors must hold without the daemons that withhold.
+      - record: service:rollcall_page_due:bool
+        expr: |
+          group by (job, service_name) (rollcall_service_intermittent)
+          and service:rollcall_intermittent_majority:sum
+          unless service:rollcall_intermittent_majority:sum <= sum by (job, service_name) (
+            rollcall_targets{state!="maintenance"}
+            and on (job, instance, service_name) rollcall_service_intermittent
+            and on (job, instance, service_name) service:rollcall_withheld:group
+          )
+          or
+          (sum by (job, service_name) (
+            rollcall_service_instances{state="critical"}
+            unless on (job, instance, service_name) service:rollcall_withheld:group
+            unless on (job, instance, service_name)
+            (
+              rollcall_targets{state="critical"} > 0
+              unless on (job, instance, service_name) instance_check:rollcall_targets_believed_critical:sum
+            )
+            or
+            -rollcall_service_instances{state=~"passing|warning|pending|stale"}
+            unless on (job, instance, service_name)
+            (service:rollcall_withheld:group and on (job, instance) rollcall_cluster_joined)
+            or
+            0 * rollcall_service_instances
+          ) > bool 0)
+          * on (job, service_name) service:rollcall_paging:bool
+          or
+          1 * service:rollcall_paging:bool{service_name="_node"}
+          unless on (job, service_name) service:rollcall_withheld:group
+
+      # The workloads for which no page of the agents begins:
+      # - The hub calls it down, or more of its pods start or fail than serve. If fewer do, the agents
+      #   see a failure that the hub does not.
+      # - It fails intermittently after an outage. An agent needs 40 good probes to see the end of that.
+      # - Its page has been due for less than a minute. Kubelet needs several periods for what an agent
+      #   sees in a second, and a report shows only in the hub's next scrape. The hub knows a Service,
+      #   Ingress or route only from agents that report.
+      - record: service:rollcall_page_left_to_hub:group
+        expr: |
+          group by (job, service_name) (
+            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[2m])
+            or
+            max_over_time((
+              sum by (job, service_name) (service_state:rollcall_hub_pods:max{state=~"starting|failing"})
+                > on (job, service_name)
+              service_state:rollcall_hub_pods:max{state="serving"}
+            )[2m:15s])
+            or
+            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[15m])
+            and on (job, service_name) service:rollcall_intermittent_majority:sum
+            and on (job, service_name) service:rollcall_paging:bool == 0
+            and on (job) rollcall_hub_ready == 1
+            or
+            service:rollcall_page_due:bool == 1
+            unless service:rollcall_page_due:bool offset 1m == 1
+            and on (job) rollcall_hub_ready == 1
+            and on (job, service_name)
+            (
+              rollcall_targets{target_node!=""}
+              or
+              rollcall_targets{target_namespace!=""}
+              and on (job, instance) rollcall_hub_report_writes_total{result="success"} > 0
+            )
+          )
+          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+
+      # The check under which a service pages if none is critical at most of its targets: the one
+      # with the most critical targets. A service that fails intermittently always pages under one
+      # check, that with the most failed probes.
+      #
+      # A pending alert keeps its place, because topk breaks ties anew each time, and each change
+      # would start `for` again. Only in the first 30 s, while some daemons have not been scraped since
+      # the failure, does it give way to a check with more critical targets. None is chosen once the
+      # service has a page, from the rule or from a daemon, which may have chosen another check.
+      - record: check:rollcall_chosen_to_page:group
+        expr: |
+          group by (job, target_namespace, check, service_name, protocol) (
+            topk by (job, service_name) (1,
+              Inf * group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="pending"}
+              )
+              and on (job, service_name)
+              (service:rollcall_page_due:bool offset 30s == 1 or service:rollcall_intermittent_majority:sum)
+              or
+              sum by (job, target_namespace, check, service_name, protocol) (
+                check_reason:rollcall_probe_failures_by_reason:rate5m or 0 * rollcall_targets{state="passing"}
+              )
+              and on (job, service_name) service:rollcall_intermittent_majority:sum
+              and on (job, check, service_name, protocol) rollcall_targets{state!~"maintenance|stale"} > 0
+              or
+              sum by (job, target_namespace, check, service_name, protocol) (
+                instance_check:rollcall_targets_believed_critical:sum
+                unless on (job, instance, service_name) service:rollcall_withheld:group
+                or
+                0.5 * ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="pending"}
+              )
+            )
+            and on (job, service_name) service:rollcall_page_due:bool == 1
+            unless on (job, service_name)
+            (
+              sum by (job, target_namespace, check, service_name, protocol) (
+                instance_check:rollcall_targets_believed_critical:sum
+              )
+                >
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
+              )
+              unless on (job, service_name) service:rollcall_intermittent_majority:sum
+              or
+              ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              or
+              rollcall_alert_delivered{alert="RollcallCheckDown", protocol!="kubernetes"} == 1
+            )
+          )
+
+      # The checks that were critical, or whose service failed intermittently, when their daemon was
+      # last scraped, and of which no daemon has a status now. Their alerts go on, since lack of news is
+      # no recovery. A daemon that returns has 150 s to probe. One that is taken out of the job takes its
+      # alerts with it, unless it was the last: RollcallDown would mute their end, and a pager would
+      # never hear of it.
+      - record: instance_check:rollcall_critical_unobserved:group
+        expr: |
+          group by (job, instance, check, service_name) (
+            (
+              last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+              or
+              last_over_time(rollcall_targets{state="passing"}[150s])
+              and on (job, instance, service_name) last_over_time(rollcall_service_intermittent[150s])
+              or
+              instance_check:rollcall_critical_unobserved:group
+            )
+            and on (job, instance) min_over_time(up{job="rollcall"}[150s]) == 0
+            or
+            (
+              (
+                last_over_time(rollcall_targets{state="critical"}[150s]) > 0
+                or
+                last_over_time(rollcall_targets{state="passing"}[150s])
+                and on (job, instance, service_name) last_over_time(rollcall_service_intermittent[150s])
+              )
+              and on (job, instance) last_over_time(up{job="rollcall"}[150s])
+              or
+              instance_check:rollcall_critical_unobserved:group
+            )
+            unless on () (up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
+          )
+          unless on (job, check, service_name) rollcall_targets{state!="unknown"} > 0
+
+      # It begins while a page is due for the service: for each check that is critical at most of
+      # its targets, or else for the chosen one. While the service fails intermittently, it begins
+      # only for the chosen one, and does not end.
+      #
+      # Targets without a verdict or with a stale one are not known to be down. So the critical
+      # ones must outnumber those that were healthy when last probed. The recorded ratio may be an
+      # evaluation behind, which would let the tickets go first, so it decides nothing.
+      #
+      # The alert of a daemon in a cluster counts the targets of all daemons.
+      #
+      # A recorded series can outlive its cause by five minutes when Prometheus restarts. So those
+      # above that are absent instead of 0 do not begin a page by themselves.
+      #
+      # It ends when no target is critical, or 90 s after the service has stopped paging: targets are
+      # seen to recover one by one, and the last would get a ticket. It also outlasts 150 s in which
+      # the failing targets have no verdict, as when they move to another agent. (keep_firing_for
+      # would do that after a recovery and in maintenance too.)
+      #
+      # It ends one evaluation after the tickets that it mutes. Were they to end together,
+      # Alertmanager could hear of this end first, and send the tickets.
+      - alert: RollcallCheckDown
+        expr: |
+          label_replace(
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{service_name!="rollcall-peers", state=~"passing|warning"}
+            )
+              /
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state!~"maintenance|stale"} > 0
+            )
+            and
+            (
+              # It begins for a check that is critical at most of its targets,
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+                unless on (job, instance, service_name) service:rollcall_withheld:group
+                unless on (job, instance, check, service_name, protocol)
+                rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+                unless on (job, check, service_name, protocol)
+                (
+                  rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+                  and on (job, instance) rollcall_cluster_joined
+                )
+                unless on (job, instance, target_node)
+                (
+                  count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                  unless on (job, instance) instance:rollcall_hub_peers_outdated:group
+                  unless on (job, instance)
+                  rollcall_target_healthy{service_name="rollcall-peers"} == 1
+                )
+              )
+                >
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state=~"passing|warning|stale"}
+              )
+              unless on (job, service_name) service:rollcall_intermittent_majority:sum
+              # or for the chosen one.
+              or
+              check:rollcall_chosen_to_page:group
+            )
+            unless on (job, service_name) service:rollcall_page_due:bool == 0
+            unless on (job, service_name) service:rollcall_page_left_to_hub:group
+            or
+            (
+              check:rollcall_targets_healthy:ratio
+              or
+              0 * group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes"}
+              )
+            )
+            and on (job, target_namespace, check, service_name, protocol)
+            ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+            and
+            (
+              # It goes on while the check has critical targets and the service has paged within 90 s,
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
+              and on (job, service_name)
+              (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[90s:15s]) == 1)
+              # or, for a service without a verdict, most of them were critical within 90 s;
+              or
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
+              and
+              max_over_time((
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )
+                -
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state=~"passing|warning|stale"}
+                )
+                unless on (job, service_name) service:rollcall_paging:bool
+              )[90s:15s]) > 0
+              # while the service pages, and only checks without a page of their own are critical;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              )
+              and on (job, service_name) service:rollcall_paging:bool == 1
+              and on (job, service_name) rollcall_targets{state="critical"} > 0
+              unless on (job, service_name)
+              (
+                rollcall_targets{state="critical"} > 0
+                and on (job, check, service_name, protocol)
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              )
+              # for 150 s while the failing instances have no verdict,
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              )
+              and on (job, service_name)
+              (
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                unless
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                  <=
+                sum by (job, service_name) (rollcall_service_instances{state!~"pending|starting|inconclusive"})
+              )
+              # or the failing targets have none;
+              or
+              max_over_time(
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )[150s:15s]
+              ) > 0
+              unless
+              max_over_time(
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state="critical"}
+                )[150s:15s]
+              )
+                <=
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state!="unknown"}
+              )
+              # while the service fails intermittently;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              )
+              and on (job, service_name) service:rollcall_intermittent_majority:sum
+              # while its daemon is away;
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+              )
+              and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
+              # and until the tickets of targets that have recovered have ended.
+              or
+              group by (job, target_namespace, check, service_name, protocol) (
+                ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+              )
+              unless
+              sum by (job, target_namespace, check, service_name, protocol) (
+                rollcall_targets{state="critical"}
+              ) > 0
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Most instances of a service are failing.
+          description: >-
+            {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}Service {{ $labels.service_name }} fails intermittently.
+            At the moment, {{ else if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
+            {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+          condition: >-
+            {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}intermittent{{ end }}
+          # The last evaluation comes after the recovery, and its texts are those of the resolved page.
+          closed_by: >-
+            {{ if printf "rollcall_targets{job=%q, service_name=%q, state" $labels.job $labels.service_name
+            | printf "%[1]s='maintenance'} > 0 unless on () %[1]s!='maintenance'} > 0" | query }}maintenance{{ end }}
+          cause: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # The hub's page. Like the direct one, it ends 90 s after the recovery. It is in this file, so that
+      # nobody loads the rules that leave a workload to the hub without it.
+      - alert: RollcallCheckDown
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="down"}
+              or
+              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              and on (job, service_name)
+              ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: critical
+          check: available
+          protocol: kubernetes
+        annotations:
+          summary: A workload, Service, Ingress or route is down.
+          description: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
+            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute"
+            | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
+            it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
+      # evaluations then give the resolved alert its `closed_by`.
+      - alert: RollcallWorkloadDegraded
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="degraded"}
+              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              or
+              service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+              and on (job, service_name) ALERTS{alertname="RollcallWorkloadDegraded", alertstate="firing"}
+              unless on (job, service_name)
+              (
+                ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"} offset 1m
+                or
+                rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"} offset 1m
+              )
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload is degraded.
+          description: >-
+            Pods of workload {{ $labels.service_name }} are failing or cannot start, or its rollout or
+            job has failed.
+          closed_by: >-
+            {{ if printf "job=%q, service_name=%q, protocol='kubernetes'" $labels.job $labels.service_name
+            | printf "ALERTS{%[1]s, alertstate='firing'} or rollcall_alert_delivered{%[1]s, alert='RollcallCheckDown'}"
+            | query }}page{{ end }}
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
+            $labels.job $labels.service_name
+            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
+            | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
+
+      # The tickets that maintenance ends. They go on for this one evaluation, whose annotations are
+      # those of the resolved alert.
+      - record: target:rollcall_closed_by_maintenance:group
+        expr: |
+          group by (job, target_namespace, target_node, check, service_name, protocol, target) (
+            ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+          )
+          and on (job, check, service_name, target)
+          (
+            last_over_time(rollcall_target_healthy[150s]) == 0
+            and on (job, instance, check, service_name) rollcall_targets{state="maintenance"} > 0
+          )
+          unless on (job, check, service_name, target)
+          (rollcall_target_healthy or target:rollcall_closed_by_maintenance:group)
+
+      # One daemon that sees the target down is enough here, unless it is cut off (see above).
+      # With many vantage points prefer `avg by (…) (rollcall_target_healthy) < 0.5`.
+      #
+      # `for` is that of RollcallCheckDown, so that Prometheus sends and repeats them together.
+      # The alert outlasts 150 s without a verdict, unless maintenance is the reason, or healthy
+      # targets have replaced all those for which RollcallCheckDown fires.
+      #
+      # Where a hub is ready, a pod's ticket waits one more minute for its verdict, as the page does.
+      # So does that of a Service, Ingress or route whose agent reports.
+      - alert: RollcallTargetDown
+        expr: |
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              rollcall_target_healthy{service_name!="rollcall-peers"}
+              unless on (job, instance, service_name) service:rollcall_withheld:group
+              unless on (job, instance, check, service_name, protocol, target)
+              rollcall_alert_delivered{alert="RollcallTargetDown"} == 1
+              unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              unless
+              (
+                (
+                  rollcall_target_healthy{target_node!=""}
+                  or
+                  rollcall_target_healthy{target_namespace!=""}
+                  and on (job, instance) rollcall_hub_report_writes_total{result="success"} > 0
+                )
+                and on (job) rollcall_hub_ready == 1
+                unless rollcall_target_healthy offset 1m == 0
+              )
+              unless on (job, instance, target_node)
+              (
+                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+                unless on (job, instance) instance:rollcall_hub_peers_outdated:group
+                unless on (job, instance)
+                rollcall_target_healthy{service_name="rollcall-peers"} == 1
+              )
+            ) == 0
+            or
+            min by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              rollcall_target_healthy
+              or on (job, target_namespace, check, service_name, protocol, target)
+              last_over_time(rollcall_target_healthy[150s])
+              unless on (job, instance, check, service_name, protocol)
+              rollcall_targets{state="maintenance"} > 0
+              unless on (job, target_namespace, check, service_name, protocol)
+              (
+                max_over_time(
+                  sum by (job, target_namespace, check, service_name, protocol) (
+                    rollcall_targets{state="critical"}
+                  )[150s:15s]
+                )
+                  <=
+                sum by (job, target_namespace, check, service_name, protocol) (
+                  rollcall_targets{state!="unknown"}
+                )
+                and on (job, target_namespace, check, service_name, protocol)
+                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+                unless on (job, target_namespace, check, service_name, protocol)
+                rollcall_targets{state="critical"} > 0
+              )
+            ) == 0
+            and on (job, target_namespace, target_node, check, service_name, protocol, target)
+            ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+            or
+            0 * group by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+            )
+            and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
+            or
+            0 * target:rollcall_closed_by_maintenance:group
+            and on (job, check, service_name, target) ALERTS{alertname="RollcallTargetDown", alertstate="firing"},
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A target is failing its health check.
+          description: >-
+            Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
+            {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
+          closed_by: >-
+            {{ if printf "target:rollcall_closed_by_maintenance:group{job=%q, service_name=%q, check=%q, target=%q}"
+            $labels.job $labels.service_name $labels.check $labels.target | query }}maintenance{{ end }}
+          cause: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          since: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetDown.md'
+
+      # A new target is unknown until its first probe, so that counts only if probes of the check
+      # are inconclusive, or after ten minutes. Pods that were never reached are left to
+      # RollcallPodUnreachable. The last term outlasts a failed scrape. A scrape that has the state
+      # passing but not another is a compact one, in which that other is 0.
+      # A scheduled job is unknown until its first report, which has a deadline of its own.
+      - alert: RollcallCheckUnknown
+        expr: |
+          label_replace(
+            sum by (job, target_namespace, check, service_name, protocol) (
+              (
+                rollcall_targets{service_name!="rollcall-peers", state="stale"} > 0
+                or
+                rollcall_targets{service_name!="rollcall-peers", state="unknown"} > 0
+                and on (job, instance, check, service_name, protocol)
+                (
+                  increase(rollcall_probe_inconclusive_total[5m]) > 0
+                  or
+                  min_over_time(rollcall_targets{state="unknown"}[10m]) > 0
+                  and rollcall_targets{state="unknown"} offset 10m
+                  unless rollcall_targets{check="heartbeat", protocol="ttl", state="unknown"}
+                  unless ignoring (state)
+                  count_over_time(rollcall_targets{state="unknown"}[10m])
+                    < ignoring (state)
+                  count_over_time(rollcall_targets{state="passing"}[10m])
+                )
+                unless on (job, instance, check, service_name, protocol)
+                sum by (job, instance, check, service_name, protocol) (rollcall_target_unreachable)
+                  >=
+                sum by (job, instance, check, service_name, protocol) (rollcall_targets{state="unknown"})
+              )
+              unless on (job, instance, check, service_name, protocol)
+              rollcall_alert_delivered{alert="RollcallCheckUnknown"} == 1
+              unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              unless on (job, node) node:rollcall_left_to_hub:group
+            )
+            or
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rollcall_targets{state=~"unknown|stale"}
+              or
+              last_over_time(rollcall_targets{state=~"unknown|stale"}[150s])
+              unless ignoring (state) rollcall_targets{state="passing"}
+            ) > 0
+            and on (job, target_namespace, check, service_name, protocol)
+            ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"},
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Targets of a check have no current result.
+          description: >-
+            {{ $value }} of the targets of {{ $labels.protocol }} check {{ $labels.check }} of service
+            {{ $labels.service_name }} stay unknown or stale. Their failure would go unnoticed.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckUnknown.md'
+
+      # max: every daemon that probes the target counts the same changes. round: increase()
+      # extrapolates five changes to a little more.
+      - alert: RollcallTargetFlapping
+        expr: |
+          label_replace(label_replace(
+            max by (job, target_namespace, target_node, check, service_name, protocol, target) (
+              round(increase(rollcall_target_state_changes_total{service_name!="rollcall-peers"}[30m]))
+            ) > 5
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[30m])
+              unless on (job, service_name) ALERTS{alertname="RollcallTargetFlapping"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: A target is flapping.
+          description: >-
+            Target {{ $labels.target }} of service {{ $labels.service_name }} changed state
+            {{ $value | printf "%.0f" }} times within 30 minutes, according to its
+            {{ $labels.protocol }} check {{ $labels.check }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetFlapping.md'
+
+      # The quantile is interpolated within a bucket: probes of 1.1 s give 2.485 s. The exact
+      # durations overrule it, where they are exported. TTL checks and aliases send no probes.
+      #
+      # The timeouts of an outage stay in the quantile for five minutes, and must not raise a
+      # ticket when its page has ended.
+      - alert: RollcallProbeLatencyHigh
+        expr: |
+          label_replace(
+            check:rollcall_probe_duration_seconds:p99_5m{protocol!~"ttl|alias"}
+              > on (job, target_namespace, check, service_name) group_left ()
+            (0.8 * max by (job, target_namespace, check, service_name) (rollcall_check_timeout_seconds))
+            unless on (job, target_namespace, check, service_name)
+            max by (job, target_namespace, check, service_name) (
+              max_over_time(rollcall_target_last_probe_duration_seconds[10m])
+            )
+              <= 0.8 * max by (job, target_namespace, check, service_name) (
+                rollcall_check_timeout_seconds
+              )
+            unless
+            (
+              min_over_time(check:rollcall_targets_healthy:ratio[5m]) < 0.5
+              unless on (job, target_namespace, check, service_name, protocol)
+              ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
+            )
+            unless on (job, service_name)
+            (
+              max_over_time(service:rollcall_hub_failing:group[5m])
+              unless on (job, service_name) ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Probes of a check are close to their timeout.
+          description: >-
+            The slowest 1% of the {{ $labels.protocol }} probes of check {{ $labels.check }} of
+            service {{ $labels.service_name }} take {{ $value | humanizeDuration }} or longer, more
+            than 80% of the timeout.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeLatencyHigh.md'
+
+      # In the last 14 days, or the last quarter of a shorter life; critical in the last 3 days or
+      # the last tenth. Where the lifetime is not exported, the days alone count. A restarted
+      # daemon exports it only after the next handshake, so the last one is used. The chain is the
+      # verified path, whose issuers may expire before the target's own certificate.
+      - alert: RollcallCertificateExpiry
+        expr: |
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, target) (
+              (
+                rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                  < clamp_max(last_over_time(rollcall_target_cert_chain_lifetime_seconds[1d]) / 4, 14 * 86400)
+                or
+                rollcall_target_cert_expiry_timestamp_seconds - time() < 14 * 86400
+                unless
+                rollcall_target_cert_expiry_timestamp_seconds - time()
+                  >= last_over_time(rollcall_target_cert_lifetime_seconds[1d]) / 4
+              )
+              unless on (job, instance, check, service_name, target)
+              rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
+            ),
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The certificate of a target expires soon.
+          description: >-
+            The certificate presented by target {{ $labels.target }} of service
+            {{ $labels.service_name }} (check {{ $labels.check }})
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCertificateExpiry.md'
+
+      - alert: RollcallCertificateExpiry
+        expr: |
+          label_replace(label_replace(
+            min by (job, target_namespace, target_node, check, service_name, target) (
+              (
+                rollcall_target_cert_chain_expiry_timestamp_seconds - time()
+                  < clamp_max(last_over_time(rollcall_target_cert_chain_lifetime_seconds[1d]) / 10, 3 * 86400)
+                or
+                rollcall_target_cert_expiry_timestamp_seconds - time() < 3 * 86400
+                unless
+                rollcall_target_cert_expiry_timestamp_seconds - time()
+                  >= last_over_time(rollcall_target_cert_lifetime_seconds[1d]) / 10
+              )
+              unless on (job, instance, check, service_name, target)
+              rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
+            ),
+          "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: The certificate of a target expires soon.
+          description: >-
+            The certificate presented by target {{ $labels.target }} of service
+            {{ $labels.service_name }} (check {{ $labels.check }})
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCertificateExpiry.md'
+
+      # The age of the last probe is taken at the scrape, not at the evaluation, which may be a
+      # scrape interval later. The limit is five intervals plus the timeout, or twenty if all
+      # targets fail: they back off by up to sixteen. A timestamp that advances shows that probes
+      # run, whatever the daemon's clock says. TTL checks and aliases send no probes.
+      - alert: RollcallProbesStalled
+        expr: |
+          label_replace(
+            min by (job, target_namespace, check, service_name) (
+              timestamp(rollcall_target_last_probe_timestamp_seconds{protocol!~"ttl|alias"})
+              - rollcall_target_last_probe_timestamp_seconds{service_name!="rollcall-peers"}
+            )
+              > on (job, target_namespace, check, service_name) group_left ()
+            (
+              (
+                20 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)
+                  and min by (job, target_namespace, check, service_name) (
+                    rollcall_target_consecutive_failures or 0 * rollcall_probe_failures_total
+                  ) > 0
+                or
+                5 * max by (job, target_namespace, check, service_name) (rollcall_check_interval_seconds)
+              )
+              +
+              max by (job, target_namespace, check, service_name) (
+                rollcall_check_timeout_seconds or 0 * rollcall_check_interval_seconds
+              )
+            )
+            unless on (job, target_namespace, check, service_name)
+            changes(rollcall_target_last_probe_timestamp_seconds[3m]) > 0,
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Probes of a check have stopped.
+          description: >-
+            No target of check {{ $labels.check }} of service {{ $labels.service_name }} has been
+            probed for {{ $value | humanizeDuration }}, more than five intervals. Its status is out
+            of date.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesStalled.md'
+
+  # The daemon's own health: without it, nothing above means anything.
+  - name: rollcall-daemon.alerts
+    rules:
+      # absent() of a comparison yields no labels, hence `job` below. A hub probes nothing, so it does not count.
+      - alert: RollcallDown
+        expr: absent(up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
+        for: 5m
+        labels:
+          severity: critical
+          job: rollcall
+        annotations:
+          summary: No rollcall daemon can be scraped.
+          description: >-
+            {{ if query "rollcall_hub_ready{job='rollcall'} == 1" }}Prometheus has not been able to scrape any
+            rollcall agent for 5 minutes. Only the hub's alerts about workloads and nodes can be trusted.{{ else -}}
+            Prometheus has not been able to scrape any rollcall daemon for 5 minutes. The health of
+            all services is unknown, and no other rollcall alert can be trusted.{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
+
+      - alert: RollcallInstanceUnreachable
+        expr: |
+          max without (namespace, pod, container) (up{job="rollcall"}) == 0
+          unless on (job, node) node:rollcall_left_to_hub:group
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A rollcall daemon cannot be scraped.
+          description: >-
+            Prometheus has failed to scrape the rollcall daemon {{ $labels.instance }} for
+            5 minutes.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallInstanceUnreachable.md'
+
+      # A run more than a second late is skipped (RollcallProbesSkipped) and not observed, so the
+      # limit lies below that, on the boundary of a bucket.
+      - alert: RollcallSchedulerLagging
+        expr: |
+          histogram_quantile(0.99,
+            sum by (job, instance, node, le) (rate(rollcall_scheduler_lag_seconds_bucket[5m]))
+          ) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Probes start late.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} starts 1% of its probes
+            {{ $value | humanizeDuration }} or more after they are due.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSchedulerLagging.md'
+
+      # Runs skipped while the daemon stops (reason="shutdown") are meant to be skipped.
+      - alert: RollcallProbesSkipped
+        expr: |
+          sum by (job, instance, node, reason) (
+            rate(rollcall_scheduler_skipped_runs_total{reason!="shutdown"}[5m])
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Probes are being skipped.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} skips {{ $value | printf "%.3f" }} runs per second
+            (reason {{ $labels.reason }}:
+            {{ if eq $labels.reason "overrun" }}the previous run is still in progress
+            {{- else if eq $labels.reason "saturated" }}the limit on all probes in flight is reached
+            {{- else if eq $labels.reason "destination" }}the limit on probes in flight to one host is reached
+            {{- else if eq $labels.reason "late" }}the daemon was too late to start them
+            {{- else }}see the runbook{{ end }}).
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesSkipped.md'
+
+      # Checks that fail are turned away from three quarters on, so hanging targets lead no further.
+      - alert: RollcallProbeCapacitySaturated
+        expr: |
+          sum by (job, instance, node) (rollcall_probes_in_flight)
+          /
+          sum by (job, instance, node) (rollcall_probes_in_flight_limit)
+            > 0.7
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The limit on probes in flight is nearly reached.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} has reached {{ $value | humanizePercentage }}
+            of its limit on probes in flight; from 75% on, runs of failing checks are skipped.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbeCapacitySaturated.md'
+
+      # max_over_time, so that neither a failed scrape nor a moment of trust restarts the `for`.
+      # With one scrape a minute that range can be empty, hence the `or`.
+      - alert: RollcallAbstaining
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_abstaining[1m]) or rollcall_abstaining
+          ) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A rollcall daemon does not trust itself and ignores failures.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} is unhealthy or cut off from the network. It
+            has been ignoring failed probes for more than 2 minutes and cannot detect outages.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallAbstaining.md'
+
+      # Inconclusive probes are in no ratio of successes or failures, so nothing else tells of them.
+      - alert: RollcallProbesInconclusive
+        expr: |
+          label_replace(
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rate(rollcall_probe_inconclusive_total{service_name!="rollcall-peers"}[5m])
+            )
+            /
+            sum by (job, target_namespace, check, service_name, protocol) (
+              rate(rollcall_probe_duration_seconds_count[5m])
+            )
+              > 0.1,
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Many probes of a check are inconclusive.
+          description: >-
+            {{ $value | humanizePercentage }} of the {{ $labels.protocol }} probes of check
+            {{ $labels.check }} of service {{ $labels.service_name }} are inconclusive because of
+            problems on the side of the daemon. The targets are monitored less than they should be.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallProbesInconclusive.md'
+
+      # max_over_time, so that one failed scrape does not restart the `for`.
+      - alert: RollcallConfigReloadFailed
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_config_last_reload_successful[5m])
+          ) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last configuration reload failed.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} rejected its new configuration and keeps
+            using the old one, or could not write the changes to disk.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallConfigReloadFailed.md'
+
+      # The configuration file is read at the start and when told to, not again and again;
+      # RollcallConfigReloadFailed is about it. A watch of Kubernetes may be quiet for long;
+      # RollcallKubernetesApiUnreachable is about those.
+      - alert: RollcallDiscoveryFailing
+        expr: |
+          time() - max without (namespace, pod, container) (
+            rollcall_discovery_last_success_timestamp_seconds{source!~"config|kubernetes-.+"}
+          ) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A discovery source has stopped refreshing.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} last refreshed discovery source
+            {{ $labels.source }} {{ $value | humanizeDuration }} ago; its targets may be out of date.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDiscoveryFailing.md'
+
+      - alert: RollcallNotificationErrors
+        expr: |
+          sum without (namespace, pod, container) (
+            rate(rollcall_notifications_errors_total[5m])
+            /
+            (rate(rollcall_notifications_errors_total[5m]) + rate(rollcall_notifications_sent_total[5m]))
+          ) > 0.01
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Notifications to an Alertmanager or webhook are failing.
+          description: >-
+            {{ $value | humanizePercentage }} of the notifications of the rollcall daemon
+            {{ $labels.instance }} to {{ $labels.alertmanager }} fail.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNotificationErrors.md'
+
+      # A receiver that fails nothing, because nothing is sent to it, counts as working.
+      - alert: RollcallNotificationErrorsEverywhere
+        expr: |
+          min without (namespace, pod, container, alertmanager) (
+            rate(rollcall_notifications_errors_total[5m]) > bool rate(rollcall_notifications_sent_total[5m])
+          ) == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A daemon reaches none of its Alertmanagers and webhooks.
+          description: >-
+            Most notifications of the rollcall daemon {{ $labels.instance }} fail, to every receiver.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNotificationErrorsEverywhere.md'
+
+      # A daemon with an empty registry has no checks either, and so no rollcall_targets at all:
+      # the `or` finds it. In Kubernetes, a node without pods to probe is normal.
+      - alert: RollcallNoTargets
+        expr: |
+          (
+            sum by (job, instance, node) (rollcall_targets) == 0
+            or
+            count by (job, instance, node) (rollcall_build_info) unless on (job, instance) rollcall_targets
+          )
+          unless on (job, instance)
+          (rollcall_discovery_up{source=~"kubernetes-.+"} or rollcall_hub_ready)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A rollcall daemon has no targets.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} has no targets to probe.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNoTargets.md'
+
+      - alert: RollcallSeriesLimitHit
+        expr: |
+          sum by (job, instance, node, metric) (increase(rollcall_series_dropped_total[15m])) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: Metrics are dropped because of the series limit.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} omits series of {{ $labels.metric }} from its
+            metrics because its series limit is reached.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSeriesLimitHit.md'
+
+      # A commit that fails is taken back whole: who registered, locked or put was answered with
+      # 500, and statuses wait to be published.
+      # Only for a daemon that goes on running: a kubelet may remove a deleted pod's volume before it
+      # stops the container.
+      - alert: RollcallRegistryWriteFailing
+        expr: |
+          sum by (job, instance, node) (
+            increase(rollcall_registry_commit_failures_total[5m]) and rollcall_registry_commit_failures_total
+          ) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The registry cannot be written to disk.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} could not write registry changes to disk in
+            the last 5 minutes. It rejects registrations, locks and keys, and does not publish
+            status changes.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistryWriteFailing.md'
+
+      # One alert for the cluster.
+      - alert: RollcallEtcdFull
+        expr: max by (job) (rollcall_cluster_etcd_full) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The cluster's etcd is out of space.
+          description: >-
+            etcd refuses the writes of the daemons of the job {{ $labels.job }} for lack of space.
+            They go on probing, but the catalog is frozen and clients cannot take locks.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallEtcdFull.md'
+
+      # Errors count as well: etcd may renew leases and refuse writes. irate ends the alert with
+      # the errors. A full etcd is left to RollcallEtcdFull.
+      - alert: RollcallClusterDisconnected
+        expr: |
+          max by (job, instance, node) (
+            rollcall_cluster_joined == 0
+            or rollcall_cluster_catalog_stale == 1
+            or
+            60 * rate(rollcall_cluster_sync_errors_total[150s]) > 10
+            and irate(rollcall_cluster_sync_errors_total[150s]) > 0
+          )
+          unless on (job, instance) rollcall_cluster_etcd_full == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A daemon is cut off from its cluster.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} cannot read or write the catalog in etcd. It
+            goes on probing, but its clients get old answers and cannot take locks.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallClusterDisconnected.md'
+
+      # One alert for the cluster, from the daemons that are in contact with etcd.
+      - alert: RollcallClusterMemberFailed
+        expr: |
+          max by (job) (
+            rollcall_cluster_members{state="failed"} and ignoring (state) rollcall_cluster_joined == 1
+          ) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A daemon of the cluster has failed.
+          description: >-
+            {{ $value }} daemon(s) of the cluster have stopped or cannot reach etcd. Their instances are
+            critical for all clients.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallClusterMemberFailed.md'
+
+      # The gauge is set every 30 s.
+      - alert: RollcallDeregistrationHeld
+        expr: |
+          max without (namespace, pod, container) (rollcall_deregistrations_held) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Deregistrations of critical instances are held back.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} keeps {{ $value }} instances that have been
+            critical long enough to be deregistered, because too much of their service is critical
+            at once. If they are gone for good, deregister them.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDeregistrationHeld.md'
+
+      # About the path, not the targets: those follow the quorum. The owners of the checks export it.
+      - alert: RollcallPathDisagreement
+        expr: sum by (job, daemon, daemon_zone) (rollcall_quorum_dissenting) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A daemon sees targets differently from the others.
+          description: >-
+            The rollcall daemon {{ $labels.daemon }} is outvoted on {{ $value }} shared checks. Its
+            network path to these targets differs from that of the other daemons.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallPathDisagreement.md'
+
+      - alert: RollcallSharedChecksUnprobed
+        expr: |
+          sum by (job) (rollcall_shared_unprobed) > 0
+          or
+          max by (job) (rollcall_shared_configurations) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some shared checks are not probed.
+          description: >-
+            The daemons of the job {{ $labels.job }} differ in their configured shared services, or
+            one of them cannot use the definition of a check that it owns.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSharedChecksUnprobed.md'
+
+      # A hold may be shorter than the time between two scrapes: the counter does not miss it. But a
+      # short one belongs to any outage of several instances, whose own alerts say all there is to say.
+      # So does whatever a hub holds back or calls flapping.
+      - alert: RollcallGuardHolding
+        expr: |
+          (
+            sum by (job, instance, node) (rollcall_guard_active) > 0
+            or
+            sum by (job, instance, node) (increase(rollcall_guard_holds_total[5m])) > 0
+          )
+          unless on (job, instance)
+          (
+            max_over_time(rollcall_incidents_open[6m]) > 0
+            unless on (job, instance)
+            (rollcall_guard_active > 0 and rollcall_guard_active offset 2m > 0)
+          )
+          unless on (job, instance) last_over_time(rollcall_hub_ready[5m])
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: The mass-failure guard is holding back failures.
+          description: >-
+            On the rollcall daemon {{ $labels.instance }}, more checks turned critical at once than
+            may be published, or the daemon doubts itself. Metrics and alerts show the observed
+            status. Consumers see the previous one until the failures are confirmed, or for 10
+            minutes unless configured otherwise.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallGuardHolding.md'
+
+      - alert: RollcallCheckFlapping
+        expr: |
+          sum by (job, instance, node) (rollcall_checks_flapping) > 0
+          unless on (job, instance) rollcall_hub_ready
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Checks are flapping.
+          description: >-
+            On the rollcall daemon {{ $labels.instance }}, {{ $value }} checks have been flapping
+            for 10 minutes. They are published as critical until they are stable.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckFlapping.md'
+
+      # After a restart checks are stale until they are asked for the first time, which takes as
+      # long as their interval.
+      - alert: RollcallChecksStale
+        expr: |
+          sum by (job, instance, node) (rollcall_checks_stale)
+          /
+          sum by (job, instance, node) (rollcall_targets)
+            > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Many checks have stale results.
+          description: >-
+            {{ $value | humanizePercentage }} of the checks of the rollcall daemon
+            {{ $labels.instance }} have had no result for more than three intervals plus the
+            timeout. Their last status is still published.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallChecksStale.md'
+
+      - alert: RollcallRegistrationConflicts
+        expr: |
+          sum by (job, instance, node) (increase(rollcall_registration_conflicts_total[15m])) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: Two owners use the same instance id.
+          description: >-
+            On the rollcall daemon {{ $labels.instance }}, an owner registered, or tried to
+            register, an instance under the id of another owner's in the last 15 minutes. Consul's
+            endpoints accept the last one, rollcall's own reject it.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRegistrationConflicts.md'
+
+      - alert: RollcallOwnCertificateExpiry
+        expr: |
+          min by (job, instance, node, file) (
+            rollcall_tls_cert_expiry_timestamp_seconds - time() < 14 * 86400
+            unless
+            rollcall_tls_cert_expiry_timestamp_seconds - time() >= rollcall_tls_cert_lifetime_seconds / 4
+          )
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate of the daemon expires soon.
+          description: >-
+            A certificate in tls.{{ $labels.file }} of the rollcall daemon {{ $labels.instance }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallOwnCertificateExpiry.md'
+
+      - alert: RollcallOwnCertificateExpiry
+        expr: |
+          min by (job, instance, node, file) (
+            rollcall_tls_cert_expiry_timestamp_seconds - time() < 3 * 86400
+            unless
+            rollcall_tls_cert_expiry_timestamp_seconds - time() >= rollcall_tls_cert_lifetime_seconds / 10
+          )
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A certificate of the daemon expires soon.
+          description: >-
+            A certificate in tls.{{ $labels.file }} of the rollcall daemon {{ $labels.instance }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallOwnCertificateExpiry.md'
+
+      - alert: RollcallBlockingQueriesNearLimit
+        expr: |
+          sum by (job, instance, node) (rollcall_blocking_queries)
+          /
+          sum by (job, instance, node) (rollcall_blocking_queries_limit)
+            > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The limit on blocking queries is nearly reached.
+          description: >-
+            The rollcall daemon {{ $labels.instance }} has reached {{ $value | humanizePercentage }}
+            of its limit on blocking queries. Beyond the limit, they are rejected with 429.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallBlockingQueriesNearLimit.md'
+
+      # Fires always. Route it to a dead man's switch that raises the alarm when it stops.
+      - alert: RollcallWatchdog
+        expr: vector(1)
+        for: 0m
+        labels:
+          severity: none
+        annotations:
+          summary: The alerting path works.
+          description: >-
+            This alert always fires. It is meant for a dead man's switch outside this Prometheus and
+            Alertmanager, which must raise the alarm when it stops arriving.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWatchdog.md'
