@@ -308,7 +308,7 @@ tests:
           - { labels: '{service_name="n3.node"}', value: 37 }
           - { labels: '{service_name="db.shop"}', value: 27 }
 
-  - name: five minutes after the last hub has gone, the agents take over
+  - name: after the last hub has gone, its page goes on, and the agents page only for what is new
     interval: 15s
     input_series:
       - series: up{job="rollcall", instance="n1", node="n1"}
@@ -358,16 +358,12 @@ tests:
         exp_samples:
           - { labels: '{alertname="RollcallHubAbsent"}', value: 6 }
           - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="available"}', value: 2.75 }
-          - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="web"}', value: 10 }
-          - { labels: '{alertname="RollcallTargetDown", service_name="web.shop", check="web", node="n1"}', value: 10 }
           - { labels: '{alertname="RollcallCheckDown", service_name="api.shop", check="web"}', value: 6 }
       - expr: *last
         eval_time: 13m
         exp_samples:
           - { labels: '{alertname="RollcallHubAbsent"}', value: 13 }
-          - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="available"}', value: 10.25 }
-          - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="web"}', value: 13 }
-          - { labels: '{alertname="RollcallTargetDown", service_name="web.shop", check="web", node="n1"}', value: 13 }
+          - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="available"}', value: 13 }
           - { labels: '{alertname="RollcallCheckDown", service_name="api.shop", check="web"}', value: 13 }
 
   - name: a hub without the API server is believed only if no other has it
