@@ -8,6 +8,7 @@ import email
 import email.policy
 import json
 import re
+import select
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -324,10 +325,21 @@ class Inbox:
     def serve(self, port: int, routes: dict[str, tuple[Receiver, int, Json]]) -> None:
         """A path has its receiver, its status of success, and the headers that it needs."""
         inbox = self
+        # On a busy machine the sender may give a request up, and rightly repeat it. That is one
+        # message. The repetition of a request that was answered counts as a second.
+        turns = {path: threading.Lock() for path in routes}
+        unanswered: set[tuple[str, bytes]] = set()
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
+                with turns[self.path]:
+                    hang_up = select.poll()
+                    hang_up.register(self.connection, select.POLLIN)
+                    if not hang_up.poll(0):
+                        self.take(body)
+
+            def take(self, body: bytes) -> None:
                 receiver, status, headers = routes[self.path]
                 needed = {"Content-Type": "application/json"} | headers
                 more: dict[str, str] = {}
@@ -336,12 +348,15 @@ class Inbox:
                     status = 403
                 elif answer := inbox.intercept(self.path, body):
                     status, more = answer
-                elif not inbox.accept(receiver, body):
+                elif (self.path, body) in unanswered or inbox.accept(receiver, body):
+                    unanswered.add((self.path, body))
+                else:
                     status = 400
                 self.send_response(status)
                 for name, value in more.items():
                     self.send_header(name, value)
                 self.end_headers()
+                unanswered.discard((self.path, body))
                 self.wfile.write({204: b"", 400: b"invalid_payload"}.get(status, b"ok"))
 
             def log_message(self, *_: object) -> None:
