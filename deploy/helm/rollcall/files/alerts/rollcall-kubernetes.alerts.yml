@@ -32,19 +32,15 @@ groups:
           summary: A node is lost.
           description: Node {{ $labels.node }} has stopped being ready, and was not marked for removal.
           cause: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "cause" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='lost'}"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeLost.md'
 
       - alert: RollcallNodeLost
@@ -67,19 +63,15 @@ groups:
           summary: A node is lost.
           description: Node {{ $labels.node }} stopped being ready over an hour before the hub was installed.
           cause: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "cause" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='long_lost'}"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeLost.md'
 
       - alert: RollcallHubAbsent

@@ -224,11 +224,47 @@ groups:
             rollcall_hub_ready == 1
           )
 
-      # The five minutes after the last hub was ready, in which its verdicts stand.
+      # A hub is ready, or was within five minutes. Older verdicts only keep alerts going.
+      - record: job:rollcall_hub_recent:group
+        expr: group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+
+      # No hub is ready, and the last verdicts stand. They do so for 24 hours, like the direct alerts, but
+      # only for five minutes if the hub was turned off: agents are scraped, and none expects it.
       - record: job:rollcall_hub_away:group
         expr: |
-          group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+          group by (job) (
+            job:rollcall_hub_recent:group
+            or
+            max_over_time(rollcall_hub_ready[24h]) == 1
+            unless on (job)
+            (
+              up{job="rollcall"} == 1
+              unless on (job, instance) rollcall_hub_ready
+              unless on (job) rollcall_hub_expected == 1
+            )
+          )
           unless on (job) rollcall_hub_ready == 1
+
+      # While the hub is away, these two keep what it had delivered, and what it had folded into another page.
+      - record: service_alert:rollcall_hub_had_delivered:group
+        expr: |
+          group by (job, service_name, alert) (
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            or
+            last_over_time(rollcall_alert_delivered{alert=~"RollcallNodeLost|RollcallWorkloadDegraded"}[2m])
+            or
+            service_alert:rollcall_hub_had_delivered:group
+          )
+          and on (job) job:rollcall_hub_away:group
+
+      - record: service_dependency:rollcall_hub_had_folded:group
+        expr: |
+          group by (job, service_name, dependency) (
+            last_over_time(rollcall_service_follows[2m]) and on (job, instance) last_over_time(rollcall_hub_ready[2m])
+            or
+            service_dependency:rollcall_hub_had_folded:group
+          )
+          and on (job) job:rollcall_hub_away:group
 
       # The workloads that are degraded or down, and the nodes that are leaving, lost or long_lost.
       - record: service:rollcall_hub_verdict:group
@@ -241,7 +277,7 @@ groups:
           )
 
       # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
-      # fail-over, a delivery is not exported for up to 40 s and a scrape.
+      # fail-over or an absence, a delivery is not exported for up to 40 s and a scrape.
       - record: service:rollcall_hub_due:group
         expr: |
           service:rollcall_hub_verdict:group
@@ -261,15 +297,43 @@ groups:
             last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
             or
             last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
+            or
+            last_over_time(service_alert:rollcall_hub_had_delivered:group{alert!="RollcallWorkloadDegraded"}[2m])
           )
           unless
           (
             service:rollcall_hub_verdict:group{condition="degraded"}
-            and on (job, service_name) last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+            and on (job, service_name)
+            (
+              last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+              or
+              last_over_time(service_alert:rollcall_hub_had_delivered:group[2m])
+            )
           )
           and on (job) instance:rollcall_hub_believed:group
           or
-          service:rollcall_hub_due:group and on (job) job:rollcall_hub_away:group
+          service:rollcall_hub_due:group
+          and on (job) job:rollcall_hub_away:group
+          and on (job) job:rollcall_hub_recent:group
+
+      # The outages that stay with a hub that is away, because people have been told: each has an alert, or
+      # follows one that has. All else returns to the agents after five minutes, also what the hub withheld.
+      - record: service:rollcall_hub_told:group
+        expr: |
+          service:rollcall_hub_verdict:group{condition=~"down|lost|long_lost"}
+          and on (job) job:rollcall_hub_away:group
+          and on (job, service_name)
+          (
+            ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+            or
+            ALERTS{alertname="RollcallNodeLost", alertstate="firing"}
+            or
+            service_alert:rollcall_hub_had_delivered:group{alert!="RollcallWorkloadDegraded"}
+            or
+            service_dependency:rollcall_hub_had_folded:group
+            and on (job, dependency)
+            label_replace(service:rollcall_hub_told:group, "dependency", "$1", "service_name", "(.+)")
+          )
 
       # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
       - record: service:rollcall_hub_since:min
@@ -282,6 +346,18 @@ groups:
           )
           or on (job, service_name, condition)
           service:rollcall_hub_since:min
+          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
+
+      # The cause and link of the hub's incident are kept in the same way.
+      - record: service:rollcall_hub_incident:max
+        expr: |
+          topk by (job, service_name) (1,
+            max by (job, service_name, cause, link) (
+              rollcall_service_failing_timestamp_seconds and on (job, instance) instance:rollcall_hub_believed:group
+            )
+          )
+          or on (job, service_name)
+          service:rollcall_hub_incident:max
           and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
 
       # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
@@ -297,22 +373,25 @@ groups:
       - record: service:rollcall_hub_failing:group
         expr: |
           group by (job, service_name) (
-            service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+            service:rollcall_hub_verdict:group{condition=~"degraded|down"} and on (job) job:rollcall_hub_recent:group
+            or
+            service:rollcall_hub_told:group{condition="down"}
             or
             service_state:rollcall_hub_pods:max{state="failing"} > 0
           )
 
-      # What is left to the hub is so for two more minutes, since agents see a recovery later. All of it
-      # returns to them when the hub's verdicts expire.
+      # What is left to the hub is so for two more minutes, since agents see a recovery later.
       - record: node:rollcall_left_to_hub:group
         expr: |
           group by (job, node) (
             label_replace(
-              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m]),
+              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m])
+              and on (job) job:rollcall_hub_recent:group
+              or
+              service:rollcall_hub_told:group{target_node!=""},
               "node", "$1", "target_node", "(.+)"
             )
           )
-          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
 
       # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
       # as no hub tells them. The next five rules set such probes aside. Each address here is the one
@@ -366,7 +445,9 @@ groups:
             or
             max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
           )
-          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+          and on (job) job:rollcall_hub_recent:group
+          or
+          group by (job, service_name) (service:rollcall_hub_told:group{condition="down"})
 
       # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
       # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
@@ -417,7 +498,8 @@ groups:
       # The services about which no outage alert begins: a window mutes them, `notify_after` has not
       # passed, their only critical targets are of instances that are starting, or they fail with a
       # declared dependency. That must not be one that only warns, as it is to an agent that sees one
-      # pod of many. An agent on a node that is left to the hub begins none at all.
+      # pod of many. An agent on a node that is left to the hub begins none at all, unless that verdict
+      # is old: the node may have returned since.
       - record: service:rollcall_withheld:group
         expr: |
           group by (job, instance, service_name) (
@@ -425,7 +507,8 @@ groups:
             or
             rollcall_service_delayed
             or
-            rollcall_targets and on (job, node) node:rollcall_left_to_hub:group
+            rollcall_targets
+            and on (job, node) (node:rollcall_left_to_hub:group and on (job) job:rollcall_hub_recent:group)
             or
             rollcall_service_instances{state="starting"} > 0
             and on (job, instance, service_name) rollcall_targets{state="critical"} > 0
@@ -533,7 +616,9 @@ groups:
               and on (job, instance) rollcall_hub_report_writes_total{result="success"} > 0
             )
           )
-          and on (job) max_over_time(rollcall_hub_ready[5m]) == 1
+          and on (job) job:rollcall_hub_recent:group
+          or
+          group by (job, service_name) (service:rollcall_hub_told:group{condition="down"})
 
       # The check under which a service pages if none is critical at most of its targets: the one
       # with the most critical targets. A service that fails intermittently always pages under one
@@ -850,10 +935,8 @@ groups:
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
@@ -898,10 +981,8 @@ groups:
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "topk(1, last_over_time(%s[7m]) and on (job, instance) last_over_time(rollcall_hub_ready[7m]))"
-            | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
 
       # The tickets that maintenance ends. They go on for this one evaluation, whose annotations are
