@@ -42,7 +42,7 @@ mod poller;
 mod prepare;
 
 mod resolve;
-mod secrets;
+pub(crate) mod secrets;
 pub(crate) mod steps;
 
 mod target_cache;

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::{
-    auth::{Digest, rule::PUBLIC},
+    auth::{Digest, rule::PUBLIC, token},
     error::{ApiError, ApiResult},
     params::{Params, truth},
     route::{Routes, put_or_post},
@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     agent::jobs::{Outcome, Report},
+    probe::secrets::Secrets,
     runtime::tasks,
 };
 
@@ -73,6 +74,7 @@ async fn report(
         let start = String::from_utf8_lossy(&start);
         let texts = [params.get("msg"), params.get("error"), Some(&*start)].into_iter().flatten();
         let text = texts.filter(|it| !it.trim().is_empty()).collect::<Vec<_>>().join("\n");
+        let text = without_tokens(&text, &token);
         (jobs.report(&job, &Report { outcome, text }).await, log)
     });
     let (recorded, mut log) = Box::pin(recording).await;
@@ -82,6 +84,19 @@ async fn report(
     // With 503, `curl --retry` tries again.
     recorded.map_err(|refused| ApiError::unavailable(format!("{refused}\n")))?;
     Ok("OK\n")
+}
+
+/// Hides a job's `own` token, and those in the URLs of other jobs. A script that traces its commands logs them.
+fn without_tokens(log: &str, own: &str) -> String {
+    let mut secrets = Secrets::default();
+    let ends_segment = |c: char| c.is_whitespace() || "/?'\"".contains(c);
+    let in_urls = log.split("/heartbeat/").skip(1).filter_map(|it| it.split_once('/'));
+    let in_urls = in_urls.filter(|(name, _)| !name.contains(ends_segment));
+    let in_urls = in_urls.filter_map(|(_, rest)| rest.split(ends_segment).next());
+    for token in in_urls.filter(|it| token::LENGTH.contains(&it.len())).chain([own]) {
+        secrets.add(token.as_bytes());
+    }
+    secrets.hide(log)
 }
 
 /// As much of a log as is used, and has arrived in time.
