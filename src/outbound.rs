@@ -9,7 +9,10 @@ pub(crate) mod http;
 pub(crate) mod proxy;
 pub(crate) mod traces;
 
-use self::proxy::{Config, Proxies};
+use self::{
+    http::Names,
+    proxy::{Config, Proxies},
+};
 use crate::runtime::metrics::{Daemon, outbound::Outbound as Metrics};
 
 /// What all clients of a process share. It stands for its metrics where only these are needed.
@@ -17,18 +20,23 @@ use crate::runtime::metrics::{Daemon, outbound::Outbound as Metrics};
 pub(crate) struct Outbound {
     pub(crate) metrics: Metrics,
     pub(crate) proxies: Proxies,
+    pub(crate) names: Names,
 }
 
 impl Outbound {
     /// Adds its metrics to those of a daemon, which must not have them yet.
     pub(crate) fn new(config: &Config, daemon: &Daemon) -> Result<Self, String> {
-        Ok(Self { metrics: Metrics::register(daemon), proxies: config.proxies()? })
+        Ok(Self {
+            metrics: Metrics::register(daemon),
+            proxies: config.proxies()?,
+            names: Names::default(),
+        })
     }
 
     /// One without a proxy.
     #[cfg(test)]
     pub(crate) fn direct(metrics: &Metrics) -> Self {
-        Self { metrics: metrics.clone(), proxies: Proxies::default() }
+        Self { metrics: metrics.clone(), proxies: Proxies::default(), names: Names::default() }
     }
 }
 

@@ -7,6 +7,7 @@
 pub(crate) mod alertmanager;
 mod config;
 pub(crate) mod consul;
+pub(crate) mod dead_mans_switch;
 mod delivery;
 pub(crate) mod links;
 pub(crate) mod messages;

@@ -22,10 +22,21 @@ from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from socketserver import ThreadingTCPServer
 from threading import Thread
 
 from certificates import Authority, Site
-from formats import DAEMONS, PATIENCE, RECEIVERS, Stage, Targets, call, running, wait
+from formats import (
+    DAEMONS,
+    EXTERNAL_URL,
+    PATIENCE,
+    RECEIVERS,
+    Stage,
+    Targets,
+    call,
+    running,
+    wait,
+)
 from receivers import (
     ROUTING_KEY,
     Answer,
@@ -113,8 +124,8 @@ class Scene(Stage):
     # What is done
 
     @contextmanager
-    def daemon(self, config: str) -> Iterator[None]:
-        command = self.binary, "run", "--config", config
+    def daemon(self, config: str, *wrapper: str) -> Iterator[None]:
+        command = *wrapper, self.binary, "run", "--config", config
         with running(self.folder / "log", *command) as process:
             port = DAEMONS + self.number
             wait(
@@ -125,6 +136,12 @@ class Scene(Stage):
             yield
             process.terminate()
             require(process.wait(PATIENCE) == 0, "the daemon does not stop in good order")
+
+    def own_names(self, hosts: str) -> tuple[str, ...]:
+        """A wrapper for a daemon that has the scene's file `hosts`, and no DNS."""
+        files = self.file("hosts", hosts), self.file("resolv.conf", "nameserver 127.0.0.1")
+        mounts = "".join(f"mount -n --bind {it} /etc/{Path(it).name} && " for it in files)
+        return "unshare", "--mount", "sh", "-c", f'{mounts}exec "$@"', "sh"
 
     def ask(self, method: str, path: str, body: bytes | None = None) -> str:
         status, answer = call(DAEMONS + self.number, method, path, body)
@@ -284,6 +301,20 @@ def jobs(scene: Scene) -> None:
         scene.told("slack 🟢 Resolved after *: backup failed")
 
 
+def traced_job(scene: Scene) -> None:
+    """the log of a job is shown without its own token, and without that of another job"""
+    other = "4f1c9a7e2b6d8053c1e7"
+    heartbeats = [{"name": "backup", "ttl": "1h", "token": TOKEN}]
+    log = f"disk full\n+ T={TOKEN}\n+ curl 'http://r/heartbeat/sync/{other}/start'\n"
+    with scene.daemon(scene.configure([], [scene.chat()], heartbeats=heartbeats)):
+        scene.ask("POST", f"/heartbeat/backup/{TOKEN}/2?msg={TOKEN}", log.encode())
+        (message,) = scene.told("slack 🔴 backup failed with exit code 2*")
+        checks = scene.ask("GET", "/v1/health/state/any")
+        require("disk full" in checks, f"the log is lost: {checks}")
+        for text in str(message), checks, (scene.folder / "log").read_text():
+            require(TOKEN not in text and other not in text, f"a token in {text}")
+
+
 def error_page(scene: Scene) -> None:
     """an error page in HTML is quoted by its title"""
     with scene.daemon(scene.configure([scene.web()], [scene.chat()])):
@@ -406,12 +437,100 @@ def moved_key(scene: Scene) -> None:
         scene.silence()
 
 
+# --- When something else has failed -----------------------------------------------------
+
+
+class Recorder:
+    """A server that keeps the bodies of the requests that it accepts."""
+
+    def __init__(self, address: str, port: int) -> None:
+        self.status, self.bodies = 200, list[bytes]()
+        recorder = self
+
+        class Handler(Target):
+            def do_GET(self) -> None:
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                if (status := recorder.status) == 200:
+                    recorder.bodies.append(body)
+                self.send_response(status)
+                self.end_headers()
+
+            do_POST = do_GET
+
+        # An HTTPServer would ask DNS for the name of its address.
+        server = ThreadingTCPServer((address, port), Handler)
+        Thread(target=server.serve_forever, daemon=True).start()
+
+    def pages(self) -> bool:
+        """Whether it would as an Alertmanager."""
+        alerts = [it for body in self.bodies if body for it in json.loads(body)]
+        ends = [it["endsAt"] for it in alerts if it["labels"]["severity"] == "critical"]
+        soon = datetime.now(UTC) + timedelta(minutes=1)
+        return bool(ends) and datetime.fromisoformat(ends[-1]) > soon
+
+
+def no_dns(scene: Scene) -> None:
+    """the very first message arrives although the chat's name no longer resolves"""
+    chat = scene.chat(url=scene.url(SLACK).replace("127.0.0.1", "chat.test"))
+    config = scene.configure([scene.web()], [chat])
+    with scene.daemon(config, *scene.own_names("127.0.0.1 chat.test")):
+        scene.passes(1)
+        scene.silence()
+        scene.file("hosts", "")
+        scene.fail("web")
+        scene.told(f"slack 🔴 web {DOWN}")
+
+
+def replicas(scene: Scene) -> None:
+    """each address of an Alertmanager gets a page and its end, also one that was away"""
+    port = RECEIVERS + scene.number
+    first, second = (Recorder(f"127.0.0.{n}", port) for n in (2, 3))
+    hosts = "\n".join(f"127.0.0.{n} alertmanager.test" for n in (2, 3, 4))
+    # No repetition makes up for what a replica has missed.
+    receivers = {
+        "alertmanagers": [f"http://alertmanager.test:{port}"],
+        "alerting": {"resend_interval": "1h"},
+    }
+    config = scene.configure([scene.web()], [], **receivers)
+    with scene.daemon(config, "env", "RESOLV_MULTI=on", *scene.own_names(hosts)):
+        scene.passes(1)
+        scene.fail("web")
+        wait("the page at both", lambda: first.pages() and second.pages())
+        second.status = 503
+        scene.ask("PUT", "/v1/agent/service/maintenance/web?enable=true")
+        wait("its end at the first", lambda: not first.pages())
+        scene.silence(2)
+        second.status = 200
+        wait("its end at the second", lambda: not second.pages())
+
+
+def dead_mans_switch(scene: Scene) -> None:
+    """the switch is reset only while the chat accepts"""
+    port = RECEIVERS + scene.number
+    switch = Recorder("127.0.0.2", port)
+    scene.inbox.intercept = lambda *_: (404, {})
+    scene.fail("web")
+    with scene.daemon(scene.configure([scene.web()], [scene.chat()])):
+        wait("a refusal", lambda: scene.total("rollcall_notifications_errors_total") > 0)
+        url = {"url_file": scene.file("switch", f"http://127.0.0.2:{port}/ping")}
+        alerting = {"external_url": EXTERNAL_URL, "dead_mans_switch": url}
+        scene.configure([scene.web()], [scene.chat()], alerting=alerting)
+        scene.ask("POST", "/-/reload")
+        log = scene.folder / "log"
+        wait("the reason", lambda: "does not accept notifications" in log.read_text())
+        require(not switch.bodies, "it is reset although nobody can be told")
+        scene.inbox.intercept = lambda *_: None
+        scene.told(f"slack 🔴 web {DOWN}")
+        wait("the request", lambda: switch.bodies)
+
+
 SCENES = {
     it.__name__: it
     for it in (
         *(certificates, no_result),
-        *(denied, jobs, error_page, reminders),
+        *(denied, jobs, traced_job, error_page, reminders),
         *(refused_link, rate_limit, new_url, moved_key),
+        *(no_dns, replicas, dead_mans_switch),
     )
 }
 

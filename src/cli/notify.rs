@@ -82,7 +82,7 @@ pub(super) async fn run(
     }
     for (number, url) in (1..).zip(alertmanagers) {
         let to = config.alerting.destination(url).map_err(anyhow::Error::msg)?;
-        let answer = client(&to).post_json(alert(&config)).await;
+        let answer = client(&to).post_json_to_all(alert(&config)).await.map(|it| it.answer);
         is_well &= report(out, &format!("Alertmanager {number}"), &to, &answer)?;
     }
     Ok(if is_well { Exit::Ok } else { Exit::Failure })

@@ -1,6 +1,9 @@
 //! The state shared by the daemon's parts, and the start of the parts that use it.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+};
 
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -73,6 +76,8 @@ pub(super) struct Core {
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
     pub(super) receivers: Switch,
+    /// Is set once the scheduler runs.
+    pub(super) pulse: Arc<OnceLock<Pulse>>,
     pub(super) notices: watch::Sender<notices::Latest>,
     pub(super) services: Arc<Services>,
     pub(super) metrics: metrics::Daemon,
@@ -130,6 +135,7 @@ impl Core {
         let agent = Arc::new(agent);
         let core = Self {
             services: Arc::default(),
+            pulse: Arc::default(),
             notices: watch::Sender::default(),
             receivers: Switch::new(!config.kubernetes.is_hub()),
             incidents: Incidents::new(
@@ -183,6 +189,7 @@ impl Core {
         let doubt = self.self_health.clone();
         Scheduler { prober: self.network.clone(), monitor, metrics, doubt }
             .start(&config.scheduler, commands, (stops.probing.clone(), &stops.cut), tasks)
+            .map(|pulse| self.pulse.get_or_init(|| pulse).clone())
             .map_err(Fault::Thread)
     }
 

@@ -45,9 +45,9 @@ pub(super) fn start(
         listed: feed.listed.subscribe(),
     };
     let store = Store::new(client.clone(), &own.name);
-    let replica = maintenance::Replica::new(core, Store::new(client.clone(), &own.name));
+    let replica = maintenance::Replica::new(core, store.clone());
     tasks.spawn_until(&sources.stop, "shared maintenance", replica.run());
-    core.incidents.share_through(Annotation(Store::new(client.clone(), &own.name)));
+    core.incidents.share_through(Annotation(store.clone()));
     let (name, identity) = (own.name.clone(), config.node_name.clone());
     let election = Election { client, name, identity, port, metrics, contact };
     let leadership = Leadership::new(core, &config.data_dir, store, Arc::clone(&hub.verdicts));

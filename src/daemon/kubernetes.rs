@@ -1,7 +1,9 @@
 //! Starts the parts of a daemon that is the agent of a Kubernetes node.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
+use arcstr::ArcStr;
+use kube::Client;
 use tokio::sync::watch;
 use tracing::warn;
 
@@ -17,7 +19,10 @@ use crate::{
     },
     source::{
         feed::Feed,
-        kubernetes::discovery::{self, Discovery},
+        kubernetes::{
+            deletions::Deletions,
+            discovery::{self, Discovery},
+        },
     },
 };
 
@@ -77,6 +82,7 @@ pub(super) async fn start(
     }
     let mut discovery = Discovery {
         config: config.kubernetes.clone(),
+        deleted: follow_deletions(sources, config, &client, tasks),
         client,
         node,
         peer_port,
@@ -92,4 +98,20 @@ pub(super) async fn start(
     }
     tasks.spawn_until(&sources.stop, "kubernetes", discovery.run());
     Ok(())
+}
+
+/// The UIDs of what was deleted while no hub runs. Only an agent that gets its work from a hub can miss that.
+fn follow_deletions(
+    sources: &Sources<'_>,
+    config: &Settings,
+    client: &Client,
+    tasks: &mut Tasks,
+) -> watch::Receiver<BTreeSet<ArcStr>> {
+    let (deleted, reader) = watch::channel(BTreeSet::new());
+    if let Some(hub_lease) = config.kubernetes.hub_lease.clone() {
+        let (client, check_table) = (client.clone(), Arc::clone(&sources.core.check_table));
+        let deletions = Deletions { client, hub_lease, check_table, deleted };
+        tasks.spawn_until(&sources.stop, "deletions", Box::pin(deletions.run()));
+    }
+    reader
 }

@@ -3,7 +3,13 @@
 //! A receiver whose settings have changed is stopped and started again. It goes on from its file in the
 //! data directory, as after a restart; the others are not disturbed.
 
-use std::{panic::resume_unwind, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    panic::resume_unwind,
+    path::PathBuf,
+    slice,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures_util::future::{BoxFuture, FutureExt as _, select_all};
 use tokio::{
@@ -24,12 +30,14 @@ use crate::{
     },
     outbound::{
         Outbound,
-        http::{Client, Destination},
+        http::{Client, Destination, Fence, Handle},
     },
     runtime::tasks::blocking,
+    scheduler::Pulse,
     sink::{
         AlertingConfig, Hook,
         alertmanager::{Alerter, Place, Rules},
+        dead_mans_switch::DeadMansSwitch,
         links::Links,
         messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
@@ -48,6 +56,9 @@ pub(super) enum Receiver {
     Alertmanagers(Vec<Destination>, Box<AlertingConfig>),
     /// Finds the checks without a result, and the notices.
     Survey,
+    DeadMansSwitch(Box<Destination>),
+    /// Looks up the others' addresses before they are needed. It also runs at a standby.
+    Lookups(Vec<Destination>),
 }
 
 /// The receivers of a configuration. Reads their files.
@@ -81,6 +92,12 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     if !all.is_empty() || config.kubernetes.report_lease.is_some() {
         all.push(Receiver::Survey);
     }
+    // An agent would hide the death of its hub.
+    if let Some(switch) = alerting.dead_mans_switch.as_ref().filter(|_| !config.kubernetes.has_hub)
+    {
+        all.push(Receiver::DeadMansSwitch(switch.destination()?.into()));
+    }
+    all.push(Receiver::Lookups(all.iter().flat_map(Receiver::destinations).cloned().collect()));
     Ok(all)
 }
 
@@ -88,7 +105,21 @@ impl Receiver {
     const fn address(&self) -> Option<&Address> {
         match self {
             Self::Transitions(_, address) | Self::Messages(_, address, ..) => Some(address),
-            Self::Alertmanagers(..) | Self::Survey => None,
+            Self::Alertmanagers(..) | Self::Survey | Self::DeadMansSwitch(_) | Self::Lookups(_) => {
+                None
+            }
+        }
+    }
+
+    /// Where it sends to.
+    fn destinations(&self) -> &[Destination] {
+        match self {
+            Self::Transitions(hook, _) | Self::Messages(hook, ..) => {
+                slice::from_ref(&hook.destination)
+            }
+            Self::Alertmanagers(all, _) => all,
+            Self::DeadMansSwitch(only) => slice::from_ref(only),
+            Self::Survey | Self::Lookups(_) => &[],
         }
     }
 }
@@ -96,19 +127,24 @@ impl Receiver {
 /// Whether the receivers run. Those of a hub do only while it leads.
 #[derive(Debug, Clone)]
 pub(super) struct Switch {
-    wanted: watch::Sender<bool>,
+    /// The fence of their requests; `None` for off.
+    wanted: watch::Sender<Option<Fence>>,
     actual: watch::Sender<bool>,
 }
 
 impl Switch {
     pub(super) fn new(is_on: bool) -> Self {
-        Self { wanted: watch::Sender::new(is_on), actual: watch::Sender::new(is_on) }
+        Self {
+            wanted: watch::Sender::new(is_on.then(Fence::default)),
+            actual: watch::Sender::new(is_on),
+        }
     }
 
-    /// Returns once all tasks have been started, or have ended and saved their files.
+    /// Turns it on behind a fence, or off. Returns once all tasks have been started, or have ended and saved their files.
     #[cfg(feature = "kubernetes")]
-    pub(super) async fn turn(&self, is_on: bool) {
-        self.wanted.send_replace(is_on);
+    pub(super) async fn turn(&self, fence: Option<Fence>) {
+        let is_on = fence.is_some();
+        self.wanted.send_replace(fence);
         drop(self.actual.subscribe().wait_for(|it| *it == is_on).await);
     }
 }
@@ -120,6 +156,9 @@ pub(super) struct Receivers {
     /// Those of the configuration, which run while the switch is on.
     configured: Vec<Receiver>,
     switch: Switch,
+    /// The clients of each task that sends notifications.
+    clients: watch::Sender<Vec<Vec<Handle>>>,
+    pulse: Arc<OnceLock<Pulse>>,
     observed: Arc<Observed>,
     incidents: Incidents,
     events: events::Log,
@@ -140,8 +179,7 @@ pub(super) struct Receivers {
 #[derive(Debug)]
 struct Running {
     receiver: Receiver,
-    /// Those of its clients in metrics.
-    names: Vec<String>,
+    clients: Vec<Handle>,
     stop: CancellationToken,
     /// Holds its one task.
     task: JoinSet<()>,
@@ -158,6 +196,8 @@ impl Receivers {
             running: Vec::new(),
             configured: Vec::new(),
             switch: core.receivers.clone(),
+            clients: watch::Sender::default(),
+            pulse: Arc::clone(&core.pulse),
             observed,
             incidents: core.incidents.clone(),
             events: core.events.clone(),
@@ -212,18 +252,20 @@ impl Receivers {
 
     /// The tasks follow the events from the moment that this returns.
     pub(super) async fn apply(&mut self, configured: Vec<Receiver>) {
-        let is_on = *self.switch.wanted.borrow();
-        let mut wanted = if is_on { configured.clone() } else { Vec::new() };
+        let fence = self.switch.wanted.borrow().clone();
+        let (is_on, fence, mut wanted) =
+            (fence.is_some(), fence.unwrap_or_default(), configured.clone());
+        wanted.retain(|it| is_on || matches!(it, Receiver::Lookups(_)));
         self.configured = configured;
         let gone: Vec<_> =
             self.running.extract_if(.., |it| !wanted.contains(&it.receiver)).collect();
         for running in &gone {
             running.stop.cancel();
         }
-        for Running { mut task, names, .. } in gone {
+        for Running { mut task, clients, .. } in gone {
             pass_on_panic(task.join_next().await);
-            for name in &names {
-                self.outbound.release(name);
+            for client in &clients {
+                self.outbound.release(client.name());
             }
         }
         let addresses: Vec<_> = wanted.iter().filter_map(Receiver::address).cloned().collect();
@@ -232,25 +274,29 @@ impl Receivers {
         self.has_orphans = is_on && blocking(assign).await;
         wanted.retain(|receiver| self.running.iter().all(|it| it.receiver != *receiver));
         for receiver in wanted {
-            let (stop, mut names) = (self.stop.child_token(), Vec::new());
+            let (stop, mut clients) = (self.stop.child_token(), Vec::new());
             let mut task = JoinSet::new();
-            task.spawn(self.task(receiver.clone(), &mut names, stop.clone()));
-            self.running.push(Running { receiver, names, stop, task });
+            task.spawn(self.task(receiver.clone(), &fence, &mut clients, stop.clone()));
+            self.running.push(Running { receiver, clients, stop, task });
         }
+        let sending =
+            self.running.iter().filter(|it| !matches!(it.receiver, Receiver::DeadMansSwitch(_)));
+        self.clients.send_replace(sending.map(|it| it.clients.clone()).collect());
         self.switch.actual.send_replace(is_on);
     }
 
     fn task(
         &self,
         receiver: Receiver,
-        names: &mut Vec<String>,
+        fence: &Fence,
+        clients: &mut Vec<Handle>,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let (metrics, folder) = (self.outbound.metrics.clone(), self.data_dir.clone());
         let mut client = |destination: &Destination| {
             let client = Client::for_notifications(destination.clone(), &self.outbound);
-            names.push(client.name().to_owned());
-            client
+            clients.push(client.handle());
+            client.behind(fence.clone())
         };
         let (observed, events) = (Arc::clone(&self.observed), || self.events.follow(u64::MAX).1);
         match receiver {
@@ -278,6 +324,20 @@ impl Receivers {
             }
             Receiver::Survey => {
                 Box::pin(async move { _ = stop.run_until_cancelled(observed.survey()).await })
+            }
+            Receiver::DeadMansSwitch(destination) => {
+                let switch = DeadMansSwitch {
+                    pulse: Arc::clone(&self.pulse),
+                    observed,
+                    incidents: self.incidents.clone(),
+                    receivers: self.clients.subscribe(),
+                };
+                stop.run_until_cancelled_owned(switch.run(client(&destination))).map(drop).boxed()
+            }
+            Receiver::Lookups(all) => {
+                let hosts = all.iter().map(|it| it.first_hop(&self.outbound.proxies)).collect();
+                let names = self.outbound.names.clone();
+                Box::pin(async move { _ = stop.run_until_cancelled(names.learn(&hosts)).await })
             }
         }
     }

@@ -27,14 +27,20 @@ mod breaker;
 mod connector;
 mod dial;
 pub(crate) mod exchange;
+mod fence;
 mod forwarded;
 pub(crate) mod headers;
+mod names;
 mod redirect;
+mod replicas;
 mod retry;
 #[cfg(test)]
 mod tests;
 
-use self::{breaker::Breaker, connector::Connector, headers::Headers};
+use self::{
+    breaker::Breaker, connector::Connector, headers::Headers, names::Resolver, replicas::Replicas,
+};
+pub(crate) use self::{fence::Fence, names::Names};
 
 use super::{
     Outbound,
@@ -165,17 +171,28 @@ impl Destination {
         &self.url
     }
 
-    fn pool(&self) -> Pool {
+    /// The host that connections are made to: its own, or its proxy's.
+    pub(crate) fn first_hop(&self, proxies: &Proxies) -> String {
+        let uri = proxies.choose(&self.uri()).map_or_else(|| self.uri(), |proxy| proxy.uri);
+        uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned()
+    }
+
+    fn pool(&self, resolver: &Resolver) -> Pool {
         legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_max_idle_per_host(1)
-            .build(Connector { to: Arc::new(self.clone()), is_http2: false })
+            .build(Connector {
+                to: Arc::new(self.clone()),
+                resolver: resolver.clone(),
+                is_http2: false,
+            })
     }
 
     /// A channel for gRPC calls, which connects when it is first used.
     pub(crate) fn grpc_channel(&self) -> Channel {
         let uri = self.uri();
-        let connector = Connector { to: Arc::new(self.clone()), is_http2: true };
+        let connector =
+            Connector { to: Arc::new(self.clone()), resolver: Resolver::System, is_http2: true };
         // tonic would want to do TLS itself for `https`, so its own address is a placeholder.
         let endpoint = Endpoint::from_static("http://localhost").origin(uri.clone());
         endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
@@ -237,42 +254,86 @@ impl Destination {
 pub(crate) struct Client {
     destination: Destination,
     name: String,
-    /// With the time when it was made.
-    pool: Mutex<(Pool, Instant)>,
+    connections: Mutex<Connections>,
+    replicas: Replicas,
+    resolver: Resolver,
     /// For where a redirect leads.
     proxies: Proxies,
-    breaker: Breaker,
+    breaker: Arc<Breaker>,
+    fence: Fence,
+}
+
+/// What others can see of a client.
+#[derive(Debug, Clone)]
+pub(crate) struct Handle {
+    name: String,
+    breaker: Arc<Breaker>,
+}
+
+impl Handle {
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether its last request has failed, and it has not stopped trying.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.breaker.is_failing()
+    }
 }
 
 type Pool = legacy::Client<Connector, Full<Bytes>>;
+
+/// A pool, with the time when it was made.
+#[derive(Debug, Default)]
+struct Connections(Option<(Pool, Instant)>);
+
+impl Connections {
+    /// Those to use now. Requests that are under way keep the older ones.
+    fn pool(&mut self, to: &Destination, resolver: &Resolver) -> Pool {
+        self.0.take_if(|(_, made)| made.elapsed() >= MAX_CONNECTION_AGE);
+        self.0.get_or_insert_with(|| (to.pool(resolver), Instant::now())).0.clone()
+    }
+}
 
 impl Client {
     pub(crate) fn new(destination: Destination, outbound: &Outbound) -> Self {
         let destination = destination.through(&outbound.proxies);
         let name = outbound.unique_name(&destination.url.origin().ascii_serialization());
-        let pool = Mutex::new((destination.pool(), Instant::now()));
-        let breaker = Breaker::new(outbound.of(&name), Error::is_transient);
-        Self { destination, name, pool, proxies: outbound.proxies.clone(), breaker }
+        Self {
+            breaker: Breaker::new(outbound.of(&name), Error::is_transient).into(),
+            destination,
+            name,
+            connections: Mutex::default(),
+            replicas: Replicas::default(),
+            resolver: Resolver::System,
+            proxies: outbound.proxies.clone(),
+            fence: Fence::default(),
+        }
     }
 
-    /// A client for notifications. They are retried one by one, so only an outage of the whole
-    /// receiver is this client's to retry and to wait for.
+    /// A client for notifications, which works without DNS. They are retried one by one, so only an outage of the
+    /// whole receiver is this client's to retry and to wait for.
     pub(crate) fn for_notifications(destination: Destination, outbound: &Outbound) -> Self {
         let client = Self::new(destination, outbound);
-        Self { breaker: Breaker::new(outbound.of(&client.name), Error::is_outage), ..client }
+        let breaker = Breaker::new(outbound.of(&client.name), Error::is_outage).into();
+        Self { breaker, resolver: Resolver::Remembering(outbound.names.clone()), ..client }
+    }
+
+    /// The same, whose calls wait while a fence is closed.
+    pub(crate) fn behind(self, fence: Fence) -> Self {
+        Self { fence, ..self }
+    }
+
+    pub(crate) fn handle(&self) -> Handle {
+        Handle { name: self.name.clone(), breaker: Arc::clone(&self.breaker) }
     }
 
     pub(crate) const fn url(&self) -> &Url {
         &self.destination.url
     }
 
-    /// The connections to use now. Requests that are under way keep the older ones.
     fn pool(&self) -> Pool {
-        let mut pool = self.pool.lock();
-        if pool.1.elapsed() >= MAX_CONNECTION_AGE {
-            *pool = (self.destination.pool(), Instant::now());
-        }
-        pool.0.clone()
+        self.connections.lock().pool(&self.destination, &self.resolver)
     }
 
     /// The destination in metrics and logs: its scheme, host and port.
@@ -310,13 +371,14 @@ impl Client {
         F: Future<Output = Result<T, Error>>,
     {
         let limit = self.destination.timeout;
-        retry::run(&self.breaker, || async {
+        let attempts = retry::run(&self.breaker, || async {
             timeout(limit, attempt()).await.unwrap_or(Err(Error::Timeout(limit)))
-        })
-        .await
-        .map_err(|error| match self.destination.forwarder() {
-            Some(proxy) => proxy.named_in(error),
-            None => error,
+        });
+        self.fence.guard(Box::pin(attempts)).await.map_err(|error| {
+            match self.destination.forwarder() {
+                Some(proxy) => proxy.named_in(error),
+                None => error,
+            }
         })
     }
 
@@ -327,20 +389,21 @@ impl Client {
 
     /// Posts a JSON document once the circuit breaker allows it. The answer has the start of its body.
     pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<Response<String>, Error> {
-        let json = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        let (headers, body) = (HeaderMap::from_iter([json]), Bytes::from(body));
+        let body = Bytes::from(body);
         self.ready().await;
-        self.call(|| async {
-            let request = self.destination.request(Method::POST, headers.clone(), body.clone())?;
-            let (head, answer) = self.attempt(request).await?.into_parts();
-            // The status decides: a body that breaks off must not make a delivery count as failed.
-            let text = self.excerpt(answer).await;
-            if head.status.is_success() {
-                return Ok(Response::from_parts(head, text));
-            }
-            Err(self.refusal(head.status, &head.headers, text))
-        })
-        .await
+        self.call(|| self.post_once(self.pool(), body.clone())).await
+    }
+
+    async fn post_once(&self, pool: Pool, body: Bytes) -> Result<Response<String>, Error> {
+        let json = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        let request = self.destination.request(Method::POST, HeaderMap::from_iter([json]), body)?;
+        let (head, answer) = self.destination.attempt(&pool, request).await?.into_parts();
+        // The status decides: a body that breaks off must not make a delivery count as failed.
+        let text = self.excerpt(answer).await;
+        if head.status.is_success() {
+            return Ok(Response::from_parts(head, text));
+        }
+        Err(self.refusal(head.status, &head.headers, text))
     }
 
     async fn attempt(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Error> {

@@ -34,7 +34,7 @@ impl Beat {
 }
 
 /// The latest iterations of all loops.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Pulse {
     anchor: Anchor,
     beats: Vec<Beat>,

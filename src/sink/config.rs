@@ -58,6 +58,33 @@ pub(crate) struct AlertingConfig {
     pub(crate) auth: Option<AuthSpec>,
     /// TLS settings for `https://` URLs.
     pub(crate) tls: tls::Spec,
+    /// A URL to request every minute, so that another system notices if rollcall falls silent. Default: none.
+    pub(crate) dead_mans_switch: Option<SwitchConfig>,
+}
+
+/// A URL that gets a `GET` every minute while an outage would reach you. See
+/// [A dead man's switch](alerts.md#a-dead-mans-switch).
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "DeadMansSwitch")]
+pub(crate) struct SwitchConfig {
+    /// The URL. Only its scheme, host and port appear in logs and metrics. Default: that in `url_file`.
+    url: String,
+    /// A file with the URL, in place of `url`. It is read at a start and a reload. Default: none.
+    #[schemars(with = "Option<String>")]
+    url_file: Option<PathBuf>,
+    /// Further headers of every request. Default: none.
+    headers: Headers,
+    /// TLS settings for an `https://` URL.
+    tls: tls::Spec,
+}
+
+impl SwitchConfig {
+    /// Reads its files.
+    pub(crate) fn destination(&self) -> Result<Destination, String> {
+        let url = read_url(&self.url, self.url_file.as_deref())?;
+        Destination::new(&url, None, &self.tls)?.with_headers(&self.headers)
+    }
 }
 
 impl Default for AlertingConfig {
@@ -71,6 +98,7 @@ impl Default for AlertingConfig {
             runbook_base: "docs/runbooks".to_owned(),
             auth: None,
             tls: tls::Spec::default(),
+            dead_mans_switch: None,
         }
     }
 }
@@ -171,11 +199,7 @@ impl WebhookConfig {
 
     /// Reads its files, and checks that its keys fit together.
     pub(crate) fn read(&self) -> Result<Hook, String> {
-        let url = match (self.url.as_str(), &self.url_file) {
-            ("", Some(file)) => secret(file)?,
-            (url, None) if !url.is_empty() => url.to_owned(),
-            _ => return Err("it needs exactly one of `url` and `url_file`".to_owned()),
-        };
+        let url = read_url(&self.url, self.url_file.as_deref())?;
         if let Some((key, formats)) = self.stray_key() {
             return Err(format!("`{key}` needs {formats}"));
         }
@@ -256,6 +280,14 @@ impl WebhookConfig {
     }
 }
 
+fn read_url(url: &str, file: Option<&Path>) -> Result<String, String> {
+    match (url, file) {
+        ("", Some(file)) => secret(file),
+        (url, None) if !url.is_empty() => Ok(url.to_owned()),
+        _ => Err("it needs exactly one of `url` and `url_file`".to_owned()),
+    }
+}
+
 fn secret(file: &Path) -> Result<String, String> {
     read_secret(file).map(|text| text.trim().to_owned()).map_err(|error| with_causes(&error))
 }
@@ -299,6 +331,10 @@ impl Section for AlertingConfig {
         let broken = rules.into_iter().filter(|(_, holds, _)| !holds);
         let broken =
             broken.map(|(key, _, rule)| Flaw::error(key, format!("`{key}` must be {rule}")));
-        labels.map(|problem| Flaw::error("labels", problem)).chain(broken).collect()
+        let switch = self.dead_mans_switch.as_ref().and_then(|it| it.destination().err());
+        let switch = switch.map(|why| {
+            Flaw::error("dead_mans_switch", format!("cannot use the dead man's switch: {why}"))
+        });
+        labels.map(|problem| Flaw::error("labels", problem)).chain(broken).chain(switch).collect()
     }
 }

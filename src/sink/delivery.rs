@@ -109,6 +109,11 @@ pub(super) trait Notification:
 
 /// Takes notifications.
 pub(super) trait Receiver<N>: Sync {
+    /// Waits until a batch would be sent at once, so that it is chosen as late as possible.
+    fn ready(&self) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     fn send(&self, batch: &[Arc<N>]) -> impl Future<Output = Result<(), Error>> + Send;
 }
 
@@ -122,6 +127,8 @@ pub(super) struct Delivery<N: Notification> {
     /// Wakes the sender, and the saver.
     to_send: Notify,
     to_save: Notify,
+    /// Has the sender look whether its batch has been withdrawn.
+    revised: Notify,
     /// The serial number up to which notifications are on disk.
     saved: watch::Sender<u64>,
     is_unsaved: AtomicBool,
@@ -153,6 +160,7 @@ impl<N: Notification> Delivery<N> {
             file,
             to_send: Notify::new(),
             to_save: Notify::new(),
+            revised: Notify::new(),
             metrics,
         }
     }
@@ -184,6 +192,28 @@ impl<N: Notification> Delivery<N> {
         set_count(&self.metrics.queue_length, outbox.len());
     }
 
+    /// See [`Outbox::revise`]. A request with a notification that is withdrawn is given up.
+    pub(super) fn revise(&self, revise: impl FnMut(&[Arc<N>]) -> Vec<Option<Arc<N>>>) {
+        let mut outbox = self.outbox();
+        let before = outbox.len();
+        outbox.revise(revise);
+        if outbox.len() < before {
+            set_count(&self.metrics.queue_length, outbox.len());
+            self.is_unsaved.store(true, SeqCst);
+            self.revised.notify_one();
+        }
+    }
+
+    /// Returns once a part of a batch has been withdrawn.
+    async fn withdrawal(&self, batch: &[Entry<N>]) {
+        loop {
+            self.revised.notified().await;
+            if !batch.iter().all(|entry| self.outbox().contains(entry)) {
+                return;
+            }
+        }
+    }
+
     /// See [`Outbox::assume`].
     pub(super) fn assume(&self, notification: &Arc<N>) {
         self.outbox().assume(notification);
@@ -212,6 +242,9 @@ impl<N: Notification> Delivery<N> {
         let logged = (0, Instant::now());
         let mut sender = Sender { count: N::BATCH, bytes: MAX_BYTES, is_failing: false, logged };
         loop {
+            if self.outbox().len() > 0 {
+                receiver.ready().await;
+            }
             let batch = self.outbox().batch(sender.count, sender.bytes, Instant::now());
             if batch.is_empty() {
                 if closed.is_cancelled() {
@@ -234,7 +267,11 @@ impl<N: Notification> Delivery<N> {
             }
             let started = Instant::now();
             let all: Vec<_> = batch.iter().map(|entry| Arc::clone(&entry.notification)).collect();
-            let result = receiver.send(&all).await;
+            let result = tokio::select! {
+                biased;
+                () = self.withdrawal(&batch) => continue,
+                result = receiver.send(&all) => result,
+            };
             match &result {
                 Ok(()) => self.accepted(&mut sender, &batch, started),
                 Err(error) => self.failed(&mut sender, &batch, error),

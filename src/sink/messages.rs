@@ -2,7 +2,7 @@
 //!
 //! `plan` compares a receiver's `view` of the present incidents with what it was told last, and `wording`
 //! words the difference; `notices` does both for what is no outage. A message waits in the outbox as data; `format` makes the body when it is sent,
-//! so that no key is ever stored.
+//! so that no key is ever stored. Until then, `backlog` keeps it up to date.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod aliases;
+mod backlog;
 mod format;
 mod message;
 mod notices;
@@ -29,6 +30,12 @@ mod urgency;
 mod view;
 mod wording;
 
+use self::{
+    backlog::Attention,
+    message::Event,
+    notices::{NoticePlan, Outlook},
+    plan::Plan,
+};
 pub(crate) use self::{
     format::Format,
     message::{Message, Severity, Summary, whole_seconds},
@@ -36,11 +43,6 @@ pub(crate) use self::{
     template::Template,
     urgency::Urgency,
     view::Audience,
-};
-use self::{
-    message::Event,
-    notices::{NoticePlan, Outlook},
-    plan::Plan,
 };
 use super::{
     delivery::{Delivery, Receiver},
@@ -54,7 +56,8 @@ use crate::{
     runtime::metrics::outbound::Outbound as Metrics,
 };
 
-/// How often the incidents are looked at while one is active, since messages also fall due by time.
+/// How often the incidents are looked at while one is active, since messages also fall due by time. In a cluster
+/// they always are, so that a stall shows.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The same for notices.
@@ -90,13 +93,25 @@ impl Announcer {
     ) {
         let name = messenger.client.name();
         let delivery = Delivery::open(name, file, metrics.notifications(name)).await;
-        tokio::join!(
-            stop.run_until_cancelled(self.follow(&delivery)),
-            delivery.run(&messenger, &stop)
-        );
+        self.deliver(&delivery, &messenger, &stop).await;
+    }
+
+    async fn deliver(
+        &mut self,
+        delivery: &Delivery<Message>,
+        receiver: &impl Receiver<Message>,
+        stop: &CancellationToken,
+    ) {
+        let following = stop.run_until_cancelled(self.follow(delivery));
+        // In this order, so that the outbox is revised after a start or a stall before any of it is sent.
+        tokio::join!(biased; following, delivery.run(receiver, stop));
     }
 
     async fn follow(&mut self, delivery: &Delivery<Message>) {
+        // Waiting reminders fall due again at once, and must not pass for what a new address has been told.
+        if !self.incidents.present().is_starting {
+            delivery.revise(|waiting| backlog::revise(waiting, Attention::NotNeeded));
+        }
         let told: Vec<_> = {
             let outbox = delivery.outbox();
             outbox.subjects().filter_map(|key| outbox.latest(key)).cloned().collect()
@@ -112,9 +127,14 @@ impl Announcer {
         }
         let (mut changes, mut stall) = (self.incidents.changes(), Stall::default());
         loop {
-            // Meanwhile another daemon may have become the leader, and told of the incidents' ends.
-            if self.standby.is_some() && stall.notice() {
-                sleep(stall::CATCH_UP).await;
+            if let Some(standby) = &mut self.standby {
+                // Meanwhile another daemon may have become the leader, and told of ends and relapses.
+                while stall.notice() {
+                    standby.step_back(delivery);
+                    stall.expect(Instant::now() + stall::CATCH_UP);
+                    sleep(stall::CATCH_UP).await;
+                }
+                stall.expect(Instant::now() + TICK);
             }
             let latest = notices.borrow_and_update().clone();
             if let Some(latest) = latest {
@@ -126,12 +146,10 @@ impl Announcer {
                 Some(standby) => standby.pass_on(due, &present, delivery),
                 None => delivery.extend(due),
             }
-            let is_idle =
-                !present.history.is_active() && self.standby.as_ref().is_none_or(Standby::is_idle);
-            if !is_idle {
-                stall.expect(Instant::now() + TICK);
-            }
+            delivery.revise(|waiting| backlog::revise(waiting, plan.attention(&waiting[0].key)));
+            let is_idle = !present.history.is_active() && self.standby.is_none();
             tokio::select! {
+                () = stall.ended() => {}
                 Ok(()) = changes.changed() => {}
                 Ok(()) = notices.changed() => {}
                 () = sleep(TICK), if !is_idle => {}
@@ -158,6 +176,7 @@ impl Announcer {
 
 impl Messenger {
     pub(crate) async fn post(&self, message: &Message) -> Result<Response<String>, Error> {
+        let message = &*message.as_of(clock::now().millis());
         let body = self.format.render(message, &self.urgency);
         let error = match self.client.post_json(body.clone().into_bytes()).await {
             Err(error) if error.is_about_content() => error,
@@ -172,6 +191,10 @@ impl Messenger {
 }
 
 impl Receiver<Message> for Messenger {
+    async fn ready(&self) {
+        self.client.ready().await;
+    }
+
     async fn send(&self, batch: &[Arc<Message>]) -> Result<(), Error> {
         for message in batch.iter().filter(|message| self.format.takes(message)) {
             // Only a new incident rings there, and the key of a resolved one opens a new one.

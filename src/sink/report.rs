@@ -111,7 +111,7 @@ impl Reporter {
             written: None,
             rested: Instant::now(),
             behind: None,
-            hub: Presence::default(),
+            hub: Presence::new(),
         };
         let mut wanted = Entries::new();
         loop {

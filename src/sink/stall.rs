@@ -3,7 +3,7 @@
 //! In a cluster, others may have taken over this daemon's work meanwhile. On waking it still has its old
 //! statuses, and takes its catalog for current.
 
-use std::time::Duration;
+use std::{future::poll_fn, task::Poll, time::Duration};
 
 use tokio::time::Instant;
 
@@ -27,11 +27,21 @@ impl Stall {
 
     /// Returns whether it is called much later than expected.
     pub(super) fn notice(&mut self) -> bool {
-        let is_late = self.expected.take().is_some_and(|at| at.elapsed() > MOST_LATE);
+        let is_late = self.is_late();
+        self.expected = None;
         if is_late {
             self.noticed = Some(Instant::now());
         }
         is_late
+    }
+
+    fn is_late(&self) -> bool {
+        self.expected.is_some_and(|at| at.elapsed() > MOST_LATE)
+    }
+
+    /// Returns if its task runs after a stall, whatever has woken it. It does not wake the task itself.
+    pub(super) async fn ended(&self) {
+        poll_fn(|_| if self.is_late() { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
     /// Whether a stall has been noticed within [`CATCH_UP`].

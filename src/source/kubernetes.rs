@@ -26,6 +26,8 @@ mod assignment;
 #[cfg(feature = "kubernetes")]
 mod check;
 #[cfg(feature = "kubernetes")]
+pub(crate) mod deletions;
+#[cfg(feature = "kubernetes")]
 pub(crate) mod discovery;
 #[cfg(feature = "kubernetes")]
 mod endpoints;

@@ -23,6 +23,7 @@ from one_outage import (
 
 LEASE = path("leases", "rollcall", HUB)
 STATE = path("configmaps", "rollcall", f"{HUB}-state")
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 def find(where):
@@ -109,6 +110,8 @@ class Sequel:
         until("the holder of the new Lease", holder, "hub")
         until("the open outage in the new ConfigMap", lambda: remembers("web.shop"))
         for each, old in before.items():
+            # With this one, the next step's server-side apply would remove the state.
+            old.get("annotations", {}).pop(LAST_APPLIED, None)
             for key in "labels", "annotations":
                 new = find(each)["metadata"].get(key, {})
                 lost = old.get(key, {}).items() - new.items()

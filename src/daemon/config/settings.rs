@@ -289,7 +289,7 @@ settings! {
         /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
         /// `http://alertmanager:9093`; not that of a load balancer.
         alertmanagers: Vec<String>, Reload;
-        /// How alerts are sent to `alertmanagers`.
+        /// When people are told, how alerts are sent, and the dead man's switch.
         alerting: sink::AlertingConfig, Reload, problems;
         /// URLs that are told of incidents, such as a chat's, or of every change of status.
         webhooks: Vec<sink::WebhookConfig>, Reload, problems;

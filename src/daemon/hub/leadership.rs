@@ -50,7 +50,8 @@ pub(super) struct Leadership {
     check_table: Arc<CheckTable>,
     receivers: Switch,
     data_dir: PathBuf,
-    is_leading: bool,
+    /// The term in which the receivers run.
+    term: Option<u64>,
     /// What was last written in this term, and when the store was last used.
     written: Option<State>,
     used: Option<Instant>,
@@ -72,7 +73,7 @@ impl Leadership {
             check_table: Arc::clone(&core.check_table),
             receivers: core.receivers.clone(),
             data_dir: data_dir.to_owned(),
-            is_leading: false,
+            term: None,
             written: None,
             used: None,
             problem: None,
@@ -90,35 +91,35 @@ impl Leadership {
             || check_table.hub().is_some_and(|it| it.reports.is_some() && !it.is_outdated);
         tokio::select! {
             () = election.run(is_able) => {}
-            () = self.follow(contact) => {}
+            () = self.follow(&contact) => {}
             _ = readiness.wait_for(|now| *now == Readiness::Stopping) => {}
         }
-        if self.is_leading {
-            self.receivers.turn(false).await;
+        if self.term.is_some() {
+            self.receivers.turn(None).await;
             self.used = None;
-            self.save().await;
+            self.save(&contact).await;
         }
         election.resign().await;
     }
 
-    async fn follow(&mut self, contact: watch::Receiver<Contact>) {
+    async fn follow(&mut self, contact: &watch::Receiver<Contact>) {
         loop {
-            let role = contact.borrow().role;
-            match (role, self.is_leading) {
-                (Role::Standby, true) => {
-                    self.receivers.turn(false).await;
-                    self.is_leading = false;
+            let Contact { role, term, .. } = *contact.borrow();
+            match (role, self.term) {
+                (_, Some(own)) if own != term => {
+                    self.receivers.turn(None).await;
+                    self.term = None;
                 }
-                (Role::Standby, false) if self.is_due() || self.problem.is_some() => {
+                (Role::Standby, _) if self.is_due() || self.problem.is_some() => {
                     self.adopt().await;
                 }
-                (Role::Leader, false) => self.take_over().await,
-                (Role::Leader, true) => self.save().await,
+                (Role::Leader, None) => self.take_over(contact, term).await,
+                (Role::Leader, Some(_)) => self.save(contact).await,
                 (Role::Standby | Role::LastLeader, _) => {}
             }
             let refusal = self.problem.as_ref().and_then(Error::refusal);
             self.check_table.change_hub(|hub| {
-                hub.role = if self.is_leading { role } else { Role::Standby };
+                hub.role = if self.term.is_some() { role } else { Role::Standby };
                 hub.state_refusal.clone_from(&refusal);
             });
             sleep(if self.problem.is_some() { TICK * 4 } else { TICK }).await;
@@ -149,7 +150,7 @@ impl Leadership {
         Some(files)
     }
 
-    async fn take_over(&mut self) {
+    async fn take_over(&mut self, contact: &watch::Receiver<Contact>, term: u64) {
         let Some(files) = self.adopt().await else { return };
         let directory = self.data_dir.clone();
         if let Err(error) = blocking(move || replace_files(&directory, &files)).await {
@@ -158,13 +159,13 @@ impl Leadership {
         // The verdicts that were taken over are judged again first.
         sleep(TICK * 2).await;
         drop(timeout(SAMPLE_WAIT, self.incidents.adopted()).await);
-        (self.is_leading, self.written) = (true, None);
-        self.receivers.turn(true).await;
+        (self.term, self.written) = (Some(term), None);
+        self.receivers.turn(Some(Contact::fence(contact.clone(), term))).await;
         info!("This hub sends the notifications");
     }
 
     /// Writes the state at once if a receiver's file has changed, and otherwise now and then.
-    async fn save(&mut self) {
+    async fn save(&mut self, contact: &watch::Receiver<Contact>) {
         let directory = self.data_dir.clone();
         let files = blocking(move || read_files(&directory)).await;
         if !self.is_due() && self.written.as_ref().is_some_and(|it| it.files == files) {
@@ -172,7 +173,16 @@ impl Leadership {
         }
         let verdicts = self.verdicts.lock().as_ref().map(Verdicts::open).unwrap_or_default();
         let state = State::new(verdicts, Arc::clone(&self.incidents.present().history), files);
-        if self.written.as_ref() != Some(&state) {
+        if !self.term.is_some_and(|term| Contact::fence(contact.clone(), term).is_open()) {
+            return;
+        }
+        if self.written.as_ref() == Some(&state) {
+            // It may have been deleted or emptied.
+            let is_intact = self.store.refresh().await;
+            if self.note(is_intact) != Some(true) {
+                self.written = None;
+            }
+        } else {
             let result = self.store.write(state.clone()).await;
             self.written = self.note(result).map(|()| state);
         }

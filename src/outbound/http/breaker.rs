@@ -17,6 +17,9 @@ const OPEN_FOR: Duration = Duration::from_secs(8);
 /// The longest `Retry-After` that is honoured.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
+/// A caller that has not tried again for so long has nothing left to send.
+const GIVEN_UP: Duration = Duration::from_secs(60);
+
 #[derive(Debug)]
 pub(super) struct Breaker {
     state: Mutex<State>,
@@ -29,6 +32,8 @@ pub(super) struct Breaker {
 struct State {
     failures: u32,
     open_until: Option<Instant>,
+    /// If the last attempt has failed in any way, from when on another was possible.
+    retry_from: Option<Instant>,
 }
 
 impl Breaker {
@@ -69,7 +74,12 @@ impl Breaker {
         } else {
             *state = State::default();
         }
+        state.retry_from = error.map(|_| state.open_until.unwrap_or_else(Instant::now));
         self.series.circuit_open.set(state.open_until.is_some().into());
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.state.lock().retry_from.is_some_and(|at| at.elapsed() < GIVEN_UP)
     }
 
     /// How long until the next attempt is admitted.

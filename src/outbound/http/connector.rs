@@ -12,7 +12,7 @@ use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder, MaybeHttpsStr
 use tower::{BoxError, Service, ServiceExt as _, service_fn};
 
 use super::{
-    Destination,
+    Destination, Resolver,
     dial::{Stream, dial},
 };
 
@@ -20,6 +20,7 @@ use super::{
 #[derive(Debug, Clone)]
 pub(super) struct Connector {
     pub(super) to: Arc<Destination>,
+    pub(super) resolver: Resolver,
     pub(super) is_http2: bool,
 }
 
@@ -33,7 +34,7 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let Self { to, is_http2 } = self.clone();
+        let Self { to, resolver, is_http2 } = self.clone();
         let mut builder = match to.tls.client_config() {
             Ok(config) => HttpsConnectorBuilder::new().with_tls_config(config).https_or_http(),
             Err(error) => return ready(Err(BoxError::from(error))).boxed(),
@@ -43,8 +44,8 @@ impl Service<Uri> for Connector {
             builder = builder.with_server_name_resolver(name);
         }
         let tcp = service_fn(move |_: Uri| {
-            let to = Arc::clone(&to);
-            async move { dial(&to, is_http2).await }.boxed()
+            let (to, resolver) = (Arc::clone(&to), resolver.clone());
+            async move { dial(&to, resolver, is_http2).await }.boxed()
         });
         let connector = if is_http2 {
             builder.enable_http2().wrap_connector(tcp)

@@ -21,7 +21,7 @@ use tokio::{
 };
 use tower::ServiceExt as _;
 
-use super::{Destination, Proxy, TIMEOUT};
+use super::{Destination, Proxy, Resolver, TIMEOUT};
 use crate::model::error::with_causes;
 
 /// A connection that is closed this long after a request, without an answer, has been given up.
@@ -41,18 +41,25 @@ pub(super) struct Stream {
     unanswered: Option<Instant>,
 }
 
-pub(super) async fn dial(to: &Destination, is_http2: bool) -> io::Result<Stream> {
+pub(super) async fn dial(
+    to: &Destination,
+    resolver: Resolver,
+    is_http2: bool,
+) -> io::Result<Stream> {
     let stream = |io, is_forwarded| Stream { io, is_forwarded, is_http2, unanswered: None };
     let Some(proxy) = &to.proxy else {
-        let io = tcp().oneshot(to.uri()).await.map_err(io::Error::other)?;
+        let io = tcp(resolver).oneshot(to.uri()).await.map_err(io::Error::other)?;
         return Ok(stream(io, false));
     };
     let is_forwarded = to.forwarder().is_some() && !is_http2;
     let opening = async {
         if is_forwarded {
-            return tcp().oneshot(proxy.uri.clone()).await.map_err(|error| with_causes(&error));
+            return tcp(resolver)
+                .oneshot(proxy.uri.clone())
+                .await
+                .map_err(|error| with_causes(&error));
         }
-        tunnel(proxy, &to.address()).await
+        tunnel(proxy, resolver, &to.address()).await
     };
     // Shorter than the request's, whose end would not name the proxy.
     let limit = to.timeout.min(TIMEOUT) * 4 / 5;
@@ -63,8 +70,8 @@ pub(super) async fn dial(to: &Destination, is_http2: bool) -> io::Result<Stream>
     }
 }
 
-fn tcp() -> HttpConnector {
-    let mut tcp = HttpConnector::new();
+fn tcp(resolver: Resolver) -> HttpConnector<Resolver> {
+    let mut tcp = HttpConnector::new_with_resolver(resolver);
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(TIMEOUT));
@@ -73,9 +80,13 @@ fn tcp() -> HttpConnector {
 }
 
 /// `address` has a port, since the tunnel would take 443 for any scheme.
-async fn tunnel(proxy: &Proxy, address: &str) -> Result<TokioIo<TcpStream>, String> {
+async fn tunnel(
+    proxy: &Proxy,
+    resolver: Resolver,
+    address: &str,
+) -> Result<TokioIo<TcpStream>, String> {
     let address = address.parse::<Uri>().map_err(|error| error.to_string())?;
-    let mut tunnel = Tunnel::new(proxy.uri.clone(), tcp());
+    let mut tunnel = Tunnel::new(proxy.uri.clone(), tcp(resolver));
     if let Some(credentials) = proxy.credentials()? {
         tunnel = tunnel.with_auth(credentials);
     }

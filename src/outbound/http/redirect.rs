@@ -40,7 +40,7 @@ impl Client {
             let next = next.map_err(|why| blame(self.refusal(status, response.headers(), why)))?;
             let next = next.through(&self.proxies);
             if next.url.origin() != at.url.origin() {
-                pool = next.pool();
+                pool = next.pool(&self.resolver);
             }
             at = next;
             hops += 1;

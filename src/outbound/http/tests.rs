@@ -248,7 +248,7 @@ async fn a_request_that_is_given_up_is_not_left_to_the_kernel() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let destination = Destination::new(&url, None, &tls::Spec::default()).unwrap();
     for is_answered in [true, false] {
-        let stream = dial::dial(&destination, false).await.unwrap();
+        let stream = dial::dial(&destination, Resolver::System, false).await.unwrap();
         let mut client = hyper_util::rt::TokioIo::new(stream);
         let mut server = listener.accept().await.unwrap().0;
         client.write_u8(1).await.unwrap();
@@ -263,5 +263,33 @@ async fn a_request_that_is_given_up_is_not_left_to_the_kernel() {
         drop(client);
         let end = server.read(&mut [0]).await.map_err(|error| error.kind());
         assert_eq!(end, if is_answered { Ok(0) } else { Err(std::io::ErrorKind::ConnectionReset) });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_waits_while_the_fence_is_closed() {
+    let (start, attempts) = (Instant::now(), RefCell::new(Vec::new()));
+    let fence = Fence::new(move || !(100..60_000).contains(&start.elapsed().as_millis()));
+    let destination = Destination::new("http://chat", None, &tls::Spec::default()).unwrap();
+    let client = Client::for_notifications(destination, &metrics()).behind(fence);
+    let attempt = || async {
+        attempts.borrow_mut().push(start.elapsed().as_secs());
+        if attempts.borrow().len() == 1 { status(503, None) } else { Ok(()) }
+    };
+    assert_eq!((client.call(attempt).await, attempts.take()), (Ok(()), vec![0, 60]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_is_failing_until_it_succeeds_or_stops_trying() {
+    let breaker = Breaker::new(metrics().of("test"), Error::is_outage);
+    for (answer, seconds, expected) in [
+        (status(404, None), 59, true),
+        (Ok(()), 0, false),
+        (status(404, None), 61, false),
+        (status(429, Some(300)), 299, true),
+    ] {
+        breaker.record(answer.as_ref().err());
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        assert_eq!(breaker.is_failing(), expected, "{seconds} s after {answer:?}");
     }
 }

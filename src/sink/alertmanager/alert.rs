@@ -39,6 +39,9 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 /// evaluation a minute apart each, and the route's wait.
 const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
 
+/// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
+const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
+
 /// What an alert is about: all its labels but [`DAEMON`] and [`INCIDENT`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
@@ -97,6 +100,11 @@ impl Alert {
             && self.severity() == "critical"
     }
 
+    fn is_of_hub(&self) -> bool {
+        matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST)
+            || label(&self.labels, "protocol") == "kubernetes"
+    }
+
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
     /// warnings there can be thousands, whose cause changes with each further one.
     pub(super) fn explains_more(&self, before: &Self) -> bool {
@@ -110,12 +118,14 @@ impl Alert {
 
     /// For how long Alertmanager is to believe it. An expiry reads as a recovery, so it must last until
     /// somebody else speaks, also if this daemon dies just before a repetition: the new owner of a shared
-    /// check, or else the rule that says that the daemon is gone.
+    /// check, the next hub, or else the rule that says that the daemon is gone.
     pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
+        if self.is_of_hub() {
+            return HUB_ABSENCE;
+        }
         let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
         // A ticket that any daemon may continue is not worth the longer wait for its expiry.
-        let is_of_hub = matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST);
-        let is_lasting = self.daemon.is_some() || self.severity() == "critical" || is_of_hub;
+        let is_lasting = self.daemon.is_some() || self.severity() == "critical";
         let absence = if is_lasting { ABSENCE_REPORTED } else { Duration::ZERO };
         resend_interval + takeover.max(absence).max(resend_interval * 3)
     }
@@ -183,7 +193,8 @@ impl Notification for Alert {
     /// Whether an alert still fires after a restart is for the probes to say.
     fn is_saved(&self) -> bool {
         let is_fresh = |ended| clock::now().since(Timestamp::from_millis(ended)) < FRESH_END;
-        self.ended_ms.is_some_and(|ended| self.daemon.is_some() || is_fresh(ended))
+        self.ended_ms
+            .is_some_and(|ended| self.daemon.is_some() || self.is_of_hub() || is_fresh(ended))
     }
 
     fn summary(self: &Arc<Self>) -> Arc<Self> {

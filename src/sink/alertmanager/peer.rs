@@ -1,6 +1,9 @@
 //! One Alertmanager, with an outbox of its own, so that a dead one does not delay the others.
+//!
+//! Its name may have an address for each of several replicas. They share no alerts, so all get every post.
 
 use std::{
+    collections::VecDeque,
     path::Path,
     sync::{
         Arc,
@@ -9,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 use tracing::warn;
 
 use super::{
@@ -17,7 +23,10 @@ use super::{
     reachability::Reachability,
 };
 use crate::{
-    model::clock::{self, Timestamp},
+    model::{
+        clock::{self, Timestamp},
+        sync::Mutex,
+    },
     outbound::http::{Client, Error, date},
     runtime::metrics::outbound::Outbound as Metrics,
     sink::delivery::{self, Delivery, Notification as _, Receiver},
@@ -25,6 +34,9 @@ use crate::{
 
 /// How soon an Alertmanager that has failed is contacted again.
 const RETRY: Duration = Duration::from_secs(10);
+
+/// Most ends that are kept for a replica that has missed them.
+const MAX_ENDS: usize = 1000;
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -34,8 +46,12 @@ pub(super) struct Peer {
     is_accepting: AtomicBool,
     reachability: Reachability,
     may_be_cut_off: AtomicBool,
+    /// Whether a replica has missed the last post.
+    is_partial: AtomicBool,
+    /// The latest ends, with when they were posted.
+    ends: Mutex<VecDeque<(Instant, Arc<Alert>)>>,
     /// Has it contacted at once.
-    cut_off: Notify,
+    contact_due: Notify,
     /// Ends a request that repeats an alert about a shared check.
     withdrawn: Notify,
     /// By how many milliseconds its clock is ahead. It judges `endsAt` by that clock.
@@ -61,7 +77,9 @@ impl Peer {
             is_accepting: false.into(),
             reachability: Reachability::new(),
             may_be_cut_off: false.into(),
-            cut_off: Notify::new(),
+            is_partial: false.into(),
+            ends: Mutex::default(),
+            contact_due: Notify::new(),
             withdrawn: Notify::new(),
             skew_ms: 0.into(),
         }
@@ -77,7 +95,7 @@ impl Peer {
     pub(super) fn follow_etcd(&self, may_be_cut_off: bool) {
         let was_cut_off = self.may_be_cut_off.swap(may_be_cut_off, Relaxed);
         if may_be_cut_off && !was_cut_off {
-            self.cut_off.notify_waiters();
+            self.contact_due.notify_waiters();
         }
         if may_be_cut_off && !self.reachability.is_reachable() {
             self.delivery.withdraw_repetitions(|alert| alert.is_shared);
@@ -110,9 +128,29 @@ impl Peer {
                 }
             }
             is_failing = result.is_err();
-            let longest = if is_failing { RETRY } else { Duration::MAX };
-            _ = timeout(self.timing.resend_interval.min(longest), self.cut_off.notified()).await;
+            let is_missed = is_failing || self.is_partial.load(Relaxed);
+            let longest = if is_missed { RETRY } else { Duration::MAX };
+            _ = timeout(self.timing.resend_interval.min(longest), self.contact_due.notified())
+                .await;
         }
+    }
+
+    /// Sends the ends again that a replica has missed, or it would go on paging. It gets the alerts that fire with
+    /// their next repetition.
+    fn catch_up(&self, missed_since: Option<Instant>, posted: &[Arc<Alert>]) {
+        let mut ends = self.ends.lock();
+        if let Some(since) = missed_since {
+            let first = ends.partition_point(|(at, _)| *at < since);
+            let mut missed: Vec<_> = ends.drain(first..).map(|(_, end)| end).collect();
+            missed.retain(|it| {
+                it.is_saved() && self.delivery.outbox().latest(&it.subject()).is_none()
+            });
+            self.delivery.extend(missed);
+        }
+        let new = posted.iter().filter(|it| it.is_end());
+        ends.extend(new.map(|it| (Instant::now(), Arc::clone(it))));
+        let excess = ends.len().saturating_sub(MAX_ENDS);
+        ends.drain(..excess);
     }
 
     /// Posts once. Returns whether the answer has shown that the times were wrong.
@@ -122,8 +160,13 @@ impl Peer {
         let alerts: Vec<_> =
             batch.iter().map(|it| it.postable(sent, it.valid_for(self.timing), used)).collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
-        let answer = self.reachability.observe(self.client.post_json(body)).await?;
-        let Some(date) = date(answer.headers()) else { return Ok(false) };
+        let posted = self.reachability.observe(self.client.post_json_to_all(body)).await?;
+        self.catch_up(posted.missed_since, batch);
+        if !self.is_partial.swap(posted.is_partial, Relaxed) && posted.is_partial {
+            warn!(receiver = self.client.name(), "A replica of Alertmanager does not take alerts");
+            self.contact_due.notify_waiters();
+        }
+        let Some(date) = date(posted.answer.headers()) else { return Ok(false) };
         let found = skew(used, (sent, clock::now()), date);
         if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
             let (receiver, ahead_seconds) = (self.client.name(), found / 1000);

@@ -188,6 +188,31 @@ impl<N: Notification> Outbox<N> {
         }
     }
 
+    /// Replaces what waits. `revise` gets the notifications of each subject that has any, and returns for each
+    /// the one to send in its place, or `None` to withdraw it.
+    pub(super) fn revise(&mut self, mut revise: impl FnMut(&[Arc<N>]) -> Vec<Option<Arc<N>>>) {
+        let mut emptied = Vec::new();
+        for (subject, queue) in self.queues.iter_mut().filter(|(_, it)| !it.waiting.is_empty()) {
+            let old: Vec<_> = queue.waiting.iter().map(|it| Arc::clone(&it.notification)).collect();
+            let pairs = std::mem::take(&mut queue.waiting).into_iter().zip(revise(&old));
+            let kept = pairs.filter_map(|(entry, new)| Some(Entry { notification: new?, ..entry }));
+            queue.waiting = kept.collect();
+            self.waiting -= old.len() - queue.waiting.len();
+            if queue.waiting.is_empty() {
+                queue.failures = Failures::default();
+                emptied.push(subject.clone());
+            }
+        }
+        for subject in emptied {
+            self.place(&subject, None);
+        }
+    }
+
+    pub(super) fn contains(&self, entry: &Entry<N>) -> bool {
+        let queue = self.queues.get(&entry.notification.subject());
+        queue.is_some_and(|queue| queue.waiting.iter().any(|it| it.serial == entry.serial))
+    }
+
     /// What the receiver will have been told last about a subject; `None` if that was an end.
     pub(in crate::sink) fn latest(&self, subject: &N::Subject) -> Option<&Arc<N>> {
         let queue = self.queues.get(subject)?;

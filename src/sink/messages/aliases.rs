@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     judge::incident::{History, Incident},
+    model::clock,
     monitor::notices::Topic,
 };
 
@@ -137,7 +138,7 @@ impl Aliases {
         self.not_held(|alias| alias.is_fixed || alias.is_open())
     }
 
-    pub(super) fn has_orphans(&self) -> bool {
+    fn has_orphans(&self) -> bool {
         self.orphans().next().is_some()
     }
 
@@ -149,7 +150,8 @@ impl Aliases {
         let failing = failing(history.incidents());
         let over = self.orphans().filter(|(_, end)| !is_about(end, &failing));
         let over: Vec<_> = over.map(|(key, _)| key.clone()).collect();
-        over.iter().filter_map(|key| self.leaders.open.remove(key)).collect()
+        let ends = over.iter().filter_map(|key| self.leaders.open.remove(key));
+        ends.map(|end| Arc::unwrap_or_clone(end).due_at(clock::now().millis()).into()).collect()
     }
 
     /// The message with the key for the receiver. That key stays once a message `is_sent`.

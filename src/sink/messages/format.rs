@@ -9,6 +9,7 @@ use url::Url;
 
 use super::{
     Template, Urgency,
+    backlog::Meanwhile,
     message::{Event, Kind, Message, Severity},
 };
 
@@ -100,7 +101,11 @@ impl Message {
         let shown = heading.strip_suffix('…').filter(|_| heading != title);
         let rest =
             shown.and_then(|it| title.strip_prefix(it)).filter(|it| it.len() <= 2 * MAX_LINE);
-        let lines = self.lines().into_iter().map(|line| fit(&line, MAX_LINE, escape));
+        let lines = self
+            .lateness()
+            .into_iter()
+            .chain(self.lines())
+            .map(|line| fit(&line, MAX_LINE, escape));
         for line in rest.map(|it| format!("…{it}")).into_iter().chain(lines) {
             if text.len() + line.len() + "\n…".len() > MAX_TEXT {
                 return text + "…";
@@ -279,8 +284,13 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
     // Such as that only the new version fails.
     let statement = message.lines().into_iter().next().filter(|it| message.cause.contains(it));
     let statement = statement.filter(|_| message.kind == Kind::Incident && !message.is_test);
-    let summary =
-        [message.title.clone()].into_iter().chain(statement).collect::<Vec<_>>().join("; ");
+    let summary = [message.title.clone()]
+        .into_iter()
+        .chain(statement)
+        .chain(message.lateness())
+        .collect::<Vec<_>>()
+        .join("; ");
+    let is_over = message.memory.is_late && message.memory.meanwhile == Some(Meanwhile::Resolved);
     let link = |href| json!({ "href": href, "text": "Details" });
     json!({
         "routing_key": routing_key,
@@ -291,7 +301,7 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         "payload": {
             "summary": fit(&summary, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),
-            "severity": if message.is_test { json!("info") } else { json!(message.severity) },
+            "severity": if message.is_test || is_over { json!("info") } else { json!(message.severity) },
             "timestamp": message.began,
             "custom_details": { "incident": message.incident, "evidence": message.text(PLAIN) },
         },

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    backlog::Meanwhile,
     view::{FailureKey, View},
     wording::{self, headline, inert},
 };
@@ -115,6 +116,7 @@ pub(super) struct Service {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a message")]
 pub(super) struct Memory {
+    /// When it fell due.
     pub(super) at: Millis,
     /// The service that it names first.
     pub(super) lead: ArcStr,
@@ -135,6 +137,11 @@ pub(super) struct Memory {
     /// Whether it has gone to an address that the receiver no longer has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_untold: bool,
+    /// These two are derived while it waits, and when it is sent.
+    #[serde(skip)]
+    pub(super) meanwhile: Option<Meanwhile>,
+    #[serde(skip)]
+    pub(super) is_late: bool,
 }
 
 impl Event {
@@ -222,7 +229,15 @@ impl Message {
 
     /// Whether somebody should look at it at once.
     pub(super) fn is_urgent(&self) -> bool {
-        (self.severity == Severity::Critical || self.is_test) && !self.event.is_last()
+        (self.severity == Severity::Critical || self.is_test)
+            && !self.event.is_last()
+            && self.memory.meanwhile.is_none()
+    }
+
+    /// Dates a message, which may have been made from an earlier one.
+    pub(super) const fn due_at(mut self, now: Millis) -> Self {
+        self.memory.at = now;
+        self
     }
 
     /// The key under which the receiver knows its incident.

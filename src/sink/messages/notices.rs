@@ -249,7 +249,8 @@ impl Outlook<'_> {
             Topic::NoResult(_) => format!("Resolved: no check of {who} lacks a result any more"),
         };
         let (title, cause, lines) = (inert(&title), Vec::new(), Some(Vec::new()));
-        let end = Message { event: Event::Ended, title, cause, lines, ..last.clone() };
+        let end =
+            Message { event: Event::Ended, title, cause, lines, ..last.clone() }.due_at(self.now);
         if !self.may_have_moved(last) {
             return end;
         }

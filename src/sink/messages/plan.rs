@@ -9,6 +9,7 @@ use std::{
 };
 
 use super::{
+    backlog::Attention,
     message::{Event, Message, Severity},
     view::{Audience, FailureKey, View},
 };
@@ -38,6 +39,8 @@ pub(super) struct Plan {
     waiting: HashMap<String, Millis>,
     /// The ends that a relapse can still take back, by the incident's id.
     ended: HashMap<String, Arc<Message>>,
+    /// That of the incidents that have been told, by the key of their messages.
+    attention: HashMap<String, Attention>,
 }
 
 #[derive(Debug)]
@@ -57,6 +60,11 @@ impl Plan {
         plan
     }
 
+    /// As it was at the last call of [`Self::next`].
+    pub(super) fn attention(&self, key: &str) -> Attention {
+        self.attention.get(key).copied().unwrap_or(Attention::Unknown)
+    }
+
     /// The messages that are due now. They count as told from here on.
     pub(super) fn next(
         &mut self,
@@ -68,6 +76,7 @@ impl Plan {
         let (mut unmatched, waiting) =
             (std::mem::take(&mut self.told), std::mem::take(&mut self.waiting));
         let mut due = Vec::new();
+        self.attention.clear();
         for incident in present.history.incidents() {
             let mut told: Vec<_> = ids(incident).filter_map(|id| unmatched.remove(id)).collect();
             if told.is_empty() && incident.ended.is_some() {
@@ -98,10 +107,16 @@ impl Plan {
             // Without etcd, what other daemons have found may be all that is left of it.
             let is_blind = present.is_stale && !gravest.last.memory.is_alone;
             let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
-            // Just after a start, an acknowledgement or a recovery may not be known yet.
-            let may_remind = !present.is_starting && present.acknowledgement_of(incident).is_none();
+            let attention = match present.acknowledgement_of(incident) {
+                Some(_) => Attention::Acknowledged,
+                None if present.is_starting => Attention::Unknown,
+                None if view.alarm() == Some(Severity::Critical) => Attention::Needed,
+                None => Attention::NotNeeded,
+            };
+            self.attention.insert(gravest.last.key.clone(), attention);
             let next = gravest.follow_up(&view, &present.unsteady);
-            let next = next.or_else(|| may_remind.then(|| gravest.reminder(&view))?);
+            let next = next
+                .or_else(|| (attention == Attention::Needed).then(|| gravest.reminder(&view))?);
             due.extend(next.filter(|it| !is_blind || is_bad_news(it)));
             self.told.insert(gravest.last.key.clone(), gravest);
         }
@@ -111,7 +126,7 @@ impl Plan {
         } else {
             due.extend(unmatched.values().map(|told| told.last.closed(Event::Ended)));
         }
-        let due: Vec<_> = due.into_iter().map(Arc::new).collect();
+        let due: Vec<_> = due.into_iter().map(|it| Arc::new(it.due_at(now))).collect();
         for message in &due {
             self.note(Arc::clone(message), now);
         }
@@ -156,8 +171,7 @@ impl Told {
 
     fn reminder(&self, view: &View<'_>) -> Option<Message> {
         let pause = Millis::try_from(view.audience.remind_every?.as_millis()).ok()?;
-        let is_due =
-            has_passed(self.last.memory.at, pause, view.now) && view.alarm()? == Severity::Critical;
+        let is_due = has_passed(self.last.memory.at, pause, view.now);
         is_due.then(|| self.message(view, Event::Reminder, Severity::Critical))
     }
 

@@ -88,9 +88,19 @@ impl Standby {
         }
     }
 
-    /// Whether [`Self::pass_on`] has nothing to do without new messages.
-    pub(super) fn is_idle(&self) -> bool {
-        self.kept.is_empty() && self.busy_since.is_none() && !self.aliases.has_orphans()
+    /// Takes back what it has given the outbox on a leadership that may have expired. Like any standby, it sends that
+    /// only if it turns out to lead, and as far as it is still true.
+    pub(super) fn step_back(&mut self, delivery: &Delivery<Message>) {
+        if self.candidacy.is_none() || self.sends_since.take().is_none() {
+            return;
+        }
+        delivery.revise(|waiting| {
+            let is_own = waiting[0].topic().is_some() || self.sent_alone.contains(&waiting[0].key);
+            for message in waiting.iter().rev().filter(|_| !is_own) {
+                self.kept.push_front((Instant::now(), Arc::clone(message)));
+            }
+            waiting.iter().map(|it| is_own.then(|| Arc::clone(it))).collect()
+        });
     }
 
     /// Gives the outbox the messages that are this daemon's to send. Call it every second or so.

@@ -19,5 +19,5 @@ pub(crate) async fn run_messages(
         200
     });
     let mut announcer = Announcer { incidents, observed: None, audience, standby: None };
-    tokio::join!(biased; stop.run_until_cancelled(announcer.follow(&delivery)), delivery.run(&receiver, stop));
+    announcer.deliver(&delivery, &receiver, stop).await;
 }

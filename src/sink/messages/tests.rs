@@ -18,6 +18,7 @@ use crate::{
     sink::{Hook, WebhookConfig, delivery::Notification as _, testing::Fake},
 };
 
+mod backlog;
 mod notices;
 mod reminders;
 mod takeover;
@@ -469,8 +470,7 @@ async fn in_a_cluster(is_stale: bool, script: impl AsyncFnOnce(&Seat, &Chat, &At
         script(&seat, &chat, &status).await;
         stop.cancel();
     };
-    let following = stop.run_until_cancelled(announcer.follow(&delivery));
-    tokio::join!(following, delivery.run(&chat, &stop), playing);
+    tokio::join!(announcer.deliver(&delivery, &chat, &stop), playing);
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,8 +17,10 @@ use crate::{
 const CONFIRMATION: Duration = Duration::from_secs(20);
 const RECOVERY: Duration = Duration::from_secs(240);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Presence {
+    /// When the agent started. A Lease that is missing counts as renewed then, since a hub would create it.
+    started: Millis,
     next_look: Option<Instant>,
     /// When it was last renewed, if that was long ago at the last look.
     old: Option<Millis>,
@@ -28,6 +30,11 @@ pub(super) struct Presence {
 }
 
 impl Presence {
+    pub(super) fn new() -> Self {
+        let started = clock::now().millis();
+        Self { started, next_look: None, old: None, is_away: false, missed: None }
+    }
+
     pub(super) const fn is_away(&self) -> bool {
         self.is_away
     }
@@ -43,8 +50,9 @@ impl Presence {
             return;
         }
         let (api, before) = (Api::<Lease>::default_namespaced(client.clone()), self.old.take());
-        if let Ok(Ok(lease)) = timeout(TIMEOUT, Box::pin(api.get(name))).await {
-            self.old = renewed(&lease).filter(|at| clock::now().millis() - at > MAX_AGE);
+        if let Ok(Ok(lease)) = timeout(TIMEOUT, Box::pin(api.get_opt(name))).await {
+            let renewed = lease.as_ref().map_or(Some(self.started), renewed);
+            self.old = renewed.filter(|at| clock::now().millis() - at > MAX_AGE);
             let has_had_time = self.missed.is_none_or(|at| at.elapsed() > RECOVERY);
             let is_confirmed = self.is_away || (self.old == before && has_had_time);
             self.is_away = self.old.is_some() && is_confirmed;

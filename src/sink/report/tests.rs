@@ -29,6 +29,7 @@ struct Server {
     /// When the hub last renewed its Lease, if it has stopped; and how often that has been read.
     hub_stopped: Mutex<Option<clock::Timestamp>>,
     looks: AtomicU16,
+    lacks_hub_lease: AtomicBool,
 }
 
 struct Rig {
@@ -45,6 +46,13 @@ impl Server {
             self.looks.fetch_add(1, Relaxed);
             if self.refusal.load(Relaxed) == 503 {
                 return Response::builder().status(503).body(Body::empty()).unwrap();
+            }
+            if self.lacks_hub_lease.load(Relaxed) {
+                let status = json!({ "status": "Failure", "reason": "NotFound", "code": 404 });
+                return Response::builder()
+                    .status(404)
+                    .body(status.to_string().into_bytes().into())
+                    .unwrap();
             }
             let renewed = self.hub_stopped.lock().unwrap_or_else(clock::now).to_string();
             let lease = json!({ "spec": { "renewTime": renewed } });
@@ -226,6 +234,20 @@ async fn while_no_hub_runs_it_tells_of_all_its_failures() {
         // One that has never created this node's Lease.
         rig.server.refusal.store(404, Relaxed);
         assert_eq!(after(120).await, Coverage::None);
+    };
+    rig.run(script).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_lease_is_a_missing_hub_once_that_has_had_time_to_start() {
+    let _clock = clock::played::begin(clock::now());
+    let server = Server { lacks_hub_lease: true.into(), refusal: 404.into(), ..Server::default() };
+    let rig = Rig::new("a", server.into());
+    let script = async {
+        rig.observe("a", FAILS, 170).await;
+        assert_eq!(*rig.coverage.borrow(), Coverage::KubeletsProbes);
+        sleep(Duration::from_secs(100)).await;
+        assert_eq!(*rig.coverage.borrow(), Coverage::None);
     };
     rig.run(script).await;
 }

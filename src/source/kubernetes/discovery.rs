@@ -1,6 +1,6 @@
 //! Runs the watches, and turns what they know into the lists of an agent's sources.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     model::clock::{self, Timestamp},
-    monitor::node_report::Coverage,
+    monitor::{checks::discovered::UID, node_report::Coverage},
     runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
     source::{
         Discovered, SourceId,
@@ -54,6 +54,8 @@ pub(crate) struct Discovery {
     /// Gets the pods that have the readiness gate, after their instances have been applied.
     pub(crate) gated: watch::Sender<Vec<Gated>>,
     pub(crate) coverage: watch::Receiver<Coverage>,
+    /// The UIDs of assigned instances that are not to be probed.
+    pub(crate) deleted: watch::Receiver<BTreeSet<ArcStr>>,
     /// Gets the lists of the sources that are on.
     pub(crate) lists: Vec<(SourceId, watch::Sender<List>)>,
 }
@@ -103,6 +105,7 @@ struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
     assignment: watch::Receiver<Option<Assignment>>,
     coverage: watch::Receiver<Coverage>,
+    deleted: watch::Receiver<BTreeSet<ArcStr>>,
 }
 
 /// What follows from the caches at one moment.
@@ -138,7 +141,12 @@ impl Discovery {
         let pods_run = has_pods.then(|| Box::pin(of_pods.run(client, Api::all, on_node)));
         let (never, ..) = tokio::join!(
             self.reconcile(
-                Caches { pods, assignment, coverage: self.coverage.clone() },
+                Caches {
+                    pods,
+                    assignment,
+                    coverage: self.coverage.clone(),
+                    deleted: self.deleted.clone()
+                },
                 complaints
             ),
             OptionFuture::from(pods_run),
@@ -163,6 +171,7 @@ impl Discovery {
                 Ok(()) = caches.pods.changed() => {}
                 Ok(()) = caches.assignment.changed() => {}
                 Ok(()) = caches.coverage.changed() => {}
+                Ok(()) = caches.deleted.changed() => {}
                 () = sleep(wait.unwrap_or(Duration::MAX)) => {}
             }
         }
@@ -176,7 +185,11 @@ impl Discovery {
         };
         let Assignment { lists, problems, share, has_host_network } = assignment;
         let mut findings = Findings { problems, ..Findings::default() };
+        let deleted = caches.deleted.borrow_and_update();
         for (source, mut instances) in lists {
+            instances.retain(|it| {
+                it.registration.instance.meta.get(UID).is_none_or(|uid| !deleted.contains(uid))
+            });
             if coverage == Coverage::All && source != AGENTS {
                 instances = instances.into_iter().map(check::reported).collect();
             }

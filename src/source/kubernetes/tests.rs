@@ -9,6 +9,7 @@ use crate::{model::duration::Period, source::Discovered};
 mod agents;
 mod api;
 mod assignment;
+mod deletions;
 mod pods;
 mod routes;
 mod services;

@@ -38,6 +38,9 @@ impl Rig {
         self.observe("web", if condition == Condition::Fine { Outcome::Success } else { FAILS });
         sleep(Duration::from_secs(2)).await;
         let line = |alert: &Arc<Alert>| {
+            // It must not expire while no hub runs, and so its end must not get lost.
+            assert_eq!(alert.valid_for(self.alerter.timing()).as_secs(), 86_400);
+            assert!(alert.ended(clock::Timestamp::default()).is_saved());
             let labels = alert
                 .labels
                 .iter()

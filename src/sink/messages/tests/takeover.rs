@@ -15,6 +15,8 @@ struct Member<'a> {
     seat: Seat,
     incidents: Incidents,
     chat: &'a Chat,
+    /// What the chat answers.
+    status: Arc<AtomicU16>,
     tasks: Pin<Box<dyn Future<Output = ()> + 'a>>,
 }
 
@@ -85,13 +87,12 @@ async fn play_in(folder: &Path, world: World, script: impl AsyncFnOnce(&mut Memb
     };
     let metrics = Metrics::register(&Daemon::new()).notifications("chat");
     let delivery = Delivery::open("chat", folder.join("outbox"), metrics).await;
-    let chat: Chat = Fake::new(Box::new(|_: &[Arc<Message>]| 200_u16) as _);
+    let status = Arc::new(AtomicU16::new(200));
+    let answer = Arc::clone(&status);
+    let chat: Chat = Fake::new(Box::new(move |_: &[Arc<Message>]| answer.load(Relaxed)) as _);
     let stop = CancellationToken::new();
-    let tasks = Box::pin(async {
-        let following = stop.run_until_cancelled(announcer.follow(&delivery));
-        tokio::join!(following, delivery.run(&chat, &stop));
-    });
-    let mut member = Member { world, is_stale: false, seat, incidents, chat: &chat, tasks };
+    let tasks = Box::pin(announcer.deliver(&delivery, &chat, &stop));
+    let mut member = Member { world, is_stale: false, seat, incidents, chat: &chat, status, tasks };
     script(&mut member).await;
     stop.cancel();
     member.tasks.await;
@@ -323,4 +324,33 @@ fn a_template_gets_the_key_that_the_receiver_knows() {
     let [mut message, _] = Message::samples("n1", None);
     message.memory.alias = Some("first".to_owned());
     assert_eq!(Template::new("{{ key }}".to_owned(), false).unwrap().render(&message), "first");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_frozen_sends_what_waited_only_if_it_leads_and_that_is_still_true() {
+    for (relapses, leads, expected) in [
+        (true, false, &[][..]),
+        (false, false, &[]),
+        (true, true, &[Event::Opened]),
+        (false, true, &[Event::Ended]),
+    ] {
+        play(async |member| {
+            member.leads(true);
+            assert_eq!(member.within(20).await, [Event::Opened]);
+            member.status.store(0, Relaxed);
+            member.world.heal("web");
+            member.within(15).await;
+            sleep(Duration::from_secs(35)).await;
+            member.world.wait(35);
+            member.status.store(200, Relaxed);
+            // It learns of the present only after it has woken.
+            assert_eq!(member.within(2).await, []);
+            member.leads(leads);
+            if relapses {
+                member.world.fail("web");
+            }
+            assert_eq!(member.within(200).await, expected, "{relapses} {leads}");
+        })
+        .await;
+    }
 }

@@ -1,6 +1,7 @@
 //! The election among the replicas of a hub, on a Lease.
 //!
-//! A Lease counts as expired when it has been seen unchanged for its duration, so no two clocks are compared.
+//! A Lease counts as expired when it has been seen unchanged for its duration, so no two clocks are compared. A leader
+//! counts from before its renewal, and stops sending well before that time is over.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -15,16 +16,22 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::MicroTime,
 };
-use kube::{Api, Client, ResourceExt as _, api::PostParams, runtime::watcher};
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{ObjectMeta, PostParams},
+    runtime::watcher,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 use tracing::{info, warn};
 
+use super::node_leases::LABEL;
 use crate::{
-    model::clock,
+    model::clock::{self, Timestamp},
     monitor::hub::{Hub, Role},
+    outbound::http::Fence,
     runtime::metrics::kubernetes::Kubernetes as Metrics,
     source::{
         SourceId,
@@ -38,7 +45,7 @@ use crate::{
 const DURATION_SECONDS: u16 = 15;
 const RENEW_EVERY: Duration = Duration::from_secs(2);
 
-/// After so long without an answer, a replica does not know who leads.
+/// After so long without an answer, a replica does not know who leads. A round of the election takes less.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// The longest wait for an answer.
@@ -51,6 +58,10 @@ const REPLICAS: SourceId = SourceId("kubernetes-hubs");
 pub(crate) struct Contact {
     pub(crate) role: Role,
     at: Option<Instant>,
+    /// Rises whenever it is a standby, so that it tells one time of leading from the next.
+    pub(crate) term: u64,
+    /// Until when no other replica can lead, by both clocks: the monotonic one stops while a machine is suspended.
+    valid_until: Option<(Instant, Timestamp)>,
     /// Why it may not use the Lease.
     pub(crate) refusal: Option<String>,
 }
@@ -58,6 +69,35 @@ pub(crate) struct Contact {
 impl Contact {
     pub(super) fn is_recent(&self) -> bool {
         self.at.is_some_and(|at| at.elapsed() < MAX_SILENCE)
+    }
+
+    /// One whose role does not expire during a test.
+    #[cfg(test)]
+    pub(super) fn lasting(role: Role) -> Self {
+        let day = Duration::from_secs(86_400);
+        Self {
+            role,
+            valid_until: Some((Instant::now() + day, clock::now().after(day))),
+            ..Self::default()
+        }
+    }
+
+    /// Whether it holds the Lease at this very moment.
+    pub(crate) fn holds_lease(&self) -> bool {
+        self.role == Role::Leader && self.may_send()
+    }
+
+    fn may_send(&self) -> bool {
+        let is_valid = |(instant, time)| Instant::now() < instant && clock::now() < time;
+        self.role != Role::Standby && self.valid_until.is_some_and(is_valid)
+    }
+
+    /// The fence of what is sent in one term.
+    pub(crate) fn fence(contact: watch::Receiver<Self>, term: u64) -> Fence {
+        Fence::new(move || {
+            let now = contact.borrow();
+            now.term == term && now.may_send()
+        })
     }
 }
 
@@ -74,8 +114,13 @@ pub(crate) struct Election {
     pub(crate) contact: watch::Sender<Contact>,
 }
 
-/// The version of the Lease, and since when it has been seen.
-type Seen = Option<(Option<String>, Instant)>;
+/// What a replica has seen of the Lease.
+#[derive(Default)]
+struct Seen {
+    /// Its version, and since when.
+    version: Option<(Option<String>, Instant)>,
+    last: Lease,
+}
 
 impl Election {
     /// Campaigns for ever, but takes the Lease only while `is_able`.
@@ -91,26 +136,17 @@ impl Election {
     }
 
     async fn campaign(&self, is_able: impl Fn() -> bool, twins: watch::Receiver<Cache<IpAddr>>) {
-        let mut seen = None;
+        let (mut seen, mut began) = (Seen::default(), Instant::now());
         loop {
-            let (began, last) = (Instant::now(), self.contact.borrow().clone());
-            let next = match timeout(TIMEOUT, self.attempt(&mut seen, last.role, is_able())).await {
-                Ok(Ok(role)) => Contact { role, at: Some(began), refusal: None },
-                Ok(Err(kube::Error::Api(status))) if status.code == 409 => last.clone(),
-                failure => {
-                    // Its holder has not been able to renew it either.
-                    seen = None;
-                    let refusal = failure.ok().and_then(|it| refusal(&it.err()?));
-                    let role = if last.role == Role::Standby || last.is_recent() {
-                        last.role
-                    } else if self.is_cut_off(&twins).await {
-                        Role::Standby
-                    } else {
-                        Role::LastLeader
-                    };
-                    Contact { role, at: last.at, refusal }
-                }
+            let (last, was_frozen) = (self.contact.borrow().clone(), began.elapsed() > MAX_SILENCE);
+            began = Instant::now();
+            // Even if it still has the Lease, what it was about to send is out of date.
+            let mut next = if was_frozen {
+                Contact { role: Role::Standby, ..last.clone() }
+            } else {
+                self.round(&mut seen, last.clone(), is_able(), &twins).await
             };
+            next.term += u64::from(next.role == Role::Standby);
             if next.role != last.role {
                 info!(role = ?next.role, "The role of this hub has changed");
             }
@@ -122,13 +158,58 @@ impl Election {
         }
     }
 
+    async fn round(
+        &self,
+        seen: &mut Seen,
+        last: Contact,
+        is_able: bool,
+        twins: &watch::Receiver<Cache<IpAddr>>,
+    ) -> Contact {
+        let (began, time) = (Instant::now(), clock::now());
+        let valid_for = |period| Some((began + period, time.after(period)));
+        match timeout(TIMEOUT, Box::pin(self.attempt(seen, last.role, is_able))).await {
+            Ok(Ok(role)) => {
+                let valid_until = valid_for(MAX_SILENCE);
+                Contact { role, at: Some(began), valid_until, refusal: None, term: last.term }
+            }
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 => last,
+            failure => {
+                // Its holder has not been able to renew it either.
+                seen.version = None;
+                let refusal = failure.ok().and_then(|it| refusal(&it.err()?));
+                if last.role == Role::Standby || last.is_recent() {
+                    Contact { refusal, ..last }
+                } else if self.is_cut_off(twins).await {
+                    Contact { role: Role::Standby, refusal, ..last }
+                } else {
+                    // The others lack the API server too, and wait this long once they have it again.
+                    let valid_until = valid_for(Duration::from_secs(DURATION_SECONDS.into()));
+                    Contact { role: Role::LastLeader, valid_until, refusal, ..last }
+                }
+            }
+        }
+    }
+
+    /// Reads the Lease. One that is missing is created as it was `last`, so that its holder stays.
+    async fn read(&self, api: &Api<Lease>, last: &Lease) -> kube::Result<Lease> {
+        match api.get(&self.name).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => {
+                let metadata = new_metadata(&self.name, &self.name, &last.metadata);
+                let lease = Lease { metadata, spec: last.spec.clone() };
+                let created = api.create(&PostParams::default(), &lease).await;
+                created.inspect(|_| info!(name = self.name, "Created the hub's Lease"))
+            }
+            answer => answer,
+        }
+    }
+
     /// Renews the Lease, or takes it if it is free.
     async fn attempt(&self, seen: &mut Seen, role: Role, is_able: bool) -> kube::Result<Role> {
         let api = Api::<Lease>::default_namespaced(self.client.clone());
-        let mut lease = api.get(&self.name).await?;
-        let version = lease.resource_version();
-        seen.take_if(|(known, _)| *known != version);
-        let unchanged = seen.get_or_insert((version, Instant::now())).1.elapsed();
+        seen.last = self.read(&api, &seen.last).await?;
+        let (mut lease, version) = (seen.last.clone(), seen.last.resource_version());
+        seen.version.take_if(|(known, _)| *known != version);
+        let unchanged = seen.version.get_or_insert((version, Instant::now())).1.elapsed();
         let spec = lease.spec.get_or_insert_default();
         let holder = spec.holder_identity.as_deref().unwrap_or_default();
         let is_own = holder == self.identity;
@@ -148,7 +229,8 @@ impl Election {
             renew_time: now,
             ..LeaseSpec::default()
         };
-        api.replace(&self.name, &PostParams::default(), &lease).await.map(|_| Role::Leader)
+        seen.last = api.replace(&self.name, &PostParams::default(), &lease).await?;
+        Ok(Role::Leader)
     }
 
     /// Lets another replica take over at once.
@@ -182,6 +264,19 @@ impl Election {
         let addresses = twins.borrow().list().filter(|_| self.port.is_some()).unwrap_or_default();
         let answers = join_all(addresses.iter().map(|it| leads(**it))).await;
         answers.contains(&Some(true)) || !(answers.is_empty() || answers.contains(&Some(false)))
+    }
+}
+
+/// For an object that a hub lacks. With the labels and annotations that it had `last`, Helm still takes it for its own.
+pub(super) fn new_metadata(name: &str, hub: &str, last: &ObjectMeta) -> ObjectMeta {
+    // `kubectl apply --server-side` removes the other fields of whoever has written this one.
+    let mut annotations = last.annotations.clone().unwrap_or_default();
+    annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        labels: last.labels.clone().or_else(|| Some([(LABEL.to_owned(), hub.to_owned())].into())),
+        annotations: Some(annotations),
+        ..ObjectMeta::default()
     }
 }
 

@@ -27,7 +27,6 @@ use crate::{
     judge::workload::node::Status,
     model::hash,
     monitor::{
-        hub::Role,
         node_report::{self, Flaw, NodeReport},
         notices::{self, Notice},
     },
@@ -150,7 +149,7 @@ impl Writer<'_> {
     }
 
     fn change(&self, node: &str) -> Option<Change> {
-        let leads = self.contact.borrow().role == Role::Leader;
+        let leads = self.contact.borrow().holds_lease();
         let Planned { text: work, share } = self.plan.borrow().get(node).filter(|_| leads)?.clone();
         let (leases, namespace) = (self.leases.borrow(), self.client.default_namespace());
         let all = leases.objects.as_ref().filter(|_| leases.state().0)?;

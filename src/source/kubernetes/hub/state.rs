@@ -10,17 +10,20 @@ use std::{
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
-use kube::{Api, Client, ResourceExt as _, api::PostParams};
+use kube::{
+    Api, Client, Resource, ResourceExt as _,
+    api::{ObjectMeta, PostParams},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 use super::{
     Verdicts,
     lease::{self, TIMEOUT},
 };
-use crate::{judge::incident::History, runtime::tasks::blocking};
+use crate::{judge::incident::History, model::sync::Mutex, runtime::tasks::blocking};
 
 const KEY: &str = "state.json.gz";
 const VERSION: u32 = 1;
@@ -46,7 +49,7 @@ pub(crate) enum Error {
     Api(#[from] kube::Error),
     #[error("the API server does not answer")]
     Timeout,
-    #[error("another replica has written it since")]
+    #[error("it has been written or deleted since")]
     Overtaken,
 }
 
@@ -58,10 +61,14 @@ impl Error {
 }
 
 /// The `ConfigMap`, as it was last read or written.
+#[derive(Clone)]
 pub(crate) struct Store {
     api: Api<ConfigMap>,
+    hub: String,
     name: String,
     last: ConfigMap,
+    /// As any clone has last seen it, since those that follow annotations look more often.
+    metadata: Arc<Mutex<ObjectMeta>>,
 }
 
 impl State {
@@ -124,14 +131,18 @@ impl State {
 impl Store {
     pub(crate) fn new(client: Client, hub: &str) -> Self {
         let (api, name) = (Api::default_namespaced(client), format!("{hub}-state"));
-        Self { api, name, last: ConfigMap::default() }
+        Self {
+            api,
+            hub: hub.to_owned(),
+            name,
+            last: ConfigMap::default(),
+            metadata: Arc::default(),
+        }
     }
 
     /// `None` if no hub has written it yet. One that cannot be used reads as empty, so that all outages page again.
     pub(crate) async fn read(&mut self) -> Result<Option<State>, Error> {
-        let found = self.get().await?;
-        let is_known = found.binary_data == self.last.binary_data;
-        self.last = found;
+        let is_known = self.refresh().await?;
         let packed = self.last.binary_data.as_ref().and_then(|it| it.get(KEY)).cloned();
         let Some(ByteString(packed)) = packed else { return Ok(None) };
         let state = blocking(move || State::unpack(&packed)).await;
@@ -139,6 +150,22 @@ impl Store {
             error!(name = self.name, %error, "Cannot use the state of the last hub");
         }
         Ok(Some(state.unwrap_or_default()))
+    }
+
+    /// Fetches the `ConfigMap`, or creates it as it last was. Returns whether it has the state that was last read or
+    /// written.
+    pub(crate) async fn refresh(&mut self) -> Result<bool, Error> {
+        let found = match self.get().await {
+            Err(Error::Api(kube::Error::Api(status))) if status.code == 404 => {
+                let metadata = lease::new_metadata(&self.name, &self.hub, &self.metadata.lock());
+                let new = ConfigMap { metadata, ..self.last.clone() };
+                let created = self.request(self.api.create(&PostParams::default(), &new)).await?;
+                info!(name = self.name, "Created the ConfigMap of the hub's state");
+                created
+            }
+            found => found?,
+        };
+        Ok(std::mem::replace(&mut self.last, found).binary_data == self.last.binary_data)
     }
 
     /// Replaces what was last read or written, and nothing newer.
@@ -155,10 +182,7 @@ impl Store {
                 }
                 // Only the metadata may have changed. Or a write has succeeded unseen: the caller knows whether it leads.
                 Err(Error::Overtaken) => {
-                    let found = self.get().await?;
-                    let is_same = found.binary_data == self.last.binary_data;
-                    self.last = found;
-                    if !is_same || std::mem::replace(&mut is_retry, true) {
+                    if !self.refresh().await? || std::mem::replace(&mut is_retry, true) {
                         return Err(Error::Overtaken);
                     }
                 }
@@ -168,17 +192,28 @@ impl Store {
     }
 
     async fn replace(&self, new: &ConfigMap) -> Result<ConfigMap, Error> {
-        match timeout(TIMEOUT, self.api.replace(&self.name, &PostParams::default(), new)).await {
+        match self.request(self.api.replace(&self.name, &PostParams::default(), new)).await {
+            Err(Error::Api(kube::Error::Api(status))) if status.code == 404 => {
+                Err(Error::Overtaken)
+            }
+            answer => answer,
+        }
+    }
+
+    async fn request<T: Resource>(
+        &self,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, Error> {
+        match timeout(TIMEOUT, Box::pin(request)).await {
             Ok(Err(kube::Error::Api(status))) if status.code == 409 => Err(Error::Overtaken),
-            Ok(answer) => Ok(answer?),
+            Ok(answer) => Ok(answer.inspect(|it| self.metadata.lock().clone_from(it.meta()))?),
             Err(_) => Err(Error::Timeout),
         }
     }
 
     /// Does not fetch the state. One that is absent is empty.
     pub(super) async fn read_annotation(&self, name: &str) -> Result<String, Error> {
-        let found = timeout(TIMEOUT, self.api.get_metadata(&self.name)).await;
-        let found = found.map_err(|_| Error::Timeout)??;
+        let found = self.request(self.api.get_metadata(&self.name)).await?;
         Ok(found.annotations().get(name).cloned().unwrap_or_default())
     }
 
@@ -198,6 +233,6 @@ impl Store {
     }
 
     async fn get(&self) -> Result<ConfigMap, Error> {
-        Ok(timeout(TIMEOUT, self.api.get(&self.name)).await.map_err(|_| Error::Timeout)??)
+        self.request(self.api.get(&self.name)).await
     }
 }

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 pub(super) enum Answer {
     /// Objects at version 7, and the token of the next page.
     Page(Vec<Value>, &'static str),
+    Object(Value),
     /// A status and its `Retry-After`, in plain text.
     Refusal(u16, Option<u32>),
     /// No response.
@@ -62,6 +63,7 @@ fn respond(answer: Answer) -> io::Result<Response<StreamBody<Frames>>> {
             let metadata = json!({ "resourceVersion": "7", "continue": next });
             text(json!({ "metadata": metadata, "items": items }).to_string()).boxed()
         }
+        Answer::Object(object) => text(object.to_string()).boxed(),
         Answer::Refusal(status, wait) => {
             head = head.status(status);
             if let Some(wait) = wait {

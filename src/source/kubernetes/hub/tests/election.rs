@@ -14,7 +14,10 @@ use super::*;
 use crate::{
     monitor::hub::Role::{self, LastLeader, Leader, Standby},
     runtime::metrics::Daemon,
-    source::kubernetes::hub::lease::Election,
+    source::kubernetes::hub::{
+        lease::Election,
+        state::{State, Store},
+    },
 };
 
 struct Replica {
@@ -47,19 +50,26 @@ impl Replica {
     }
 }
 
+/// An API server with one object, which is missing while it is null.
 async fn answer(
     request: Request<Body>,
     lease: &Mutex<Value>,
     status: u16,
 ) -> io::Result<Response<Body>> {
-    if status == 0 || !request.uri().path().ends_with("/leases/hub") {
+    if status == 0 || request.uri().path().ends_with("/pods") {
         return pending().await;
     }
     let (head, body) = request.into_parts();
     let sent = serde_json::from_slice::<Value>(&body.collect().await.unwrap().to_bytes()).ok();
     let mut lease = lease.lock();
     let version = lease["metadata"]["resourceVersion"].clone();
-    let code = match sent.filter(|_| head.method == Method::PUT && status == 200) {
+    let code = match sent.filter(|_| status == 200) {
+        Some(sent) if head.method == Method::POST && lease.is_null() => {
+            *lease = sent;
+            lease["metadata"]["resourceVersion"] = "2".into();
+            200
+        }
+        _ if lease.is_null() => 404,
         Some(sent) if sent["metadata"]["resourceVersion"] != version => 409,
         Some(sent) => {
             *lease = sent;
@@ -121,6 +131,7 @@ async fn an_outage_of_the_api_server_changes_no_leader() {
             after(3, &both).await;
         }
         assert_eq!(after(300, &both).await, [LastLeader, Standby]);
+        assert!(Contact::fence(both[0].election.contact.subscribe(), 0).is_open());
         both[1].status.store(200, Relaxed);
         after(6, &both).await;
         both[0].status.store(200, Relaxed);
@@ -162,5 +173,73 @@ async fn a_leader_that_cannot_judge_goes_on_until_another_has_the_lease() {
     tokio::select! {
         () = failing => unreachable!(),
         () = others => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_that_is_missing_is_created_and_keeps_its_holder() {
+    let lease = Arc::new(Mutex::new(Value::Null));
+    let both = ["a", "b"].map(|name| Replica::new(name, &lease));
+    Box::pin(beside(&both, async {
+        assert_eq!(after(5, &both).await, [Leader, Standby]);
+        lease.lock()["metadata"]["labels"] = json!({ "managed-by": "Helm" });
+        after(4, &both).await;
+        // The standby is the first to miss it.
+        *lease.lock() = Value::Null;
+        both[0].status.store(500, Relaxed);
+        assert_eq!(after(4, &both).await, [Leader, Standby]);
+        assert_eq!(lease.lock()["metadata"]["labels"]["managed-by"], "Helm");
+        both[0].status.store(200, Relaxed);
+        assert_eq!(after(60, &both).await, [Leader, Standby]);
+    }))
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_config_map_that_is_missing_is_created_with_all_that_it_had() {
+    let object = Arc::new(Mutex::new(Value::Null));
+    let store = || Store::new(Replica::new("a", &object).election.client, "hub");
+    let state = |it| {
+        State::new(Verdicts::default(), Arc::default(), [("file".to_owned(), json!(it))].into())
+    };
+    let (mut leader, requests) = (store(), [("web".into(), "upgrade".into())].into());
+    assert_eq!(leader.read().await.unwrap(), None);
+    leader.write(state(1)).await.unwrap();
+    leader.clone().write_maintenance(&[].into(), &requests).await.unwrap();
+
+    *object.lock() = Value::Null;
+    assert!(leader.refresh().await.unwrap());
+    assert_eq!(store().read().await.unwrap(), Some(state(1)));
+    *object.lock() = Value::Null;
+    leader.write(state(2)).await.unwrap();
+    assert_eq!(store().read().await.unwrap(), Some(state(2)));
+    assert_eq!(store().read_maintenance().await.unwrap(), requests);
+
+    object.lock()["binaryData"].take();
+    assert!(!leader.refresh().await.unwrap(), "one that was emptied has to be written again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_frozen_sends_nothing_more_of_that_term() {
+    // Whether another has taken over, the API server's answer after the waking, and the role in the end.
+    for (others, status, role) in [(1, 200, Standby), (1, 0, Standby), (0, 200, Leader)] {
+        let both = replicas();
+        let (contact, mut first) =
+            (&both[0].election.contact, Box::pin(both[0].election.run(|| true)));
+        let mut run = async |millis| {
+            tokio::time::timeout(Duration::from_millis(millis), &mut first).await.unwrap_err()
+        };
+        run(5000).await;
+        let fence = || Contact::fence(contact.subscribe(), contact.borrow().term);
+        let old = fence();
+        assert!(old.is_open());
+        let freeze = || sleep(Duration::from_secs(35));
+        tokio::join!(freeze(), Box::pin(beside(&both[1..][..others], freeze())));
+        both[0].status.store(status, Relaxed);
+        for _ in 0..120 {
+            assert!(!old.is_open());
+            run(100).await;
+        }
+        assert_eq!((both[0].role(), fence().is_open()), (role, role == Leader));
     }
 }

@@ -53,8 +53,8 @@ async fn writes(nodes: usize, role: Role, seconds: u64) -> Vec<String> {
             .map(|it| (it.clone(), Planned { text: work.into(), share: share(&it) }))
             .collect::<Plan>()
     };
-    let (plan, contact) = (watch::Sender::new(with("first")), watch::Sender::<Contact>::default());
-    contact.send_modify(|it| it.role = role);
+    let (plan, contact) =
+        (watch::Sender::new(with("first")), watch::Sender::new(Contact::lasting(role)));
     let writer = Writer {
         client: &Client::new(service, "rollcall"),
         hub: "hub",
