@@ -275,7 +275,7 @@ impl Handle {
         &self.name
     }
 
-    /// Whether its last request has failed, and it has not stopped trying.
+    /// Whether its last request has failed, and is recent.
     pub(crate) fn is_failing(&self) -> bool {
         self.breaker.is_failing()
     }

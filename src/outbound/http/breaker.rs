@@ -20,6 +20,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// A caller that has not tried again for so long has nothing left to send.
 const GIVEN_UP: Duration = Duration::from_secs(60);
 
+/// What a server refuses for its content is lost, and not tried again. That counts for longer than a dead man's switch
+/// waits.
+const LOST: Duration = Duration::from_secs(600);
+
 #[derive(Debug)]
 pub(super) struct Breaker {
     state: Mutex<State>,
@@ -32,8 +36,8 @@ pub(super) struct Breaker {
 struct State {
     failures: u32,
     open_until: Option<Instant>,
-    /// If the last attempt has failed in any way, from when on another was possible.
-    retry_from: Option<Instant>,
+    /// If the last attempt has failed in any way, until when that counts.
+    failing_until: Option<Instant>,
 }
 
 impl Breaker {
@@ -74,12 +78,14 @@ impl Breaker {
         } else {
             *state = State::default();
         }
-        state.retry_from = error.map(|_| state.open_until.unwrap_or_else(Instant::now));
+        let next = state.open_until.unwrap_or_else(Instant::now);
+        state.failing_until =
+            error.map(|it| next + if it.is_about_content() { LOST } else { GIVEN_UP });
         self.series.circuit_open.set(state.open_until.is_some().into());
     }
 
     pub(super) fn is_failing(&self) -> bool {
-        self.state.lock().retry_from.is_some_and(|at| at.elapsed() < GIVEN_UP)
+        self.state.lock().failing_until.is_some_and(|until| Instant::now() < until)
     }
 
     /// How long until the next attempt is admitted.

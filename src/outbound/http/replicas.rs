@@ -110,9 +110,9 @@ impl Replicas {
             if results.get(address).is_some_and(Result::is_ok) {
                 (replica.accepted, replica.straggled) = (Some(began), None);
                 missed_since = replica.missed_since.take().into_iter().chain(missed_since).min();
-            } else if replica.accepted.is_some() {
+            } else {
                 replica.missed_since.get_or_insert(began);
-                is_partial |= addresses.contains(address);
+                is_partial |= replica.accepted.is_some() && addresses.contains(address);
             }
             if awaited.contains(address) && !results.contains_key(address) {
                 replica.straggled = Some(Instant::now());
@@ -142,7 +142,7 @@ mod tests {
             (12, "ahr", Some((0, true, None))),
             (20, "asr", Some((500, false, Some(10)))),
             (30, "rrr", None),
-            (40, "-aa", Some((0, false, None))),
+            (40, "-aa", Some((0, false, Some(0)))),
             (50, "aaa", Some((0, false, Some(40)))),
         ] {
             tokio::time::sleep_until(start + Duration::from_secs(second)).await;

@@ -284,6 +284,7 @@ async fn a_client_is_failing_until_it_succeeds_or_stops_trying() {
     let breaker = Breaker::new(metrics().of("test"), Error::is_outage);
     for (answer, seconds, expected) in [
         (status(404, None), 59, true),
+        (status(400, None), 599, true),
         (Ok(()), 0, false),
         (status(404, None), 61, false),
         (status(429, Some(300)), 299, true),

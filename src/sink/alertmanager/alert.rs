@@ -105,6 +105,11 @@ impl Alert {
             || label(&self.labels, "protocol") == "kubernetes"
     }
 
+    /// Whether no other daemon may raise it meanwhile, so that its end can be sent late.
+    pub(super) fn has_one_sender(&self) -> bool {
+        (self.daemon.is_some() && !self.is_shared) || self.is_of_hub()
+    }
+
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
     /// warnings there can be thousands, whose cause changes with each further one.
     pub(super) fn explains_more(&self, before: &Self) -> bool {

@@ -142,12 +142,10 @@ impl Peer {
         if let Some(since) = missed_since {
             let first = ends.partition_point(|(at, _)| *at < since);
             let mut missed: Vec<_> = ends.drain(first..).map(|(_, end)| end).collect();
-            missed.retain(|it| {
-                it.is_saved() && self.delivery.outbox().latest(&it.subject()).is_none()
-            });
+            missed.retain(|it| self.delivery.outbox().latest(&it.subject()).is_none());
             self.delivery.extend(missed);
         }
-        let new = posted.iter().filter(|it| it.is_end());
+        let new = posted.iter().filter(|it| it.is_end() && it.has_one_sender());
         ends.extend(new.map(|it| (Instant::now(), Arc::clone(it))));
         let excess = ends.len().saturating_sub(MAX_ENDS);
         ends.drain(..excess);

@@ -57,9 +57,14 @@ pub(super) fn revise(waiting: &[Arc<Message>], attention: Attention) -> Vec<Opti
             Some(_) => Some(Meanwhile::Changed),
             None => (attention == Attention::Acknowledged).then_some(Meanwhile::Acknowledged),
         };
-        let rings_again = message.event == Event::Updated
-            && meanwhile.is_none()
-            && waiting[..=index].iter().any(|it| it.memory.rings_again);
+        // A pager still rings for what the replaced messages would have rung for, such as a relapse.
+        let would_ring = |it: &Arc<Message>| {
+            (it.event == message.event && it.memory.rings_again)
+                || (it.event.is_last() && message.event == Event::Opened)
+        };
+        let rings_again = !message.event.is_last()
+            && matches!(meanwhile, None | Some(Meanwhile::Changed))
+            && waiting[..=index].iter().any(would_ring);
         Some(marked(message, meanwhile, rings_again))
     };
     waiting.iter().enumerate().map(revised).collect()

@@ -91,7 +91,7 @@ impl Standby {
     /// Takes back what it has given the outbox on a leadership that may have expired. Like any standby, it sends that
     /// only if it turns out to lead, and as far as it is still true.
     pub(super) fn step_back(&mut self, delivery: &Delivery<Message>) {
-        if self.candidacy.is_none() || self.sends_since.take().is_none() {
+        if self.sends_since.take().is_none() {
             return;
         }
         delivery.revise(|waiting| {

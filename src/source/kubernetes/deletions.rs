@@ -147,7 +147,9 @@ impl Deletions {
         };
         match found(api.get_metadata(name)).await {
             Ok(found) => found.is_none_or(|it| {
-                let is_replaced = namespace.is_some() && it.metadata.uid.as_deref() != Some(uid);
+                // A new Service has another address, while a new Ingress or route mostly has the same.
+                let is_replaced =
+                    resource.kind == "Service" && it.metadata.uid.as_deref() != Some(uid);
                 is_replaced || it.metadata.deletion_timestamp.is_some()
             }),
             Err(error) => {

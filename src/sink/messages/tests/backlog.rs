@@ -88,3 +88,10 @@ async fn a_late_message_says_when_it_is_from() {
     }
     assert_eq!(after("down away").await[0].lateness(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_relapse_rings_although_the_end_before_it_is_left_out() {
+    for (steps, rings) in [("down away up down", true), ("down away up down ack", false)] {
+        assert_eq!(after(steps).await[0].memory.rings_again, rings, "{steps}");
+    }
+}

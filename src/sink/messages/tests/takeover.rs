@@ -354,3 +354,19 @@ async fn a_leader_that_was_frozen_sends_what_waited_only_if_it_leads_and_that_is
         .await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn nor_does_one_that_had_made_room_send_an_end_that_is_no_longer_true() {
+    play(async |member| {
+        member.leads(true);
+        member.within(20).await;
+        member.status.store(0, Relaxed);
+        member.world.heal("web");
+        member.within(60).await;
+        sleep(Duration::from_secs(35)).await;
+        member.status.store(200, Relaxed);
+        member.world.wait(35).fail("web");
+        assert_eq!(member.within(200).await, [Event::Opened]);
+    })
+    .await;
+}
