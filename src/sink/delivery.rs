@@ -204,16 +204,6 @@ impl<N: Notification> Delivery<N> {
         }
     }
 
-    /// Returns once a part of a batch has been withdrawn.
-    async fn withdrawal(&self, batch: &[Entry<N>]) {
-        loop {
-            self.revised.notified().await;
-            if !batch.iter().all(|entry| self.outbox().contains(entry)) {
-                return;
-            }
-        }
-    }
-
     /// See [`Outbox::assume`].
     pub(super) fn assume(&self, notification: &Arc<N>) {
         self.outbox().assume(notification);
@@ -250,12 +240,7 @@ impl<N: Notification> Delivery<N> {
                 if closed.is_cancelled() {
                     return;
                 }
-                let due = self.outbox().next_due();
-                tokio::select! {
-                    () = self.to_send.notified() => {}
-                    () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-                    () = closed.cancelled() => {}
-                }
+                self.await_due(closed).await;
                 continue;
             }
             // Otherwise a kill could leave the receiver with an outage that nobody would end.
@@ -266,12 +251,7 @@ impl<N: Notification> Delivery<N> {
                 drop(timeout_at(newest.added + SAVE_WAIT, saving).await);
             }
             let started = Instant::now();
-            let all: Vec<_> = batch.iter().map(|entry| Arc::clone(&entry.notification)).collect();
-            let result = tokio::select! {
-                biased;
-                () = self.withdrawal(&batch) => continue,
-                result = receiver.send(&all) => result,
-            };
+            let Some(result) = self.send(receiver, &batch).await else { continue };
             match &result {
                 Ok(()) => self.accepted(&mut sender, &batch, started),
                 Err(error) => self.failed(&mut sender, &batch, error),
@@ -280,6 +260,36 @@ impl<N: Notification> Delivery<N> {
             if result.is_err_and(|error| !error.is_about_content()) {
                 sleep(PAUSE).await;
             }
+        }
+    }
+
+    /// Waits until something may be due, or until `closed`.
+    async fn await_due(&self, closed: &CancellationToken) {
+        let due = self.outbox().next_due();
+        tokio::select! {
+            () = self.to_send.notified() => {}
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            () = closed.cancelled() => {}
+        }
+    }
+
+    /// `None` if a part of the batch is withdrawn before the receiver has answered.
+    async fn send(
+        &self,
+        receiver: &impl Receiver<N>,
+        batch: &[Entry<N>],
+    ) -> Option<Result<(), Error>> {
+        let withdrawal = async {
+            self.revised.notified().await;
+            while batch.iter().all(|entry| self.outbox().contains(entry)) {
+                self.revised.notified().await;
+            }
+        };
+        let all: Vec<_> = batch.iter().map(|entry| Arc::clone(&entry.notification)).collect();
+        tokio::select! {
+            biased;
+            () = withdrawal => None,
+            result = receiver.send(&all) => Some(result),
         }
     }
 

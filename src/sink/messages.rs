@@ -127,15 +127,7 @@ impl Announcer {
         }
         let (mut changes, mut stall) = (self.incidents.changes(), Stall::default());
         loop {
-            if let Some(standby) = &mut self.standby {
-                // Meanwhile another daemon may have become the leader, and told of ends and relapses.
-                while stall.notice() {
-                    standby.step_back(delivery);
-                    stall.expect(Instant::now() + stall::CATCH_UP);
-                    sleep(stall::CATCH_UP).await;
-                }
-                stall.expect(Instant::now() + TICK);
-            }
+            self.catch_up(&mut stall, delivery).await;
             let latest = notices.borrow_and_update().clone();
             if let Some(latest) = latest {
                 delivery.extend(self.notices_due(&mut notice_plan, &latest));
@@ -156,6 +148,18 @@ impl Announcer {
                 () = sleep(NOTICE_TICK), if !notice_plan.is_idle() => {}
             }
         }
+    }
+
+    /// After a stall, waits until the cluster's state is known again. Meanwhile another daemon may have become the
+    /// leader, and told of ends and relapses.
+    async fn catch_up(&mut self, stall: &mut Stall, delivery: &Delivery<Message>) {
+        let Some(standby) = &mut self.standby else { return };
+        while stall.notice() {
+            standby.step_back(delivery);
+            stall.expect(Instant::now() + stall::CATCH_UP);
+            sleep(stall::CATCH_UP).await;
+        }
+        stall.expect(Instant::now() + TICK);
     }
 
     fn notices_due(&mut self, plan: &mut NoticePlan, notices: &Notices) -> Vec<Arc<Message>> {
