@@ -245,24 +245,30 @@ groups:
           )
           unless on (job) rollcall_hub_ready == 1
 
-      # While the hub is away, these two keep what it had delivered, and what it had folded into another page.
-      - record: service_alert:rollcall_hub_had_delivered:group
+      # What a hub says, with the time as its value: its verdicts, its deliveries, what it folds into another
+      # page, and that it is ready.
+      - record: service:rollcall_hub_said:timestamp
         expr: |
-          group by (job, service_name, alert) (
+          time() * group by (job, target_namespace, target_node, service_name, condition, alert, dependency) (
+            (
+              rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds
+              or rollcall_service_follows or rollcall_hub_ready
+            )
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
             last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
             or
             last_over_time(rollcall_alert_delivered{alert=~"RollcallNodeLost|RollcallWorkloadDegraded"}[2m])
-            or
-            service_alert:rollcall_hub_had_delivered:group
           )
-          and on (job) job:rollcall_hub_away:group
+          and on (job) instance:rollcall_hub_believed:group
 
-      - record: service_dependency:rollcall_hub_had_folded:group
+      # The last of that, while the hub is away. It is read from storage, so it outlasts a stop of Prometheus.
+      - record: service:rollcall_hub_last_said:group
         expr: |
-          group by (job, service_name, dependency) (
-            last_over_time(rollcall_service_follows[2m]) and on (job, instance) last_over_time(rollcall_hub_ready[2m])
-            or
-            service_dependency:rollcall_hub_had_folded:group
+          group without () (
+            last_over_time(service:rollcall_hub_said:timestamp{service_name!=""}[25h])
+              == on (job) group_left ()
+            last_over_time(service:rollcall_hub_said:timestamp{service_name=""}[25h])
           )
           and on (job) job:rollcall_hub_away:group
 
@@ -273,7 +279,7 @@ groups:
             (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
             and on (job, instance) instance:rollcall_hub_believed:group
             or
-            service:rollcall_hub_verdict:group and on (job) job:rollcall_hub_away:group
+            service:rollcall_hub_last_said:group{condition!=""}
           )
 
       # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
@@ -298,7 +304,7 @@ groups:
             or
             last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
             or
-            last_over_time(service_alert:rollcall_hub_had_delivered:group{alert!="RollcallWorkloadDegraded"}[2m])
+            last_over_time(service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}[2m])
           )
           unless
           (
@@ -307,7 +313,7 @@ groups:
             (
               last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
               or
-              last_over_time(service_alert:rollcall_hub_had_delivered:group[2m])
+              last_over_time(service:rollcall_hub_last_said:group{alert!=""}[2m])
             )
           )
           and on (job) instance:rollcall_hub_believed:group
@@ -328,9 +334,9 @@ groups:
             or
             ALERTS{alertname="RollcallNodeLost", alertstate="firing"}
             or
-            service_alert:rollcall_hub_had_delivered:group{alert!="RollcallWorkloadDegraded"}
+            service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}
             or
-            service_dependency:rollcall_hub_had_folded:group
+            service:rollcall_hub_last_said:group{dependency!=""}
             and on (job, dependency)
             label_replace(service:rollcall_hub_told:group, "dependency", "$1", "service_name", "(.+)")
           )
