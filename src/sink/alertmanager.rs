@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use tokio::{
     sync::watch,
     task::yield_now,
@@ -27,6 +27,7 @@ mod doubts;
 mod findings;
 mod incident;
 mod ledger;
+mod orphans;
 mod page;
 mod peer;
 mod reachability;
@@ -49,7 +50,10 @@ use self::{
     receipts::Receipts,
     rules::Service,
 };
-use super::observed::{Observed, Snapshot};
+use super::{
+    delivery::Notification as _,
+    observed::{Observed, Snapshot},
+};
 use crate::{
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
@@ -161,7 +165,7 @@ impl Alerter {
             Box::pin(self.evaluate(events, send, report, &stop)).await;
             closed.cancel();
         };
-        let contacting = join_all(peers.iter().map(Peer::contact));
+        let contacting = join_all(peers.iter().map(|it| join(it.contact(), self.reconcile(it))));
         let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
         // After a reload, the rules must not stand down for alerts that nobody repeats.
@@ -169,6 +173,24 @@ impl Alerter {
         for gauges in [&own.alert_delivered, &own.alert_start, &own.alerts_direct, &own.alerts] {
             gauges.reset();
         }
+    }
+
+    /// At a hub, looks for [`orphans`] now and then.
+    async fn reconcile(&self, peer: &Peer) {
+        let pause = self.resend_interval * orphans::MISSED_REPETITIONS;
+        while self.observed.check_table.hub().is_some() {
+            sleep(pause).await;
+            self.end_orphans(peer, pause).await;
+        }
+    }
+
+    async fn end_orphans(&self, peer: &Peer, silence: Duration) {
+        let found = peer.orphans(silence).await;
+        let Some(hub) = self.observed.check_table.hub() else { return };
+        let ends =
+            found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
+        let is_unknown = |it: &Arc<Alert>| peer.delivery.outbox().latest(&it.subject()).is_none();
+        peer.delivery.extend(ends.filter(is_unknown).collect::<Vec<_>>());
     }
 
     /// Puts alerts into the outboxes. It is called in every round, also without any.

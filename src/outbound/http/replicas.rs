@@ -1,14 +1,14 @@
-//! Posts to every address of a name, for servers whose replicas do not share what they are sent.
+//! Talks to every address of a name, for servers whose replicas do not share what they are sent.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use http::Response;
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use http::{HeaderMap, Method, Response};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Client, Connections, Error,
+    Client, Connections, Error, exchange,
     names::{MAX_AGE, Resolver},
 };
 use crate::model::sync::Mutex;
@@ -68,6 +68,28 @@ impl Client {
             self.replicas.post(addresses, post).await
         })
         .await
+    }
+
+    /// What the addresses that have been posted to answer to a `GET` with this parameter. Failures are left out, and
+    /// do not count against the destination, which may allow only posts.
+    pub(crate) async fn get_from_all(&self, (name, value): (&str, &str)) -> Vec<Bytes> {
+        let mut to = self.destination.clone();
+        to.url.query_pairs_mut().append_pair(name, value);
+        let mut pools: Vec<_> = (self.replicas.0.lock().iter_mut())
+            .map(|(address, it)| it.connections.pool(&to, &Resolver::Fixed(*address)))
+            .collect();
+        if pools.is_empty() {
+            pools.push(self.pool());
+        }
+        let to = &to;
+        let get = |pool| async move {
+            let request = to.request(Method::GET, HeaderMap::new(), Bytes::new()).ok()?;
+            let answer =
+                to.attempt(&pool, request).await.ok().filter(|it| it.status().is_success())?;
+            Some(exchange::read_body(answer).await.ok()?.into_body())
+        };
+        let answers = join_all(pools.into_iter().map(|pool| timeout(to.timeout, get(pool)))).await;
+        answers.into_iter().flatten().flatten().collect()
     }
 }
 

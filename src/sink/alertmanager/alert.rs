@@ -24,7 +24,7 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 pub(super) const DAEMON: &str = "daemon";
 
 /// The label that the pages of services with a common cause share.
-const INCIDENT: &str = "incident";
+pub(super) const INCIDENT: &str = "incident";
 
 /// The annotation with the evidence of the incident.
 pub(super) const CAUSE: &str = "cause";
@@ -40,7 +40,7 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
 
 /// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
-const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
+pub(super) const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What an alert is about: all its labels but [`DAEMON`] and [`INCIDENT`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;

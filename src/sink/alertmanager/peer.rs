@@ -20,6 +20,7 @@ use tracing::warn;
 
 use super::{
     alert::{Alert, Timing},
+    orphans::{self, Listed},
     reachability::Reachability,
 };
 use crate::{
@@ -133,6 +134,14 @@ impl Peer {
             _ = timeout(self.timing.resend_interval.min(longest), self.contact_due.notified())
                 .await;
         }
+    }
+
+    /// The alerts of hubs that one of its replicas holds, and that nobody has repeated for so long.
+    pub(super) async fn orphans(&self, silence: Duration) -> Vec<Listed> {
+        let now = Timestamp::from_millis(clock::now().millis() + self.skew_ms.load(Relaxed));
+        let answers = self.client.get_from_all(orphans::FILTER).await;
+        let lists = answers.iter().filter_map(|it| serde_json::from_slice::<Vec<Listed>>(it).ok());
+        lists.flatten().filter(|it| it.is_orphan(silence, now)).collect()
     }
 
     /// Sends the ends again that a replica has missed, or it would go on paging. It gets the alerts that fire with

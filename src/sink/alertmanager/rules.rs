@@ -33,7 +33,7 @@ use crate::{
 /// The rules with their settings.
 #[derive(Debug)]
 pub(crate) struct Rules {
-    template: Template,
+    pub(super) template: Template,
     pub(super) check_down: bool,
     /// A service that has an alert of its own.
     exempt: &'static str,

@@ -1,10 +1,7 @@
 //! The alerts of a daemon without their delivery, for tests of all that leads to them.
 
 use super::*;
-use crate::{
-    runtime::metrics::Daemon,
-    sink::{AlertingConfig, delivery::Notification as _},
-};
+use crate::{runtime::metrics::Daemon, sink::AlertingConfig};
 
 /// Runs the alerts of a cluster's daemon with the default settings. `post` gets each as Alertmanager
 /// would: what it is about, and until when it fires.

@@ -16,7 +16,7 @@ use crate::{
     },
     sink::{
         AlertingConfig,
-        delivery::{Notification as _, Receiver as _},
+        delivery::Receiver as _,
         testing::{Catalog, FAILS, Fake, World},
     },
     source::{SourceId, testing::discovered},

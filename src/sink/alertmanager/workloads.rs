@@ -22,11 +22,7 @@ pub(super) fn evaluate(
     let mut findings = Findings { exists: !reports.is_empty(), ..Findings::default() };
     let mut is_paging = !paged.is_empty();
     for report in reports {
-        let alert = |name, severity| template.of_report((name, severity), report, now);
-        let (page, ticket) = match report.node {
-            Some(_) => (alert(NODE_LOST, "critical"), alert(NODE_LOST, "warning")),
-            None => (alert(CHECK_DOWN, "critical"), alert(WORKLOAD_DEGRADED, "warning")),
-        };
+        let (page, ticket) = alerts(template, report, now);
         let view = instances.iter().find(|it| it.instance.id == report.subject.id);
         let is_in_maintenance = view.is_some_and(|it| it.maintenance.is_some());
         let is_known = |alert: &Alert| findings.firing.iter().any(|it| it.labels == alert.labels);
@@ -47,4 +43,13 @@ pub(super) fn evaluate(
         }
     }
     findings
+}
+
+/// The page and the ticket that a workload or a node can have.
+pub(super) fn alerts(template: &Template, report: &Report, now: Timestamp) -> (Alert, Alert) {
+    let alert = |name, severity| template.of_report((name, severity), report, now);
+    match report.node {
+        Some(_) => (alert(NODE_LOST, "critical"), alert(NODE_LOST, "warning")),
+        None => (alert(CHECK_DOWN, "critical"), alert(WORKLOAD_DEGRADED, "warning")),
+    }
 }

@@ -19,8 +19,7 @@ impl Rig {
         self.world.observed.check_table.put(registration, Source::Config);
     }
 
-    /// What begins or ends within two seconds of this verdict.
-    async fn after(&self, condition: Condition, node: Option<node::Condition>) -> Vec<String> {
+    fn judge(&self, condition: Condition, node: Option<node::Condition>) {
         let subject = Arc::new(Subject {
             id: "web".parse().unwrap(),
             service: "web.shop".parse().unwrap(),
@@ -35,6 +34,11 @@ impl Rig {
         let reports =
             [("web.shop".into(), vec![Report { node, ..Report::new(subject, verdict) }])].into();
         self.world.observed.check_table.change_hub(|hub| hub.reports = Some(Arc::new(reports)));
+    }
+
+    /// What begins or ends within two seconds of this verdict.
+    async fn after(&self, condition: Condition, node: Option<node::Condition>) -> Vec<String> {
+        self.judge(condition, node);
         self.observe("web", if condition == Condition::Fine { Outcome::Success } else { FAILS });
         sleep(Duration::from_secs(2)).await;
         let line = |alert: &Arc<Alert>| {
@@ -101,4 +105,50 @@ async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
         assert_eq!(rig.sent_within(2000).await, "+b");
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_leader_ends_the_page_of_a_healthy_workload_that_no_hub_repeats() {
+    // The seconds since its last repetition and for which it is valid, and one of its labels.
+    for (condition, age, valid, (name, value), ends) in [
+        (Condition::Fine, 3600, 86_400, ("job", "rollcall"), 1),
+        (Condition::Down, 3600, 86_400, ("job", "rollcall"), 0),
+        (Condition::Fine, 10, 86_400, ("job", "rollcall"), 0),
+        (Condition::Fine, 3600, 7200, ("job", "rollcall"), 0),
+        (Condition::Fine, 3600, 86_400, ("cluster", "other"), 0),
+        (Condition::Fine, 3600, 86_400, ("daemon", "other"), 0),
+        (Condition::Fine, 3600, 86_400, ("service_name", "other.shop"), 0),
+    ] {
+        let sent = clock::Timestamp::from_millis(clock::now().millis() - age * 1000);
+        let mut page = serde_json::json!({
+            "labels": {
+                "alertname": "RollcallCheckDown", "severity": "critical", "job": "rollcall",
+                "service_name": "web.shop", "check": "available", "protocol": "kubernetes",
+                "namespace": "shop", "target_namespace": "shop",
+            },
+            "annotations": {}, "startsAt": sent.to_string(), "updatedAt": sent.to_string(),
+            "endsAt": sent.after(Duration::from_secs(valid)).to_string(),
+        });
+        page["labels"][name] = value.into();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let list = axum::routing::get(move || async move { Json([page]) });
+        let server = axum::serve(listener, Router::new().route("/api/v2/alerts", list));
+
+        let folder = tempfile::tempdir().unwrap();
+        let rig = Rig::new(folder.path(), &[]);
+        rig.judge(condition, None);
+        rig.world.observed.check_table.change_hub(|hub| hub.role = hub::Role::Leader);
+        let client = Client::for_notifications(
+            AlertingConfig::default().destination(&url).unwrap(),
+            &crate::outbound::Outbound::direct(&rig.world.metrics),
+        );
+        let peer =
+            Peer::open(client, rig.alerter.timing(), folder.path(), &rig.world.metrics).await;
+        tokio::select! {
+            ended = server.into_future() => panic!("{ended:?}"),
+            () = rig.alerter.end_orphans(&peer, Duration::from_secs(1800)) => {}
+        }
+        assert_eq!(peer.delivery.outbox().len(), ends, "{condition:?} {age} {valid} {name}");
+    }
 }
