@@ -33,6 +33,7 @@ mod ahead;
 pub(crate) mod canary_analysis;
 pub(crate) mod error_rate;
 pub(crate) mod incident;
+pub(crate) mod page;
 pub mod policy;
 pub(crate) mod quorum;
 pub mod self_health;

@@ -30,6 +30,9 @@ pub use self::certificate::Certificate;
 pub(crate) use self::certificate::Validity;
 use crate::model::clock::Timestamp;
 
+/// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
+pub(crate) type Millis = i64;
+
 /// Maximum length of an id or name in bytes. Consul has no limit, and programs such as Nomad that
 /// build ids from other names reach 200 bytes and more. But ids become metric labels, so there must
 /// be a limit.

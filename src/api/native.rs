@@ -46,8 +46,8 @@ pub(crate) mod status_messages;
 pub(crate) mod tag_expiry;
 
 pub use events::{Event, Missed};
-pub(crate) use explain::service::MAX_CHECKS as MAX_EXPLAINED;
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
+pub(crate) use explain::{Explained, page::PageExplanation, service::MAX_CHECKS as MAX_EXPLAINED};
 use probe::code;
 pub use probe::{Attempt, Certificate, Probe, Report};
 

@@ -9,7 +9,7 @@ use anyhow::bail;
 use http::StatusCode;
 
 use crate::{
-    api::native::{self, Explanation},
+    api::native::{self, Explained, Explanation},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -52,11 +52,14 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     if explained.is_empty() {
         writeln!(out, "{} has no checks, so it counts as passing", args.id)?;
     }
-    for (at, explanation) in explained.iter().enumerate() {
+    if let Some(page) = explained.first().and_then(|it| it.page.as_ref()) {
+        writeln!(out, "{}\n", printable::line(&page.text))?;
+    }
+    for (at, explanation) in explained.iter().map(|it| &it.check).enumerate() {
         let gap = if at == 0 { "" } else { "\n" };
         write!(out, "{gap}{}", show(&printable::strings(explanation)?, clock::now(), colour))?;
     }
-    let is_service = explained.iter().any(|explanation| explanation.instance != args.id);
+    let is_service = explained.iter().any(|it| it.check.instance != args.id);
     if is_service && explained.len() == native::MAX_EXPLAINED {
         writeln!(
             out,
@@ -68,7 +71,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
 }
 
 /// Fetches the explanation of the check with this id, or of all checks of an instance.
-pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explanation>> {
+pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explained>> {
     let path = format!("{}{}", native::EXPLAIN, escape(id));
     let answer = client.call(&Call::get(&path)).await?;
     if answer.status == StatusCode::NOT_FOUND {

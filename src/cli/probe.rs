@@ -103,7 +103,7 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
 /// Lets the daemon probe the target of a check.
 async fn ask_daemon(client: &Client, id: &str) -> anyhow::Result<Report> {
     // The check's own timeout applies, so wait that much longer.
-    let checks = explain::ask(client, id).await?;
+    let checks: Vec<_> = explain::ask(client, id).await?.into_iter().map(|it| it.check).collect();
     let seconds = checks.iter().map(|check| check.timeout_seconds).fold(0.0, f64::max);
     let timeout = Duration::try_from_secs_f64(seconds).unwrap_or_default();
     let path = format!("{}{}", native::PROBE, escape(id));

@@ -6,7 +6,7 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::incident::Millis;
+use crate::model::Millis;
 
 /// So many failures in a row are an outage of their target. Further ones say nothing about a rate.
 const LONG_RUN: u32 = 3;
@@ -67,8 +67,8 @@ pub(crate) enum Step {
     End,
 }
 
-/// The failures of a check that one daemon has seen, while they are more than a stray one. Daemons share
-/// it, and incidents keep it: a new field needs a default.
+/// The failures of a check that one daemon has seen. Daemons share it, and incidents keep it: a new field needs a
+/// default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Errors {
@@ -82,6 +82,9 @@ pub(crate) struct Errors {
     pub(crate) last_failed: Millis,
     /// Whether one of the latest results was a failure.
     pub(crate) is_recent: bool,
+    /// Whether they are too few to be suspected.
+    #[serde(skip)]
+    pub(crate) is_isolated: bool,
     /// Such as `500` or `timeout_response`.
     pub(crate) reason: ArcStr,
     pub(crate) detail: ArcStr,

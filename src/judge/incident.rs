@@ -12,12 +12,11 @@ use serde::{Deserialize, Serialize};
 mod acknowledgement;
 mod cause;
 pub(crate) mod dependencies;
-mod downtime;
 mod grouping;
 mod history;
 mod impact;
 mod outages;
-mod page;
+mod pages;
 mod place;
 pub(crate) mod sample;
 mod standing;
@@ -25,24 +24,20 @@ mod standing;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod unsteady;
 pub(crate) mod why;
 
+use self::why::Why;
 pub(crate) use self::{
     acknowledgement::Acknowledgement,
     cause::{Fact, Kind as FactKind, list, with_reason},
-    history::{History, RELAPSE},
-    page::Page,
+    history::History,
+    pages::{Pages, ServicePage},
     sample::{Sample, is_response},
     standing::{FailingService, FailingServices},
-    unsteady::Unsteady,
 };
-use self::{downtime::Downtime, why::Why};
-use super::{error_rate::Errors, service::Counts};
+use super::{error_rate::Errors, page::Tracker, service::Counts};
+pub(crate) use crate::model::Millis;
 use crate::model::closed_set;
-
-/// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
-pub(crate) type Millis = i64;
 
 /// Most entries of a timeline. The first and the latest are kept.
 const MAX_TIMELINE: usize = 100;
@@ -99,10 +94,8 @@ pub(crate) struct Member {
     /// The dependency that has recovered without it.
     outlasted: Option<ArcStr>,
     pub(crate) description: Description,
-    #[serde(default)]
-    page: Page,
-    #[serde(default)]
-    downtime: Downtime,
+    #[serde(flatten)]
+    pub(crate) tracker: Tracker,
     /// When it last began to page, or lost more instances than before.
     #[serde(default)]
     worsened: Millis,
@@ -214,8 +207,7 @@ impl Incident {
     fn end(&mut self, service: &ArcStr, step: Step, now: Millis) {
         if let Some(member) = self.services.get_mut(service) {
             (member.ended, member.failing, member.errors) = (Some(now), 0, None);
-            member.downtime.follow(false, now);
-            member.set_page(Page::NotDue, now);
+            member.tracker.end(now);
             self.note(Entry { at: now, service: service.clone(), step });
         }
     }

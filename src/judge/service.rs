@@ -166,6 +166,11 @@ impl Counts {
         self.pages_without(0)
     }
 
+    /// Whether it would page if the pending instances failed. Lack of news is no recovery.
+    pub(crate) fn may_page(&self) -> bool {
+        self.assuming(&[State::Pending], State::Critical).pages()
+    }
+
     /// Whether it would page if so many of the failing instances served.
     pub(crate) fn pages_without(&self, recovered: usize) -> bool {
         let is_outnumbered =

@@ -236,6 +236,7 @@ impl InstanceView {
 pub struct CheckTable {
     state: RwLock<State>,
     remembered: Mutex<Checkpoint>,
+    is_first_run: Mutex<bool>,
     changed: Notifier,
     dirty: DirtySet,
     recent: Recent,
@@ -253,6 +254,7 @@ impl CheckTable {
         let state = State::new(remembered.maintenance().clone());
         Self {
             state: RwLock::new(state),
+            is_first_run: Mutex::new(remembered.is_empty()),
             remembered: Mutex::new(remembered),
             changed: Notifier::default(),
             dirty: DirtySet::default(),
@@ -268,7 +270,13 @@ impl CheckTable {
     /// Replaces the saved state from which checks registered from now on continue. What is in
     /// maintenance remains so.
     pub fn continue_from(&self, saved: Checkpoint) {
+        *self.is_first_run.lock() = saved.is_empty();
         *self.remembered.lock() = saved;
+    }
+
+    /// Whether there was no saved state of any check to continue from.
+    pub(crate) fn is_first_run(&self) -> bool {
+        *self.is_first_run.lock()
     }
 
     /// Corrects the state from which checks registered from now on continue. A check with `None`

@@ -21,9 +21,12 @@ pub(crate) mod acknowledgements;
 pub(crate) mod rechecks;
 
 use crate::{
-    judge::incident::{
-        Acknowledgement, FailingServices, History, Incident, Sample, Unsteady,
-        dependencies::Problem,
+    judge::{
+        incident::{
+            Acknowledgement, FailingServices, History, Incident, Pages, Sample,
+            dependencies::Problem,
+        },
+        page::Page,
     },
     model::{
         clock::{self, Timestamp},
@@ -37,8 +40,8 @@ use crate::{
     },
 };
 
-/// How often services are sampled without a change. Delays end and incidents change with time, and results
-/// grow stale.
+/// How often services are sampled without a change. Delays end, pages close and incidents change with time, and
+/// results grow stale.
 const WHILE_DELAYED: Duration = Duration::from_secs(1);
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
@@ -61,7 +64,7 @@ fn file(directory: &Path) -> StateFile {
 pub(crate) struct IncidentState {
     pub(crate) history: Arc<History>,
     pub(crate) standings: Arc<FailingServices>,
-    pub(crate) unsteady: Arc<Unsteady>,
+    pub(crate) pages: Arc<Pages>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) acknowledgements: Arc<[Acknowledgement]>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
@@ -86,9 +89,11 @@ impl IncidentState {
         if self.standings.values().any(|it| it.is_unsettled || !it.awaited_dependencies.is_empty())
         {
             Duration::ZERO
-        } else if self.standings.values().any(|it| it.is_delayed) {
+        } else if self.standings.values().any(|it| it.is_delayed)
+            || self.pages.values().any(|it| matches!(it.page, Page::Closing { .. }))
+        {
             WHILE_DELAYED
-        } else if self.history.is_active() || !self.unsteady.starting.is_empty() {
+        } else if self.history.is_active() || !self.pages.is_empty() {
             WHILE_ACTIVE
         } else {
             AT_REST
@@ -107,7 +112,7 @@ pub(crate) struct Incidents {
     storage: Arc<acknowledgements::Storage>,
     pub(crate) mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
-    is_partial: bool,
+    pub(crate) is_partial: bool,
 }
 
 impl Incidents {
@@ -201,7 +206,7 @@ impl Incidents {
         self.publish_sampled(IncidentState {
             history,
             standings: findings.standings.into(),
-            unsteady: findings.unsteady.into(),
+            pages: findings.pages.into(),
             problems,
             acknowledgements: Arc::default(),
             is_starting,

@@ -60,6 +60,7 @@ use crate::{
         checks::Changes,
         events::{Event, Missed, Subscription},
         incidents::{IncidentState, Incidents},
+        notices::Latest,
     },
     outbound::http::Client,
     runtime::{
@@ -134,8 +135,8 @@ impl Triggers {
         let changed =
             now.standings.iter().filter(|(name, it)| before.standings.get(*name) != Some(it));
         let ended = before.standings.keys().filter(|name| !now.standings.contains_key(*name));
-        let released = before.unsteady.paged.difference(&now.unsteady.paged);
-        let all = changed.map(|(name, _)| name).chain(ended).chain(released);
+        let paged = before.pages.iter().filter(|(name, it)| now.pages.get(*name) != Some(it));
+        let all = changed.map(|(name, _)| name).chain(ended).chain(paged.map(|(name, _)| name));
         all.filter_map(|name| name.parse().ok()).collect()
     }
 }
@@ -146,6 +147,7 @@ struct Reviewed {
     changes: Changes,
     snapshot: Snapshot,
     catalog_index: u64,
+    notices: Latest,
 }
 
 impl Alerter {
@@ -239,7 +241,8 @@ impl Alerter {
     ) {
         let mut ledger = Ledger::load(&self.folder.join(FILE)).await;
         let changes = self.observed.check_table.changes();
-        let mut reviewed = Reviewed { changes, snapshot: Snapshot::default(), catalog_index: 0 };
+        let mut reviewed =
+            Reviewed { changes, snapshot: Snapshot::default(), catalog_index: 0, notices: None };
         // What Alertmanager still holds is no news to it, and keeps the rules standing down. The rest
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
@@ -329,6 +332,13 @@ impl Alerter {
         if before.is_starting || !Arc::ptr_eq(&before.survey, survey) {
             services.extend(survey.values().map(|(service, _)| service.clone()));
             has_changed = true;
+        }
+        // Nor has a certificate that nears its expiry, or is renewed.
+        let notices = observed.notices.borrow().clone();
+        if notices.as_ref().map(Arc::as_ptr) != reviewed.notices.as_ref().map(Arc::as_ptr) {
+            let due = notices.iter().flat_map(|it| it.due.values()).flat_map(|it| &it.services);
+            services.extend(due.filter_map(|name| name.parse().ok()));
+            (reviewed.notices, has_changed) = (notices, true);
         }
         if has_changed || !before.is_complete {
             services.extend(ledger.services());

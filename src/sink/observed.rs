@@ -12,7 +12,7 @@ use std::{
 
 use tokio::{sync::watch, time::Instant};
 
-mod notices;
+pub(super) mod notices;
 
 use crate::{
     model::{CheckKey, Outcome, ServiceName, Status, clock},

@@ -11,6 +11,7 @@ mod jobs;
 mod oracle;
 mod play;
 mod reminders;
+mod scenes;
 mod script;
 
 use std::{ops::Range, thread};
@@ -63,7 +64,10 @@ fn an_acknowledgement_outlasts_a_restart_and_ends_when_more_fails() {
     script.acts = vec![(5 * MINUTE, Act::Acknowledge("assets")), (6 * MINUTE, Act::Restart(3000))];
     let heard = play(&script);
     let reminders = heard.chat.iter().filter(|it| it.event == "reminder");
-    assert_eq!(reminders.map(|it| it.at / MINUTE).collect::<Vec<_>>(), [2, 4, 15, 16, 18, 19]);
+    assert_eq!(reminders.map(|it| it.at / MINUTE).collect::<Vec<_>>(), [2, 4, 16, 18, 19]);
+    assert!(
+        heard.chat.iter().any(|it| it.event == "updated" && it.is_critical && it.at / MINUTE == 15)
+    );
 }
 
 /// How long after `since` the first page rings at a receiver.

@@ -26,7 +26,7 @@ start, kill, send, fault = step(Shop.start), step(Shop.kill), step(Shop.send), s
 lose_hosts, has_just_probed = step(Shop.lose_hosts), step(Shop.has_just_probed)
 mute, silence_in_the_window = step(Shop.mute), step(Shop.silence_in_the_window)
 restart_in_turn, crash_every = step(Shop.restart_in_turn), step(Shop.crash_every)
-errors, scale = step(Shop.errors), step(Shop.scale)
+errors, scale, has_named = step(Shop.errors), step(Shop.scale), step(Shop.has_named)
 
 redis = Service("redis", REDIS, 6379, hosts=(9,))
 api = Service("api", SPRING, 8081, uses=redis, depends_on=("redis",))
@@ -126,6 +126,7 @@ CAUSES = [
                     wrong=("connection_refused", "refused", "assets", *COMPONENTS, *NO_PATTERN),
                 )
             ),
+            has_named("api and web"),
             NO_UPDATE,
             send("redis", SIGCONT),
             *resolved(REDIS_WAS_DOWN),

@@ -214,6 +214,11 @@ class Shop(Lab):
             said = self.receiver.chat.messages
             opening.check([it for it in said if fnmatchcase(it.title, opening.title)][-1])
 
+    def has_named(self, affected):
+        """The chat's last message has named these dependents, or an update does."""
+        if not self.receiver.chat.messages[-1].title.endswith(f"(affects {affected})"):
+            self.told(f"chat: Update: * (affects {affected})")
+
     def page_names(self, cause, within, count=1):
         """The last page has this cause, a link, and a `since` within so many seconds of the kill."""
         alert, *others = self.receiver.last_page["alerts"]

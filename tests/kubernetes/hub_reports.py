@@ -112,6 +112,7 @@ def behind_service():
     for pod in pods:
         fail(pod)
     paged(name, "readiness probe of container web")
+    told.followers[name] = f"{name}.shop.ing", f"{name}.shop.svc"
     followers = f"{name}.shop.ing and {name}.shop.svc depend on it"
     until("the incident", lambda: followers in hub("incidents", "--json"))
     for pod in pods:
@@ -232,6 +233,7 @@ def declared():
     until("the problem", lambda: problem in hub("incidents", "--json"))
     fail(pod)
     paged("declared-db", chat="declared")
+    told.followers["declared"] = ("declared-app.shop",)
     follower = "declared-app.shop depends on it"
     until("the incident", lambda: follower in hub("incidents", "--json"))
     time.sleep(30)
@@ -267,6 +269,7 @@ def certificate():
     service = f"{name}.shop.ing"
     with Site(authority(), timedelta(days=5), f"DNS:{host}", lab.ADDRESS) as site:
         expose_site(name, host, site.server_port)
+        told.due_direct.add(("RollcallCertificateExpiry", service))
         until("Leases with a notice", lambda: len(reports(NOTICES)), 2)
         first = told.message(
             name,

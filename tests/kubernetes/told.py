@@ -26,6 +26,10 @@ releases = [DIRECT]
 # The alerts that have to begin once and end once, as (name, service), and the events that each chat has to get.
 due_alerts = set()
 due_events = {}
+# The alerts for which the rules wait longer than a scene lasts.
+due_direct = set()
+# By chat, the services that fail with the first one. An update may name those that were found later.
+followers = {}
 chats = []
 # Until when `keep_firing_for` holds an alert whose cause has gone.
 held_until = 0
@@ -121,8 +125,14 @@ def states():
         for about, each in alerts(release):
             found.setdefault((release, *about), []).append(each["status"])
         wanted |= {(release, *it): ["firing", "resolved"] for it in due_alerts}
+    wanted |= {(DIRECT, *it): ["firing", "resolved"] for it in due_direct}
+    untold = {name: set(it) for name, it in followers.items()}
     for each in chats:
-        found.setdefault(("chat", each["chat"]), []).append(each["event"])
+        rest = untold.get(each["chat"], set())
+        news = {it for it in rest if it in each["title"]}
+        rest -= news
+        if not (news and each["event"] == "updated"):
+            found.setdefault(("chat", each["chat"]), []).append(each["event"])
     return found, wanted | {("chat", name): it for name, it in due_events.items()}
 
 

@@ -117,7 +117,8 @@ services:\n{}",
     let mut expected = Vec::new();
     let mut hear = |line: &str| {
         expected.push(line.to_owned());
-        wait_for(line, PAGE_HOLD + SOON, || {
+        // A service that is missing after a restart counts as removed only after a minute.
+        wait_for(line, Duration::from_secs(60) + PAGE_HOLD + SOON, || {
             let heard = outages(&sink);
             if heard.len() >= expected.len() { Ok(()) } else { Err(format!("{heard:?}")) }
         });

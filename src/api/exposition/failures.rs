@@ -8,7 +8,7 @@ use arcstr::ArcStr;
 
 use super::target::Targets;
 use crate::{
-    judge::incident::{FailingServices, Incident, Unsteady, list},
+    judge::incident::{FailingServices, Incident, Pages, list},
     model::{Outcome, Status, clock::Timestamp},
     monitor::{checks::Check, incidents::IncidentState},
     runtime::metrics::{
@@ -45,7 +45,7 @@ pub(super) struct Failures {
     targets: Vec<Line>,
     incidents: Vec<Line>,
     services: Arc<FailingServices>,
-    unsteady: Arc<Unsteady>,
+    pages: Arc<Pages>,
     links: Arc<Links>,
 }
 
@@ -67,7 +67,7 @@ impl Failures {
             incidents: open(present.history.incidents().filter(is_own), &present.standings),
             services: Arc::clone(&present.standings),
             // The rules take a hub's crash loops from its verdicts.
-            unsteady: if is_hub { Arc::default() } else { Arc::clone(&present.unsteady) },
+            pages: if is_hub { Arc::default() } else { Arc::clone(&present.pages) },
             links,
         }
     }
@@ -84,8 +84,9 @@ impl Failures {
     pub(super) fn write_services(&self, to: &mut Writer) {
         let (own, following): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|it| it.1.follows.is_none());
-        let intermittent = &self.unsteady.intermittent;
-        let between_crashes = intermittent.iter().filter(|it| !self.services.contains_key(it.0));
+        let intermittent =
+            self.pages.iter().filter_map(|(name, it)| Some((name, it.intermittent.as_ref()?)));
+        let between_crashes = intermittent.clone().filter(|it| !self.services.contains_key(it.0));
         let all = own.into_iter().chain(between_crashes).chain(following.iter().copied());
         let causes = all.take(MAX_CAUSES).map(|(name, it)| {
             let cause = it.brief.chars().take(MAX_RULES_CAUSE).collect();
@@ -103,7 +104,7 @@ impl Failures {
         write(to, &catalogue::SERVICE_MUTED, muted.map(flag));
         let delayed = self.services.iter().filter(|(_, it)| it.is_delayed);
         write(to, &catalogue::SERVICE_DELAYED, delayed.map(flag));
-        write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.iter().map(flag));
+        write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.map(flag));
     }
 }
 

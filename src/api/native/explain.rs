@@ -12,7 +12,7 @@ use super::{
     probe::{Attempt, code},
 };
 use crate::{
-    api::{error::ApiResult, request::ApiRequest, view::DaemonView},
+    api::{auth::Resource, error::ApiResult, request::ApiRequest, view::DaemonView},
     judge::{Machine, Maintenance, Step},
     model::{
         Reason,
@@ -24,6 +24,7 @@ use crate::{
 
 pub(super) mod find;
 mod holding;
+pub(super) mod page;
 pub(super) mod service;
 mod shared;
 
@@ -79,6 +80,16 @@ pub struct Explanation {
     pub attempts: Vec<Attempt>,
     /// The last changes of status, oldest first.
     pub transitions: Vec<Event>,
+}
+
+/// An item of the response.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Explained {
+    #[serde(flatten)]
+    pub(crate) check: Explanation,
+    /// That of its service, if the service was asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) page: Option<page::PageExplanation>,
 }
 
 /// The observed state of a check.
@@ -160,10 +171,16 @@ pub struct Ahead {
 pub(super) async fn explain(
     Path(id): Path<String>,
     asked: ApiRequest,
-) -> ApiResult<Json<Vec<Explanation>>> {
+) -> ApiResult<Json<Vec<Explained>>> {
     let ApiRequest { app, caller, .. } = asked;
+    let page = page::PageExplanation::of(&app.view, &id, |it| caller.reads(Resource::Services, it));
+    let item = |check: Explanation| Explained {
+        page: page.clone().filter(|_| check.service == id),
+        check,
+    };
+    let answer = |all: Vec<Explanation>| Json(all.into_iter().map(item).collect());
     if let Some(explained) = shared::elsewhere(&app.view, &caller, &id)? {
-        return Ok(Json(explained));
+        return Ok(answer(explained));
     }
     let now = clock::now();
     let explained = match find::checks(&app.view, &caller, &id) {
@@ -171,7 +188,7 @@ pub(super) async fn explain(
         Err(error) => service::explain(&app.view, &caller, &id, now).ok_or(error)?,
     };
     app.view.agent.flushed().await;
-    Ok(Json(explained))
+    Ok(answer(explained))
 }
 
 /// A check with its state at one moment.

@@ -183,3 +183,14 @@ async fn results_that_no_longer_count_are_explained() {
     rig.fail("web-1");
     assert_eq!(sources(&rig, "web-1:http").await, [""; 0]);
 }
+
+#[tokio::test]
+async fn a_service_comes_with_its_page_which_the_web_page_shows_too() {
+    let rig = Rig::new(&["web web-1 http http://10.0.0.1/healthz"]).await;
+    rig.fail("web-1");
+    rig.sample();
+    let text = "web pages: its only instance fails.";
+    let answer = rig.get("/v1/rollcall/explain/web").await.json();
+    assert_eq!(answer[0]["page"], serde_json::json!({ "state": "open", "text": text }));
+    assert!(rig.get("/ui/service?name=web").await.body.contains(text));
+}

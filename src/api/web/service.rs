@@ -17,7 +17,10 @@ use super::{
     tally::Tally,
 };
 use crate::{
-    api::{native::Event, view::DaemonView},
+    api::{
+        native::{Event, PageExplanation},
+        view::DaemonView,
+    },
     model::{
         ServiceName, Status,
         clock::{self, Timestamp},
@@ -36,6 +39,8 @@ struct ServicePage<'a> {
     name: &'a ServiceName,
     condition: &'static str,
     summary: String,
+    /// Why it pages, or why not.
+    page: Option<PageExplanation>,
     /// The open ones.
     incidents: Vec<IncidentRow>,
     ended_incidents: usize,
@@ -86,6 +91,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
         name,
         condition: counts.condition(view, name).as_str(),
         summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
+        page: PageExplanation::of(view, name.as_str(), |it| directory.is_visible(it)),
         incidents: IncidentRow::all(directory, &present, open, now),
         ended_incidents: ended.len(),
         has_failing: counts.of(Status::Critical) + counts.of(Status::Warning) > 0,

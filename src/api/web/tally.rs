@@ -34,10 +34,9 @@ impl Tally {
         self.by_status.iter().sum()
     }
 
-    /// That of the service whose instances have been added. In a cluster, other daemons have more of them.
+    /// That of the service whose instances have been added. These count only until a sample has it.
     pub(super) fn condition(&self, view: &DaemonView, service: &ServiceName) -> Condition {
-        let sampled = view.cluster.as_ref().map(|_| view.services.sampled());
-        let whole = sampled.and_then(|all| Some(all.get(service.as_str())?.counts));
+        let whole = view.services.sampled().get(service.as_str()).map(|it| it.counts);
         whole.unwrap_or(self.counts).verdict().condition
     }
 }

@@ -55,7 +55,7 @@ impl Member {
     pub(super) fn follow_worsening(&mut self, failing: &Failing, counts: Counts, now: Millis) {
         let has_further = failing.count > self.failing;
         let has_spread = has_further && failing.count > self.peak && failing.errors.is_none();
-        if has_spread || !self.downtime.has_just_been_down(now) {
+        if has_spread || !self.tracker.has_just_been_down(now) {
             // The time of the failure is the same for a daemon that only learns of it later.
             let is_new = self.description.facts.is_empty();
             let is_dated = failing.judged.is_none() && (has_further || is_new);

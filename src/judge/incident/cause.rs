@@ -13,7 +13,7 @@ use super::{
     sample::{Failing, KEYS},
     why::{Why, in_words},
 };
-use crate::judge::{error_rate::Errors, service::Counts, workload::Evidence};
+use crate::judge::{error_rate::Errors, page::Hold, service::Counts, workload::Evidence};
 use crate::model::{Reason, closed_set};
 
 /// Most statements of a cause.
@@ -86,7 +86,7 @@ impl Member {
             return self.describe_verdict(service, evidence, *is_node, counts);
         }
         // Some of them may be back, and this would stay on record as its worst moment.
-        if self.page.is_verifying() && self.description.failing > 0 {
+        if self.tracker.hold() == Some(Hold::Verifying) && self.description.failing > 0 {
             return;
         }
         self.peak = self.peak.max(failing.count);

@@ -155,7 +155,7 @@ impl<'a> Situation<'a> {
         if let Some(errors) = sample.errors_of(dependency) {
             return is_present || (own.since - errors.since).abs() <= ERRORS_TOGETHER;
         }
-        let ended = |(_, it): &(usize, &Member)| it.ended.or(it.downtime.ended());
+        let ended = |(_, it): &(usize, &Member)| it.ended.or(it.tracker.verdict_ended());
         let member = self.memberships.get(dependency).filter(|_| is_present);
         member.is_some_and(|it| ended(it).is_none_or(|ended| own.last_failed < ended + GRACE))
     }

@@ -10,23 +10,23 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, FailingServices, Incident, Millis, Page, PlaceEvidence, Sample, Step, Unsteady,
+    Entry, FailingServices, Incident, Millis, Pages, PlaceEvidence, Sample, Step,
     dependencies::Problem,
     grouping::{self, Group, Situation},
     outages::Outages,
-    standing,
+    pages, standing,
 };
-use crate::{judge::error_rate::Errors, model::hash};
-
-/// For how long after its end a failure of the same service continues an incident.
-pub(crate) const RELAPSE: Millis = 5 * 60_000;
+use crate::{
+    judge::{
+        error_rate::Errors,
+        page::timing::{RELAPSE, SCHEDULED_PROBE},
+    },
+    model::hash,
+};
 
 /// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.
 const MAX_BURST: usize = 5;
 const BURST_TIME: Millis = 2 * 60_000;
-
-/// A burst takes in the single services that have failed this shortly before: they were only seen first.
-const BURST_ONSET: Millis = 15_000;
 
 /// How long intermittent errors wait for the test of a dependency that may have them too.
 const ERRORS_WAIT: Millis = 2 * 60_000;
@@ -76,7 +76,7 @@ pub(crate) struct Findings {
     pub(crate) opened: usize,
     pub(crate) problems: Vec<Problem>,
     pub(crate) standings: FailingServices,
-    pub(crate) unsteady: Unsteady,
+    pub(crate) pages: Pages,
 }
 
 /// Where a service is before a sample is applied.
@@ -126,7 +126,7 @@ impl History {
     pub(crate) fn failing(&self) -> HashMap<&str, bool> {
         let members = self.active.iter().flat_map(|it| &it.services);
         let ongoing = members.filter(|(_, it)| it.ended.is_none());
-        ongoing.map(|(name, it)| (name.as_str(), it.page != Page::NotDue)).collect()
+        ongoing.map(|(name, it)| (name.as_str(), it.tracker.is_due())).collect()
     }
 
     /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances
@@ -157,14 +157,15 @@ impl History {
         self.assign(groups, &round);
         self.active.retain(|incident| !incident.services.is_empty());
         for incident in &mut self.active {
+            incident.follow_pages(&sample, now, is_starting);
             let ended = incident.last_end();
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
             forget_past_services(incident, now);
         }
         let standings = standing::all(&self.active, &sample, now, is_starting);
-        let unsteady = Unsteady::new(&self.active, &sample, now);
-        Findings { opened: self.active.len().saturating_sub(before), problems, standings, unsteady }
+        let pages = pages::all(&self.active, &sample);
+        Findings { opened: self.active.len().saturating_sub(before), problems, standings, pages }
     }
 
     /// Just after a start of the daemon, the sample may lack some.
@@ -228,8 +229,9 @@ impl History {
             let services = new.into_iter().flat_map(|group| group.services).collect();
             let widespread = self.widespread(round.now);
             for (index, group) in &mut known {
+                // The single services that have failed just before were only seen first.
                 let is_unexplained = matches!(group.services[..], [(_, None)]);
-                if is_unexplained && round.now < self.active[*index].opened + BURST_ONSET {
+                if is_unexplained && round.now < self.active[*index].opened + SCHEDULED_PROBE {
                     *index = widespread;
                 }
             }
@@ -363,9 +365,6 @@ impl History {
             member.description.facts.clear();
         }
         (member.dependency, member.delay) = (dependency.cloned(), delay);
-        let (failing, counts) = (&sample.failing[name], sample.counts_of(name));
-        member.follow_page(failing, counts, now);
-        member.update(name, failing, counts);
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
             incident.note(entry);

@@ -102,6 +102,8 @@ pub(super) struct Service {
     pub(super) counts: Counts,
     /// The latest success of one that passes. It is only known while something fails.
     last_passed: Option<Millis>,
+    /// Its latest failed probe, unless that was of an instance that had long been failing.
+    last_failed: Option<Millis>,
     /// The shortest that one of its instances declares.
     delay: Option<Millis>,
 }
@@ -112,7 +114,7 @@ pub(super) struct Failing {
     pub(super) count: usize,
     muted: usize,
     pub(super) left_to_hub: usize,
-    pub(super) unconfirmed: usize,
+    unconfirmed: usize,
     pub(super) recovering: usize,
     /// Each has been seen to fail at this moment or later.
     pub(super) oldest_evidence: Millis,
@@ -234,8 +236,12 @@ impl Sample {
     /// Adds what tests say of the checks of one service, after all instances have been counted. Returns the
     /// percentage of errors, if they are found.
     pub(crate) fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
-        let first = all.iter().min_by_key(|it| it.since)?;
-        let is_recent = all.iter().any(|it| it.is_recent);
+        if let Some(service) = self.services.get_mut(&all.first()?.service) {
+            service.last_failed = all.iter().map(|it| it.last_failed).max();
+        }
+        let mut repeated = all.iter().filter(|it| !it.is_isolated);
+        let first = repeated.clone().min_by_key(|it| it.since)?;
+        let is_recent = repeated.any(|it| it.is_recent);
         self.suspected.insert(first.service.clone(), Errors { is_recent, ..first.clone() });
         let counts = &mut self.services.get_mut(&first.service)?.counts;
         // Errors themselves make instances critical for a moment.
@@ -318,6 +324,10 @@ impl Sample {
         self.services.get(service)?.last_passed
     }
 
+    pub(super) fn last_failure_of(&self, service: &str) -> Option<Millis> {
+        self.services.get(service)?.last_failed
+    }
+
     /// How the failure of a service has ended; `None` if it has not, or that is not known yet.
     pub(super) fn end_of(&self, service: &str, is_starting: bool) -> Option<Step> {
         let Some(counts) = self.services.get(service).map(|it| it.counts) else {
@@ -338,6 +348,11 @@ impl Failing {
     /// Whether all have failed for longer than intermittent errors would explain.
     pub(super) const fn has_lasted(&self, now: Millis) -> bool {
         now - self.latest > TOGETHER
+    }
+
+    /// Whether no probe has shown it since the daemon started.
+    pub(super) fn is_unconfirmed(&self) -> bool {
+        self.unconfirmed == self.count && self.errors.as_ref().is_none_or(|it| !it.is_recent)
     }
 
     pub(super) const fn is_muted(&self) -> bool {

@@ -5,20 +5,17 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Incident, Member, Millis, Page, RELAPSE, Sample,
+    Incident, Member, Millis, Sample,
     cause::Fact,
     sample::{Failing, PLACES},
 };
-use crate::judge::service::Counts;
-
-/// For how long after a service has failed its dependencies may turn out to be the cause.
-const DEPENDENCY_WAIT: Millis = 20_000;
-
-/// For how long other instances may turn out to fail with it: a default interval and its confirmation.
-const EVIDENCE_WAIT: Millis = 15_000;
-
-/// For how long kubelet may yet report the pods that still serve in an outage. It probes each on its own schedule.
-const KUBELET_WAIT: Millis = 3000;
+use crate::judge::{
+    page::{
+        Hold, Page,
+        timing::{LOOK_AROUND, PROBE, RELAPSE, SCHEDULED_PROBE, has_passed},
+    },
+    service::{Condition, Counts},
+};
 
 /// Most dependents of a service that are waited for.
 const MAX_DEPENDENTS: usize = 8;
@@ -41,6 +38,11 @@ pub(crate) struct FailingService {
     /// The check that has intermittent errors.
     pub(crate) erring_check: Option<ArcStr>,
     pub(crate) page: Page,
+    /// Whether none of it serves, and not merely for a moment of its intermittent errors.
+    pub(crate) is_down: bool,
+    /// Whether its failing instances have to be probed again, and whether those that pass have.
+    pub(crate) awaits_failing: bool,
+    pub(crate) awaits_passing: bool,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
     pub(crate) brief: String,
@@ -74,9 +76,7 @@ pub(super) fn all(
     for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
-        let independent = incident.services.values().filter(|it| it.dependency.is_none()).count();
-        let is_explained = place.is_some() || incident.lost_nodes().len() > 1;
-        let awaits_place = independent > 1 && !is_explained && !incident.is_widespread;
+        let (has_several, awaits_place) = (incident.has_several_roots(), incident.awaits_place());
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
             let dependency = incident.dependency_of(name).or_else(|| dependents.remove(name));
@@ -86,38 +86,47 @@ pub(super) fn all(
                 |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
 
             let counts = sample.counts_of(name);
-            let is_recent = is_within(member, EVIDENCE_WAIT, now);
+            let is_recent = is_within(member, SCHEDULED_PROBE, now);
             let exposed = passing.get(name).filter(|_| is_recent && counts.serving() == 0);
             let exposed = exposed.into_iter().flatten().copied();
             let unprobed = exposed.filter(|it| sample.last_pass_of(it) < Some(failing.latest));
             let awaited_dependents: Vec<_> = unprobed.take(MAX_DEPENDENTS).cloned().collect();
-            // A check that is renamed begins to fail anew, and so do those of its neighbours.
-            let is_fresh = is_recent || (now - failing.first.0).abs() < EVIDENCE_WAIT;
-            let awaited_instances =
-                is_fresh.then(|| awaited_instances(sample, failing, awaits_place)).flatten();
+            let awaited_instances = awaited_instances(sample, (member, failing), awaits_place, now);
+            let (awaits_failing, has_unprobed) = (
+                member.tracker.hold() == Some(Hold::Verifying),
+                failing.others.confirmed < failing.others.count,
+            );
+            // For a page they are probed at once, and a failure is then confirmed.
+            let awaits_passing =
+                has_unprobed && counts.pages() && !has_passed(failing.latest, 2 * PROBE, now);
             let standing = FailingService {
                 incident: incident.id.clone(),
-                has_common_cause: independent > 1 && now < incident.opened + RELAPSE,
+                has_common_cause: has_several && now < incident.opened + RELAPSE,
                 since: member.since,
                 erring_check: failing.errors.as_ref().map(|it| it.check.clone()),
                 is_delayed: is_delayed(member, failing, now),
                 counts,
-                page: member.page,
+                page: member.tracker.page(),
+                is_down: counts.verdict().condition == Condition::Down && !member.was_intermittent,
+                awaits_failing,
+                awaits_passing,
                 cause: joined(|fact| &fact.text),
                 brief: joined(Fact::brief),
                 follows: root_of(incident, sample, name, &mut roots).cloned(),
                 is_muted: is_muted(sample, name),
                 is_left_to_hub: failing.count > 0 && failing.left_to_hub == failing.count,
-                is_unconfirmed: is_starting && failing.unconfirmed == failing.count,
+                is_unconfirmed: is_starting && failing.is_unconfirmed(),
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
-                is_unsettled: member.page.is_verifying()
+                is_unsettled: awaits_failing
+                    || awaits_passing
                     || awaited_instances.is_some()
                     || awaits_pods(member, failing, counts, now)
                     || (is_recent
                         && (awaits_place
                             || counts.without_result() > 0
                             || !awaited_dependents.is_empty()
-                            || has_unprobed_peers(sample, failing))),
+                            || (has_unprobed && !counts.pages())
+                            || unprobed_places(sample, failing).next().is_some())),
                 awaited_dependents,
                 awaited_instances,
             };
@@ -125,6 +134,18 @@ pub(super) fn all(
         }
     }
     all
+}
+
+impl Incident {
+    fn has_several_roots(&self) -> bool {
+        self.services.values().filter(|it| it.dependency.is_none()).count() > 1
+    }
+
+    /// Whether several services fail by themselves, and nothing explains that yet.
+    pub(super) fn awaits_place(&self) -> bool {
+        let is_explained = self.place.is_some() || self.lost_nodes().len() > 1;
+        self.has_several_roots() && !is_explained && !self.is_widespread
+    }
 }
 
 /// For each failing service, those that depend on it and have an instance that passes.
@@ -140,20 +161,20 @@ fn passing_dependents(sample: &Sample) -> HashMap<&ArcStr, Vec<&ArcStr>> {
     all
 }
 
-/// A clock that is set back must not prolong the wait.
-fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
-    (now - member.since).abs() < wait
+const fn is_within(member: &Member, wait: Millis, now: Millis) -> bool {
+    !has_passed(member.since, wait, now)
 }
 
+/// Whether kubelet may yet report the pods that still serve. It probes each on its own schedule.
 fn awaits_pods(member: &Member, failing: &Failing, counts: Counts, now: Millis) -> bool {
     let is_partial = failing.judged.is_some() && counts.pages() && counts.serving() > 0;
-    is_partial && is_within(member, KUBELET_WAIT, now)
+    is_partial && is_within(member, PROBE, now)
 }
 
 /// A warning waits for one instance to fail for the whole delay, so that a rolling restart gives none.
 fn is_delayed(member: &Member, failing: &Failing, now: Millis) -> bool {
-    member.page == Page::Delayed
-        || (member.page != Page::Due && (now - failing.first.0).abs() < member.delay)
+    member.tracker.hold() == Some(Hold::Delayed)
+        || (member.tracker.page() != Page::Open && !has_passed(failing.first.0, member.delay, now))
 }
 
 fn is_muted(sample: &Sample, service: &str) -> bool {
@@ -184,13 +205,18 @@ fn root_of<'a>(
     Some(root)
 }
 
-fn awaited_dependencies(sample: &Sample, name: &str, member: &Member, now: Millis) -> Vec<ArcStr> {
+pub(super) fn awaited_dependencies(
+    sample: &Sample,
+    name: &str,
+    member: &Member,
+    now: Millis,
+) -> Vec<ArcStr> {
     let is_open = member.dependency.is_none()
         && member.outlasted.is_none()
-        && is_within(member, DEPENDENCY_WAIT, now);
+        && is_within(member, LOOK_AROUND, now);
     // A hub cannot have a dependency probed at once, and hears only of its failures.
     let judged = sample.failing.get(name).and_then(|it| it.judged.as_ref());
-    let lag = if judged.is_some_and(|it| it.0.is_reported) { EVIDENCE_WAIT } else { 0 };
+    let lag = if judged.is_some_and(|it| it.0.is_reported) { SCHEDULED_PROBE } else { 0 };
     let is_suspect = |dependency: &&ArcStr| {
         let counts = sample.counts_of(dependency);
         counts.in_service() > counts.failing()
@@ -198,13 +224,6 @@ fn awaited_dependencies(sample: &Sample, name: &str, member: &Member, now: Milli
     };
     let declared = sample.declared.get(name).filter(|_| is_open);
     declared.into_iter().flatten().filter(is_suspect).cloned().collect()
-}
-
-/// Whether an instance of the same service, or all that pass at the same place, have had no successful
-/// probe since the failure.
-fn has_unprobed_peers(sample: &Sample, failing: &Failing) -> bool {
-    failing.others.confirmed < failing.others.count
-        || unprobed_places(sample, failing).next().is_some()
 }
 
 /// The places of a silent failure where instances may pass, but none has since. Each comes with its key's index.
@@ -224,11 +243,16 @@ fn unprobed_places<'a>(
 }
 
 /// Those at the same place, or else, if all there have failed and the incident `awaits_place`, one elsewhere.
-fn awaited_instances(
+pub(super) fn awaited_instances(
     sample: &Sample,
-    failing: &Failing,
+    (member, failing): (&Member, &Failing),
     awaits_place: bool,
+    now: Millis,
 ) -> Option<Vec<ArcStr>> {
+    // A check that is renamed begins to fail anew, and so do those of its neighbours.
+    if [member.since, failing.first.0].iter().all(|it| has_passed(*it, SCHEDULED_PROBE, now)) {
+        return None;
+    }
     let places = unprobed_places(sample, failing);
     let there: Vec<_> =
         places.filter_map(|(key, value)| sample.neighbours[key].get(value)).collect();

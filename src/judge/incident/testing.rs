@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    FailingServices, History, Millis, Sample, Unsteady,
+    FailingServices, History, Millis, Pages, Sample,
     dependencies::Problem,
     sample::{Attributes, Failure},
 };
@@ -30,7 +30,7 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) problems: Vec<Problem>,
     pub(crate) standings: FailingServices,
-    pub(crate) unsteady: Unsteady,
+    pub(crate) pages: Pages,
     pub(crate) errors: Vec<Errors>,
     /// Those of a hub, by service.
     pub(crate) verdicts: BTreeMap<&'static str, Verdict>,
@@ -132,7 +132,7 @@ impl World {
             self.now += 1000;
             let findings = self.history.observe(self.sample(), self.now, self.is_starting);
             (self.problems, self.standings) = (findings.problems, findings.standings);
-            self.unsteady = findings.unsteady;
+            self.pages = findings.pages;
         }
         self
     }

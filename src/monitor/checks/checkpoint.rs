@@ -161,6 +161,10 @@ impl Checkpoint {
         &self.maintenance
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.checks.is_empty()
+    }
+
     /// Corrects the state with that of a newer source. Checks with `None` are forgotten.
     pub(super) fn correct(&mut self, checks: impl IntoIterator<Item = (CheckKey, Option<Known>)>) {
         for (key, known) in checks {

@@ -53,7 +53,7 @@ impl CheckTable {
         }
     }
 
-    /// The errors that are found or suspected. Those that were found `earlier`, before a restart or under
+    /// The errors of all tests that run. Those that were found `earlier`, before a restart or under
     /// another name of their check, go on until probes show their end.
     pub(crate) fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
         let state = self.read();

@@ -1,5 +1,5 @@
-//! Makes the probes that the page of a service waits for: of its failing instances, of those that share their
-//! place, and of its declared dependencies and dependents.
+//! Makes the probes that the page of a service waits for: of its own instances, of those that share their
+//! place, and of its declared dependencies and dependents. Also makes those that show whether a recovery lasts.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -12,18 +12,24 @@ use tokio::time::{Instant, sleep};
 
 use super::Incidents;
 use crate::{
-    judge::incident::FailingServices,
-    model::Status,
+    judge::{
+        incident::{FailingServices, Pages},
+        page::{
+            Page,
+            timing::{PROBE, RECOVERY, has_passed},
+        },
+    },
+    model::{Status, clock},
     monitor::checks::{Check, CheckTable},
 };
 
 /// The shortest time between two probes of a dependency or dependent, however many services fail.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// The same for an instance at the place of a failure: a default timeout and a second.
-const NEIGHBOUR_PAUSE: Duration = Duration::from_secs(3);
+/// The same for an instance at the place of a failure, and for a service that has just recovered.
+const NEIGHBOUR_PAUSE: Duration = Duration::from_millis(PROBE.unsigned_abs());
 
-/// Most such instances that are probed within that time.
+/// Most such instances, and most such services, that are probed within that time.
 const MAX_NEIGHBOURS: usize = 100;
 
 /// Most checks of a dependency or dependent that are probed.
@@ -38,20 +44,21 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
     let mut before = Arc::<FailingServices>::default();
     let mut neighbours = HashMap::<ArcStr, Instant>::new();
+    let mut recovered = HashMap::<ArcStr, Instant>::new();
     loop {
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
             // A probe that says nothing changes nothing, and is made again.
-            () = sleep(NEIGHBOUR_PAUSE), if !neighbours.is_empty() => {}
+            () = sleep(NEIGHBOUR_PAUSE), if neighbours.len() + recovered.len() > 0 => {}
         }
         probed.retain(|_, at| at.elapsed() < PAUSE);
         neighbours.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
-        let (services, mut due) = (Arc::clone(&incidents.present().standings), Vec::new());
+        let present = incidents.present();
+        let services = Arc::clone(&present.standings);
+        let mut due = of_recovered(&present.pages, &mut recovered, check_table);
         for (name, failing) in services.iter() {
-            if failing.page.is_verifying()
-                && before.get(name).is_none_or(|it| it.page != failing.page)
-            {
+            if failing.awaits_failing && before.get(name).is_none_or(|it| !it.awaits_failing) {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
                 critical.sort_by_cached_key(|check| check.slot.last_started());
                 due.extend(critical.into_iter().take(MAX_FAILING));
@@ -61,6 +68,10 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
                     neighbours.insert(id.clone(), Instant::now());
                     due.extend(quickest_checks(check_table, id));
                 }
+            }
+            if failing.awaits_passing && !probed.contains_key(name) {
+                probed.insert(name.clone(), Instant::now());
+                due.extend(passing_checks(check_table, name));
             }
             for related in failing.awaited_dependencies.iter().chain(&failing.awaited_dependents) {
                 if let Entry::Vacant(entry) = probed.entry(related.clone()) {
@@ -77,6 +88,39 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
             check_table.recheck(&check.key()).await;
         }
     }
+}
+
+/// The checks to probe so that one lucky probe of an overloaded service does not pass for its recovery. That ends with
+/// the first failure, so such a service gets only a few more probes in its whole outage.
+fn of_recovered(
+    pages: &Pages,
+    probed: &mut HashMap<ArcStr, Instant>,
+    check_table: &CheckTable,
+) -> Vec<Arc<Check>> {
+    probed.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
+    let (now, mut due) = (clock::now().millis(), Vec::new());
+    for (name, known) in pages {
+        let is_watched = matches!(known.page, Page::Closing { .. })
+            && !known.is_recovery_in_doubt
+            && known.recovered.is_some_and(|at| !has_passed(at, RECOVERY - PROBE, now));
+        if is_watched && probed.len() < MAX_NEIGHBOURS && !probed.contains_key(name) {
+            probed.insert(name.clone(), Instant::now());
+            due.extend(passing_checks(check_table, name));
+        }
+    }
+    due
+}
+
+/// Some of those of a service that allow extra probes, and are not about to run anyway. A rare one may be costly.
+fn passing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item = Arc<Check>> {
+    let all = checks_with(check_table, service, &[Status::Passing, Status::Warning]);
+    let allowed = all.into_iter().filter(|it| {
+        let schedule = &it.definition.schedule;
+        it.definition.is_frequent()
+            && schedule.pace.confirm_probes > 0
+            && schedule.interval > NEIGHBOUR_PAUSE
+    });
+    allowed.take(MAX_HEALTHY)
 }
 
 fn checks_with(check_table: &CheckTable, service: &str, statuses: &[Status]) -> Vec<Arc<Check>> {

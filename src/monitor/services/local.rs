@@ -73,6 +73,10 @@ impl Population for Local {
         !self.unread_sources.is_empty() || self.hub().is_some_and(|it| it.reports.is_none())
     }
 
+    fn is_first_run(&self) -> bool {
+        self.check_table.is_first_run()
+    }
+
     fn hub(&self) -> Option<Arc<Hub>> {
         self.check_table.hub()
     }

@@ -27,7 +27,7 @@ pub(crate) trait Population: Send + Sync {
         None
     }
 
-    /// The intermittent errors that are found or suspected. `earlier` ones go on if their checks are new.
+    /// What the tests for intermittent errors say. `earlier` ones go on if their checks are new.
     fn errors(&self, _earlier: &[Errors]) -> Vec<Errors> {
         Vec::new()
     }
@@ -37,6 +37,11 @@ pub(crate) trait Population: Send + Sync {
 
     /// Whether instances may be missing because their source cannot be read.
     fn is_incomplete(&self) -> bool {
+        false
+    }
+
+    /// Whether the daemon has started without any saved result.
+    fn is_first_run(&self) -> bool {
         false
     }
 

@@ -44,6 +44,7 @@ pub(super) struct Sampler {
     roster: Roster,
     /// Whether the roster had all instances, so that any other is new.
     is_whole: bool,
+    has_sampled: bool,
     /// The services with a [`NOTIFY_AFTER`] that cannot be used.
     misconfigured: BTreeSet<ArcStr>,
 }
@@ -64,6 +65,8 @@ struct Pass<'a> {
     before: &'a Sampler,
     /// The services that failed in the last sample, each with whether it paged.
     failing: HashMap<&'a str, bool>,
+    /// Whether it has what was there before the daemon first ran, and so is not new.
+    is_initial: bool,
     after: Sampler,
     services: Sampled,
     sample: Sample,
@@ -75,7 +78,6 @@ struct Pass<'a> {
 
 struct Newcomer {
     key: u64,
-    since: Millis,
     service: ArcStr,
     failure: Failure,
     public: State,
@@ -91,6 +93,7 @@ impl Sampler {
             setting,
             before: self,
             failing: setting.history.failing(),
+            is_initial: !self.has_sampled && population.is_first_run(),
             after: Self::default(),
             services: Sampled::default(),
             sample: Sample::default(),
@@ -119,7 +122,7 @@ impl Sampler {
             warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
         }
         let is_whole = !after.roster.is_empty() && !population.is_stale();
-        *self = Self { roster: after.roster.complete(), is_whole, ..after };
+        *self = Self { is_whole, has_sampled: true, ..after };
         if sample.has_failures() {
             population.each(&mut |subject| compare(&mut sample, subject));
         }
@@ -141,11 +144,11 @@ impl Pass<'_> {
         self.services.entry(name.clone()).or_default().is_out_of_sight |= subject.is_out_of_sight();
         let (before, failing) = (self.before, self.failing.get(name.as_str()).copied());
         let first_seen = || {
-            history
-                .starting_since(key)
-                .or_else(|| is_new(subject, before.is_whole, failing).then_some(now))
+            history.starting_since(key).or_else(|| {
+                (!self.is_initial && is_new(subject, before.is_whole, failing)).then_some(now)
+            })
         };
-        let new_since = self.after.roster.add((key, state), &before.roster, now, first_seen);
+        let is_new = self.after.roster.add((key, &name, state), &before.roster, first_seen);
         if state == State::Critical {
             if subject.follows_node() {
                 self.sample.declare(&name, NODE_INSTANCE);
@@ -154,10 +157,9 @@ impl Pass<'_> {
                 Some(failure) => {
                     let (is_muted, attributes) = (is_in(&windows.all), attributes(subject));
                     let failure = Failure { is_muted, attributes, ..failure };
-                    if let Some(since) = new_since {
+                    if is_new {
                         return self.newcomers.push(Newcomer {
                             key,
-                            since,
                             service: name,
                             failure,
                             public,
@@ -216,16 +218,15 @@ impl Pass<'_> {
         }
     }
 
-    /// They are starting while others serve. Once they have counted as failing they go on doing so, or their
-    /// outage would seem to have ended.
     fn add_newcomers(&mut self) {
-        for Newcomer { key, since, service, failure, public } in mem::take(&mut self.newcomers) {
-            if self.services[&service].counts.may_serve() > 0 {
+        self.after.roster.complete(&self.before.roster, self.setting.now);
+        for Newcomer { key, service, failure, public } in mem::take(&mut self.newcomers) {
+            let others_serve = self.services[&service].counts.may_serve() > 0;
+            if let Some(since) = self.after.roster.starting_since(key, others_serve) {
                 let public = if public == State::Critical { State::Starting } else { public };
                 self.count(&service, State::Starting, public);
                 self.sample.starting.insert(key, (service, since));
             } else {
-                self.after.roster.establish(key);
                 self.sample.fail(&service, failure);
                 self.count(&service, State::Critical, public);
             }

@@ -61,7 +61,7 @@ impl ErrorTest {
         self.is_running.store(false, Relaxed);
     }
 
-    /// The errors, if any are found or suspected. A class that is new continues the `earlier` ones.
+    /// The errors, if a test runs. A class that is new continues the `earlier` ones.
     pub(crate) fn read(&self, earlier: impl FnOnce() -> Option<Errors>) -> Option<Errors> {
         if !self.is_known.swap(true, Relaxed)
             && let Some(errors) = earlier()
@@ -71,9 +71,10 @@ impl ErrorTest {
             self.is_running.store(true, Relaxed);
         }
         let running = self.is_running().then(|| self.running.lock())?;
-        let (test, errors) = running.as_deref().filter(|it| it.0.is_suspicious())?;
+        let (test, errors) = running.as_deref()?;
         let percent = test.percent().unwrap_or(0);
-        Some(Errors { percent, is_recent: test.is_recent(), ..errors.clone() })
+        let (is_recent, is_isolated) = (test.is_recent(), !test.is_suspicious());
+        Some(Errors { percent, is_recent, is_isolated, ..errors.clone() })
     }
 }
 

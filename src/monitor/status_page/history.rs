@@ -18,7 +18,8 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::judge::{
-    incident::{FailingServices, Millis, RELAPSE},
+    incident::{FailingServices, Millis},
+    page::timing::RELAPSE,
     service::Condition,
 };
 

@@ -6,7 +6,10 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    model::clock::{self, Timestamp},
+    model::{
+        Reason,
+        clock::{self, Timestamp},
+    },
     monitor::cluster::CONFIRMATION,
     sink::delivery::Notification,
 };
@@ -98,6 +101,12 @@ impl Alert {
     pub(super) fn is_page(&self) -> bool {
         matches!(label(&self.labels, "alertname"), CHECK_DOWN | NODE_LOST)
             && self.severity() == "critical"
+    }
+
+    /// Whether it is about the certificate of a check that passes, so that no status shows its end.
+    pub(super) fn is_of_passing_check(&self) -> bool {
+        label(&self.labels, "alertname") == CERTIFICATE
+            && self.annotations.get("reason").is_none_or(|it| it != Reason::TlsExpired.as_str())
     }
 
     fn is_of_hub(&self) -> bool {

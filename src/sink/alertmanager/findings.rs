@@ -27,6 +27,8 @@ pub(super) struct Findings {
     pub(super) in_maintenance: BTreeSet<Labels>,
     /// Tickets that are over because a page has taken their place.
     pub(super) replaced: BTreeSet<Labels>,
+    /// When the outage ended whose page has closed, in milliseconds since the epoch.
+    pub(super) recovered: Option<i64>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
     pub(super) elsewhere: Elsewhere,
@@ -94,6 +96,8 @@ impl Elsewhere {
         let of_check = |check: &SharedCheck| match check.status {
             Status::Critical | Status::Unknown => Outcome::GoesOn,
             Status::Warning if name == CERTIFICATE => Outcome::GoesOn,
+            // Only the new owner sees a renewal.
+            Status::Passing if alert.is_of_passing_check() => Outcome::GoesOn,
             Status::Passing | Status::Warning if check.since.millis() < alert.since_ms => {
                 Outcome::NotStored
             }

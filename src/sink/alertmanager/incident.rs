@@ -9,7 +9,10 @@ use super::{
     ledger::Ledger,
 };
 use crate::{
-    judge::incident::{FailingService, FailingServices, Page, dependencies},
+    judge::{
+        incident::{FailingService, FailingServices, dependencies},
+        page::Page,
+    },
     model::{ServiceName, clock::Timestamp},
     monitor::{checks::InstanceView, incidents::Incidents, services},
     sink::messages::whole_seconds,
@@ -57,7 +60,8 @@ impl Context<'_> {
     pub(super) fn apply(&self, findings: &mut Findings) -> Option<Hold> {
         let (sampled_at, present) = (self.incidents.sampled_at(), self.incidents.present());
         let standing = present.standings.get(self.service.as_str());
-        let is_starting = present.unsteady.starting.contains(self.service.as_str());
+        let page = present.pages.get(self.service.as_str());
+        let is_starting = page.is_some_and(|it| it.starting_since.is_some());
         let unsampled =
             self.withheld.get(self.service).and_then(|it| it.unsampled).unwrap_or(self.now);
         let withholds = match standing {
@@ -85,8 +89,11 @@ impl Context<'_> {
         let hold = standing
             .filter(|_| present.is_sampled)
             .and_then(|it| self.await_evidence(it, is_starting, findings));
-        if present.unsteady.paged.contains(self.service.as_str()) {
+        if page.is_some_and(|it| it.page.is_firing()) {
             self.hold_pages(findings);
+        } else if let Some(recovered) = page.and_then(|it| it.recovered) {
+            findings.recovering.clear();
+            findings.recovered = Some(recovered);
         }
         self.label_pages(standing, findings);
         if self.withheld.contains_key(self.service) {
@@ -114,12 +121,13 @@ impl Context<'_> {
 
     /// Keeps the pages of a service that has only just recovered, so that a relapse does not ring again.
     fn hold_pages(&self, findings: &mut Findings) {
-        if !findings.exists || findings.firing.iter().any(Alert::is_page) {
+        if findings.firing.iter().any(Alert::is_page) {
             return;
         }
         // One that outlasted the rule's alert, which mutes it, would be told after the recovery.
         for page in self.ledger.pages(self.service).filter(|it| !self.ledger.is_late(&it.labels)) {
-            let is_open = findings.undecided.contains(&page.labels);
+            let is_open = findings.undecided.contains(&page.labels)
+                || (!findings.exists && findings.elsewhere.keeps(&page.labels));
             if !is_open && !findings.in_maintenance.contains(&page.labels) {
                 findings.undecided.insert(Arc::clone(&page.labels));
                 // Another daemon may end it a moment sooner, and a repetition would then be a new page.
@@ -143,7 +151,7 @@ impl Context<'_> {
     /// Whether a dependency notifies in place of its dependents: it pages, or is about to.
     fn stands_in(&self, dependency: &str, failing: &FailingServices) -> bool {
         !(self.pages && self.ledger.only_warns_of(dependency))
-            || failing.get(dependency).is_some_and(|it| it.page.is_verifying())
+            || failing.get(dependency).is_some_and(|it| it.page.is_imminent())
             || dependency.parse().is_ok_and(|name: ServiceName| self.withheld.contains_key(&name))
     }
 
@@ -161,7 +169,7 @@ impl Context<'_> {
         // A sample that never agrees, as when etcd hangs, must not cost the page.
         let is_overdue =
             ahead_of_sample.is_some_and(|at| !self.is_within(self.sample_wait(), at.millis()));
-        if (sampled.page == Page::Due && sampled.awaited_instances.is_none()) || is_overdue {
+        if (sampled.page == Page::Open && sampled.awaited_instances.is_none()) || is_overdue {
             return None;
         }
         let mut hold = None;

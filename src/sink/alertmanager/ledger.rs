@@ -14,6 +14,7 @@ use super::{
     findings::{Elsewhere, Findings, Outcome},
 };
 use crate::{
+    judge::page::timing::{CLOSING, RELAPSE, has_passed},
     model::{
         ServiceName,
         clock::{self, Timestamp},
@@ -35,7 +36,7 @@ const SETTLING: Duration = Duration::from_secs(3);
 
 /// How long a page waits for the last of its targets once most are back. They are seen to recover
 /// one by one, and without the page that mutes it, the last would get a ticket.
-const RECOVERY: Duration = Duration::from_secs(90);
+const RECOVERY: Duration = Duration::from_millis(CLOSING.unsigned_abs());
 
 /// After so long without the daemon's page, the rule may send its own: a minute, less a scrape.
 const RULE_STEPS_IN: Duration = Duration::from_secs(45);
@@ -62,6 +63,8 @@ pub(super) struct Ledger {
     suspended: BTreeSet<Labels>,
     /// The pages that wait for their last targets, with since when.
     recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
+    /// The certificates that seem to have been renewed, with since when.
+    renewed: BTreeMap<Labels, Timestamp>,
 }
 
 /// A firing alert in the file.
@@ -234,7 +237,8 @@ impl Ledger {
             let is_open = undecided.contains(&labels)
                 || recovering.contains(&labels)
                 || is_kept
-                || is_awaited;
+                || is_awaited
+                || self.doubts_renewal(&alert, now);
             if is_open || !(exists || is_complete) {
                 if verified.contains(&labels) {
                     changed.extend(self.suspended.remove(&labels).then(|| Arc::clone(&alert)));
@@ -253,7 +257,10 @@ impl Ledger {
                         .annotations
                         .insert(CLOSED_BY.into(), (*reason).into());
                 }
-                changed.push(self.end(&alert, now));
+                // People read the time between its start and its end as the length of the outage.
+                let recovered =
+                    findings.recovered.filter(|at| alert.is_page() && *at > alert.since_ms);
+                changed.push(self.end(&alert, recovered.map_or(now, Timestamp::from_millis)));
             }
         }
         if !moved.is_empty() {
@@ -263,6 +270,17 @@ impl Ledger {
             self.firing.insert(service.clone(), after);
         }
         changed
+    }
+
+    /// Whether the alert about a certificate stays, since other servers behind its address may still have the old one.
+    fn doubts_renewal(&mut self, alert: &Alert, now: Timestamp) -> bool {
+        if !alert.is_of_passing_check() {
+            return false;
+        }
+        // Another daemon may end it a moment sooner, and a repetition would then be a new alert.
+        self.suspended.extend((!alert.has_one_sender()).then(|| Arc::clone(&alert.labels)));
+        let since = self.renewed.entry(Arc::clone(&alert.labels)).or_insert(now);
+        !has_passed(since.millis(), RELAPSE, now.millis())
     }
 
     /// Continues the `known` alert, if there is one. Returns it, and whether it is to be sent now.
@@ -276,6 +294,7 @@ impl Ledger {
         let Alert { since_ms, daemon, incident, .. } = known.unwrap_or(&alert);
         let (since_ms, daemon, incident) = (*since_ms, daemon.clone(), incident.clone());
         let alert = Arc::new(Alert { daemon, incident, since_ms, ..alert });
+        self.renewed.remove(&alert.labels);
         if is_unverified {
             self.suspended.insert(Arc::clone(&alert.labels));
             return (alert, false);
@@ -293,6 +312,7 @@ impl Ledger {
     /// Returns the end of an alert.
     fn end(&mut self, alert: &Alert, now: Timestamp) -> Arc<Alert> {
         self.restored.remove(&alert.labels);
+        self.renewed.remove(&alert.labels);
         self.late.remove(&alert.labels);
         self.suspended.remove(&alert.labels);
         let alert = alert.ended(now);
@@ -383,6 +403,22 @@ mod tests {
             ended_ms: None,
             is_shared: false,
         }
+    }
+
+    #[test]
+    fn a_certificate_is_renewed_once_the_old_one_has_not_been_seen_for_five_minutes() {
+        let (mut ledger, service, mut old) =
+            (Ledger::default(), "web".parse().unwrap(), alert(0, "critical"));
+        Arc::make_mut(&mut old.labels)
+            .insert("alertname".into(), "RollcallCertificateExpiry".into());
+        let news = (0..20).filter(|minute| {
+            let firing = [0, 4].contains(minute).then(|| old.clone()).into_iter().collect();
+            let findings = Findings { firing, ..Findings::default() };
+            !ledger
+                .update(&service, findings, true, Timestamp::from_seconds(minute * 60))
+                .is_empty()
+        });
+        assert_eq!(news.collect::<Vec<_>>(), [0, 10]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     judge::service::{self, State},
-    model::{CheckKey, Outcome, Reason, Status, Validity, clock::Timestamp},
+    model::{CheckKey, Status, clock::Timestamp},
     monitor::{
         checks::{Check, InstanceView, NODE_INSTANCE, discovered, grace::Graces},
         cluster::SharedCheck,
@@ -26,7 +26,7 @@ use crate::{
     },
     sink::{
         AlertingConfig,
-        observed::{Condition, Evidence, Snapshot},
+        observed::{Condition, Evidence, Snapshot, notices},
     },
 };
 
@@ -227,7 +227,7 @@ impl Rules {
     /// Keeps the alerts about a target from being sent, and from ending.
     fn await_confirmation(&self, check: &Check, status: Status, findings: &mut Findings) {
         let mut all = vec![self.template.labels(TARGET_DOWN, check)];
-        if status != Status::Passing {
+        if status != Status::Passing || !check.definition.probe.judges_expiry() {
             all.extend(self.certificate_labels(check));
         }
         findings.undecided.extend(all.iter().cloned());
@@ -365,31 +365,23 @@ impl Rules {
         now: Timestamp,
         findings: &mut Findings,
     ) {
-        let results = check.slot.read_numbers();
-        match (status, results.last_outcome) {
-            (Status::Warning, Some(Outcome::Warning(Reason::TlsExpired))) => {}
-            (Status::Passing | Status::Maintenance, _) => return,
+        let serves = matches!(status, Status::Passing | Status::Warning);
+        let Some(notice) =
+            notices::expiring(check, &check.slot.read_numbers(), now).filter(|_| serves)
+        else {
+            let is_renewed = status == Status::Passing && check.slot.lifetimes().own().is_some();
             // Other trouble does not renew it.
-            _ => {
+            if !is_renewed && status != Status::Maintenance {
                 let labels = self.certificate_labels(check);
                 if evidence == Evidence::Current {
                     findings.verified.extend(labels.clone());
                 }
-                return findings.undecided.extend(labels);
+                findings.undecided.extend(labels);
             }
-        }
-        let lifetimes = check.slot.lifetimes();
-        let both = [
-            (results.certificate_expiry, lifetimes.own()),
-            (results.chain_expiry, lifetimes.chain()),
-        ];
-        let mut known = both.into_iter().filter_map(|(expiry, lifetime)| expiry.zip(lifetime));
-        let is_urgent = known.any(|(expiry, lifetime)| {
-            let start = Timestamp::default();
-            expiry.since(now) < Validity { start, expiry: start.after(lifetime) }.urgent_within()
-        });
+            return;
+        };
         let alert = self.template.certificate(check, now);
-        if is_urgent {
+        if notice.is_urgent {
             let [labels, _] = self.certificate_labels(check);
             findings.firing.push(Alert { labels, ..alert.clone() });
         }

@@ -118,9 +118,15 @@ pub(super) struct Service {
 pub(super) struct Memory {
     /// When it fell due.
     pub(super) at: Millis,
+    /// When the last further outage was told, if this only says more about known ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reported: Option<Millis>,
     /// The service that it names first.
     pub(super) lead: ArcStr,
     pub(super) troubles: Vec<FailureKey>,
+    /// See [`View::extent`]. Releases up to 0.3.0 have not stored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) extent: Option<Vec<FailureKey>>,
     pub(super) is_widespread: bool,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
@@ -154,7 +160,7 @@ impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
         let View { incident, audience, now, .. } = *view;
         let (services, ended) = (services(incident, view.standings), incident.last_end());
-        let duration = wording::lasted(ended.unwrap_or(now) - incident.began);
+        let duration = wording::lasted(view.duration(event));
         let unrecovered = if ended.is_some() { wording::unrecovered(view) } else { Vec::new() };
         let is_resolved = ended.is_some() && unrecovered.is_empty();
         let prefix = match event {
@@ -217,6 +223,7 @@ impl Message {
                 at: now,
                 lead,
                 troubles,
+                extent: Some(view.extent().map(|(key, _)| key).collect()),
                 is_widespread: incident.is_widespread,
                 ..Memory::default()
             },
@@ -263,7 +270,7 @@ impl Message {
             (service.instances, service.detail) = Default::default();
         }
         end.memory.troubles.truncate(MAX_TROUBLES);
-        (end.memory.alias, end.memory.rings_again) = (None, false);
+        (end.memory.alias, end.memory.extent, end.memory.rings_again) = (None, None, false);
         end
     }
 

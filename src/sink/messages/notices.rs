@@ -12,21 +12,20 @@ use arcstr::ArcStr;
 
 use super::{
     message::{Event, Kind, MAX_SERVICES, Memory, Message, Service, Severity, whole_seconds},
-    plan::has_passed,
     view::{Audience, FailureKey},
     wording::{MAX_NAMED, inert, lasted, names},
 };
 use crate::{
-    judge::incident::{Millis, list, why},
+    judge::{
+        incident::{Millis, list, why},
+        page::timing::{SCHEDULED_PROBE, has_passed},
+    },
     model::{Reason, hash},
     monitor::notices::{Notice, Notices, Topic},
 };
 
-/// How long the first message waits for other checks to find the same: a default interval and a survey.
-const SETTLING: Millis = 15_000;
-
-/// The same at a daemon that does not lead its cluster. The leader may be about to tell it, or its checks may
-/// only be here while their owner restarts.
+/// The first message waits for a scheduled probe of other checks, or so long at a daemon that does not lead its cluster.
+/// The leader may be about to tell it, or its checks may only be here while their owner restarts.
 const DEFERENCE: Millis = 5 * 60_000;
 
 /// The shortest time between a message and one about further services.
@@ -99,7 +98,7 @@ impl NoticePlan {
         for (topic, notice) in present {
             let is_told = outlook.leaders.is_some_and(|it| it.contains(&topic));
             let since = waiting.get(&topic).copied().filter(|_| !is_told).unwrap_or(now);
-            if has_passed(since, outlook.leaders.map_or(SETTLING, |_| DEFERENCE), now) {
+            if has_passed(since, outlook.leaders.map_or(SCHEDULED_PROBE, |_| DEFERENCE), now) {
                 let mut message = outlook.message(&notice, Event::Opened);
                 message.memory.is_relapse = self.ended.contains_key(&topic);
                 due.push(message);

@@ -1,7 +1,7 @@
 //! Decides without I/O which messages a receiver is due.
 //!
-//! Bad news goes out as soon as its picture has settled. Good news waits until it has lasted, so that
-//! flapping gives no more messages than an outage and its relapse.
+//! Bad news goes out as soon as its picture has settled. Good news waits until the page has closed. Only a chat,
+//! where a relapse wakes nobody, hears sooner of a recovery that nothing has put in doubt.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -10,25 +10,19 @@ use std::{
 
 use super::{
     backlog::Attention,
-    message::{Event, Message, Severity},
+    message::{Event, Memory, Message, Severity},
     view::{Audience, FailureKey, View},
 };
 use crate::{
-    judge::incident::{Incident, Millis, RELAPSE, Unsteady},
+    judge::{
+        incident::{Incident, Millis, Pages},
+        page::{
+            Tracker,
+            timing::{LOOK_AROUND, RECOVERY, RELAPSE, UPDATE, has_passed},
+        },
+    },
     monitor::incidents::IncidentState,
 };
-
-/// The longest that a first message waits for the picture, if ever more services join.
-const MAX_SETTLING: Millis = 20_000;
-
-/// The shortest time between a message and one about further services.
-const GROWTH_PAUSE: Millis = 60_000;
-
-/// How long an incident must have been over before its first end is told.
-const END_WAIT: Millis = 10_000;
-
-/// How long it must have been less severe before that is told.
-const EASING_WAIT: Millis = 120_000;
 
 /// What a receiver knows.
 #[derive(Debug, Default)]
@@ -48,8 +42,8 @@ struct Told {
     last: Arc<Message>,
     /// The troubles that are no news, with when each was last seen.
     known: HashMap<FailureKey, Millis>,
-    /// Since when it has been less severe than it was told.
-    eased: Option<Millis>,
+    /// Whether these include the extent. If not, it is taken to be the present one.
+    knows_extent: bool,
 }
 
 impl Plan {
@@ -114,7 +108,7 @@ impl Plan {
                 None => Attention::NotNeeded,
             };
             self.attention.insert(gravest.last.key.clone(), attention);
-            let next = gravest.follow_up(&view, &present.unsteady);
+            let next = gravest.follow_up(&view, &present.pages);
             let next = next
                 .or_else(|| (attention == Attention::Needed).then(|| gravest.reminder(&view))?);
             due.extend(next.filter(|it| !is_blind || is_bad_news(it)));
@@ -139,14 +133,16 @@ impl Plan {
             self.ended.insert(message.incident.clone(), message);
         } else if !message.event.is_last() {
             let mut known = before.map(|told| told.known).unwrap_or_default();
-            known.extend(message.memory.troubles.iter().map(|trouble| (*trouble, now)));
-            self.told.insert(message.key.clone(), Told { last: message, known, eased: None });
+            let Memory { troubles, extent, .. } = &message.memory;
+            known.extend(troubles.iter().chain(extent.iter().flatten()).map(|key| (*key, now)));
+            let knows_extent = extent.is_some();
+            self.told.insert(message.key.clone(), Told { last: message, known, knows_extent });
         }
     }
 
     fn opening(&mut self, view: &View<'_>, since: Millis) -> Option<Message> {
         let (severity, id) = (view.alarm()?, &view.incident.id);
-        if !view.is_settled() && !has_passed(since, MAX_SETTLING, view.now) {
+        if !view.is_settled() && !has_passed(since, LOOK_AROUND, view.now) {
             self.waiting.insert(id.clone(), since);
             return None;
         }
@@ -175,23 +171,18 @@ impl Told {
         is_due.then(|| self.message(view, Event::Reminder, Severity::Critical))
     }
 
-    fn follow_up(&mut self, view: &View<'_>, unsteady: &Unsteady) -> Option<Message> {
+    fn follow_up(&mut self, view: &View<'_>, pages: &Pages) -> Option<Message> {
         let (last, now) = (Arc::clone(&self.last), view.now);
-        let eased = self.eased.take();
         if let Some(ended) = view.incident.last_end() {
             if view.has_moved() {
                 return Some(last.closed(Event::Merged));
             }
-            let services = || view.incident.services.keys();
-            if view.audience.is_pager && services().any(|it| unsteady.paged.contains(it)) {
-                return None;
-            }
-            let is_in_doubt = services().any(|it| unsteady.suspected.contains(it));
-            let wait = if last.memory.is_relapse || is_in_doubt { RELAPSE } else { END_WAIT };
-            return has_passed(ended, wait, now)
+            return self
+                .is_end_due(view, pages, ended)
                 .then(|| self.message(view, Event::Ended, last.severity));
         }
-        let news = self.news(view);
+        let (news, has_grown) = (self.news(view), self.has_grown(view));
+        self.known.retain(|_, seen| !has_passed(*seen, RELAPSE, now));
         if let Some(severity) = view.alarm() {
             if last.memory.is_untold {
                 return Some(self.message(view, Event::Opened, severity));
@@ -201,23 +192,52 @@ impl Told {
                 .services
                 .get(&last.memory.lead)
                 .is_some_and(|it| it.dependency.is_some());
-            let is_news = news >= Some(view.audience.min_severity) || has_other_root;
+            let is_news = news >= Some(view.audience.min_severity) || has_other_root || has_grown;
             let has_spread = view.incident.is_widespread && !last.memory.is_widespread;
-            let is_due = has_spread || has_passed(last.memory.at, GROWTH_PAUSE, now);
+            let is_due = has_spread || has_passed(last.memory.at, UPDATE, now);
             if severity > last.severity || (is_news && is_due) {
                 let mut update = self.message(view, Event::Updated, severity.max(last.severity));
+                let reported = last.memory.reported.unwrap_or(last.memory.at);
                 update.memory.rings_again =
-                    news == Some(Severity::Critical) && has_passed(last.memory.at, RELAPSE, now);
+                    news == Some(Severity::Critical) && has_passed(reported, RELAPSE, now);
+                update.memory.reported =
+                    (news.is_none() && severity <= last.severity).then_some(reported);
                 return Some(update);
             }
         }
-        if last.severity == Severity::Warning || !view.is_minor() {
+        if last.severity == Severity::Warning || !view.is_minor() || view.is_firing() {
             return None;
         }
-        let since = *self.eased.insert(eased.unwrap_or(now));
         let is_wanted = view.audience.min_severity == Severity::Warning;
         let event = if is_wanted { Event::Improved } else { Event::Ended };
-        has_passed(since, EASING_WAIT, now).then(|| self.message(view, event, Severity::Warning))
+        Some(self.message(view, event, Severity::Warning))
+    }
+
+    fn is_end_due(&self, view: &View<'_>, pages: &Pages, ended: Millis) -> bool {
+        let mut own = view.incident.services.keys().filter_map(|name| pages.get(name));
+        let is_in_doubt = self.last.memory.is_relapse
+            || own.any(|it| it.has_suspected_errors)
+            || view.trackers().any(Tracker::is_recovery_in_doubt);
+        if view.is_firing() && (is_in_doubt || view.audience.is_pager) {
+            return false;
+        }
+        // A warning has no page that would keep it from flapping.
+        let is_flapping = is_in_doubt && self.last.severity == Severity::Warning;
+        has_passed(ended, if is_flapping { RELAPSE } else { RECOVERY }, view.now)
+    }
+
+    /// Whether a service has gone down that the receiver takes to serve in part, or to be unaffected.
+    fn has_grown(&mut self, view: &View<'_>) -> bool {
+        let mut has_grown = false;
+        for (key, pages) in view.extent() {
+            if self.knows_extent && !self.known.contains_key(&key) {
+                has_grown |= pages;
+            } else {
+                self.known.insert(key, view.now);
+            }
+        }
+        self.knows_extent |= view.alarm().is_some();
+        has_grown
     }
 
     /// The worst that the receiver has not heard of. Services share an incident by inference, which
@@ -230,16 +250,10 @@ impl Told {
                 None => worst = worst.max(is_alarming.then_some(severity)),
             }
         }
-        self.known.retain(|_, seen| !has_passed(*seen, RELAPSE, view.now));
         worst
     }
 }
 
 fn ids(incident: &Incident) -> impl Iterator<Item = &String> {
     std::iter::once(&incident.id).chain(&incident.merged)
-}
-
-/// A clock that is set back must not hold up a message.
-pub(super) const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
-    (now - since).abs() >= wait
 }

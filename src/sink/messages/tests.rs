@@ -36,8 +36,8 @@ struct Rig {
 
 fn present(world: &World) -> IncidentState {
     let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
-    let (unsteady, is_starting) = (world.unsteady.clone().into(), world.is_starting);
-    IncidentState { history, standings, unsteady, is_starting, ..IncidentState::default() }
+    let (pages, is_starting) = (world.pages.clone().into(), world.is_starting);
+    IncidentState { history, standings, pages, is_starting, ..IncidentState::default() }
 }
 
 impl Rig {
@@ -78,7 +78,7 @@ impl Rig {
 }
 
 #[test]
-fn an_outage_and_its_consequences_are_one_message_and_one_end() {
+fn an_outage_and_its_consequences_are_told_under_one_key() {
     let mut rig = Rig::new(World::shop());
     rig.world.probed = Some(rig.world.now - 1);
     rig.world.report("web", "redis");
@@ -91,7 +91,10 @@ fn an_outage_and_its_consequences_are_one_message_and_one_end() {
     let expected = ["web (web-1 and web-2), which needs redis"];
     assert_eq!(rig.last().lines(), expected);
     rig.world.report("api", "redis");
-    rig.is_silent_for(600);
+    assert_eq!(
+        rig.within(600),
+        ["Update: redis is down: connection timed out (affects api and web)"]
+    );
     rig.world.heal("redis api web");
     rig.is_silent_for(10);
     assert_eq!(rig.within(1), ["Resolved after 10m9s: redis was down, and with it api and web"]);
@@ -121,7 +124,7 @@ fn a_dependent_that_stays_down_is_told_by_itself() {
 fn only_a_recovery_is_green() {
     for (healed, removed, title) in [
         ("web", false, "Resolved after 6s: web was down"),
-        ("web-1", false, "Improved after 2m6s: 1 of 2 instances of web fails"),
+        ("web-1", false, "Improved after 6s: 1 of 2 instances of web fails"),
         ("none", true, "Closed after 6s without full recovery: web was down"),
     ] {
         let mut rig = Rig::new(World::of(&["web-1", "web-2"]));
@@ -194,6 +197,59 @@ fn a_failure_is_not_resolved_while_errors_are_suspected_and_then_becomes_their_p
 }
 
 #[test]
+fn a_partial_outage_or_errors_that_become_total_are_news_and_do_not_ring_again() {
+    for has_errors in [false, true] {
+        let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
+        (rig.audience.is_pager, rig.audience.min_severity) = (true, Severity::Critical);
+        _ = if has_errors { rig.world.err("web") } else { rig.world.fail("web-1 web-2") };
+        assert_eq!(rig.within(600).len(), 1);
+        rig.world.fail("web");
+        assert_eq!(
+            rig.within(if has_errors { 61 } else { 1 }),
+            ["Update: web is down: connection timed out"]
+        );
+        assert!(!rig.last().memory.rings_again);
+        rig.is_silent_for(600);
+    }
+}
+
+#[test]
+fn an_outage_that_release_0_3_has_told_is_no_news() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.fail("redis web");
+    rig.within(1);
+    let mut told = rig.last().clone();
+    told.memory.extent = None;
+    rig.plan = Plan::new([told.into()].into_iter(), rig.world.now);
+    rig.is_silent_for(600);
+}
+
+#[test]
+fn a_page_does_not_wait_for_a_former_dependent() {
+    let mut rig = Rig::new(World::shop());
+    rig.audience.is_pager = true;
+    rig.world.fail("redis web");
+    rig.within(20);
+    rig.world.heal("redis web");
+    rig.is_silent_for(45);
+    rig.world.fail("web");
+    assert_eq!(rig.within(45), ["web is down: connection timed out"]);
+    assert_eq!(rig.within(1).len(), 1);
+    assert_eq!((rig.last().event, &rig.last().key), (Event::Ended, &rig.all[0].key));
+}
+
+#[test]
+fn the_page_of_a_muted_services_dependent_closes_like_any_other() {
+    let mut rig = Rig::new(World::shop());
+    rig.audience.is_pager = true;
+    rig.world.fail_as("redis", &Failure { is_muted: true, ..Failure::default() }).fail("web");
+    assert_eq!(rig.within(20).len(), 1);
+    rig.world.heal("redis web");
+    rig.is_silent_for(90);
+    assert_eq!(rig.within(1).len(), 1);
+}
+
+#[test]
 fn flapping_gives_four_messages() {
     let mut rig = Rig::new(World::of(&["web-1"]));
     for _ in 0..20 {
@@ -232,7 +288,7 @@ fn an_instance_that_stays_dead_hides_no_later_outage() {
                 [if is_pager { page } else { "Update: web is down: connection timed out" }]
             );
             rig.world.heal("web-2 web-3");
-            rig.is_silent_for(120);
+            rig.is_silent_for(90);
             assert!(rig.within(1)[0].ends_with(": 1 of 3 instances of web fails"));
             assert_eq!(rig.last().event, if is_pager { Event::Ended } else { Event::Improved });
         }

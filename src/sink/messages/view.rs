@@ -5,9 +5,12 @@ use std::{borrow::Cow, collections::HashSet, time::Duration};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::message::Severity;
+use super::message::{Event, Severity};
 use crate::{
-    judge::incident::{FailingService, FailingServices, Incident, Member, Millis, Page, Step},
+    judge::{
+        incident::{FailingService, FailingServices, Incident, Member, Millis, Step},
+        page::{Page, Tracker},
+    },
     model::{hash, pattern},
     sink::links::Links,
 };
@@ -40,13 +43,17 @@ pub(super) struct View<'a> {
     pub(super) now: Millis,
 }
 
-/// That a service fails, or that it pages. It is a hash, since a message may keep thousands.
+/// That a service fails, pages or is down. It is a hash, since a message may keep thousands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct FailureKey(u64);
 
 impl FailureKey {
     pub(super) fn of(service: &str, pages: bool) -> Self {
         Self(hash::check(service, if pages { "major" } else { "" }))
+    }
+
+    fn down(service: &str) -> Self {
+        Self(hash::check(service, "down"))
     }
 }
 
@@ -109,7 +116,7 @@ impl View<'_> {
 
     /// Whether no service pages, and none may.
     pub(super) fn is_minor(&self) -> bool {
-        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.counts.pages()))
+        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.counts.may_page()))
     }
 
     /// Those of the services that follow no dependency, each with whether it is a reason for a message.
@@ -128,6 +135,39 @@ impl View<'_> {
         each.flatten()
     }
 
+    /// How far the outage has spread beyond its troubles: which of their services are down, and which follow them. Each
+    /// comes with whether it pages.
+    pub(super) fn extent(&self) -> impl Iterator<Item = (FailureKey, bool)> {
+        self.ongoing().filter_map(|(name, member, standing)| {
+            let standing = standing.filter(|it| it.is_down || member.dependency.is_some())?;
+            let pages = self.is_alarming(standing) && self.severity(standing) == Severity::Critical;
+            Some((FailureKey::down(name), pages))
+        })
+    }
+
+    /// The pages with the last of which that of the incident closes. Those of dependents count only if no other
+    /// service has paged, as when it is muted.
+    pub(super) fn trackers(&self) -> impl Iterator<Item = &Tracker> {
+        let (all, is_root) =
+            (self.incident.services.values(), |it: &Member| it.dependency.is_none());
+        let has_paged = |it: &Tracker| it.page().is_firing() || it.recovered().is_some();
+        let is_of_roots = all.clone().any(|it| is_root(it) && has_paged(&it.tracker));
+        let own = all.filter(move |it| is_root(it) || !is_of_roots);
+        own.map(|it| &it.tracker).filter(|_| !self.incident.is_closed)
+    }
+
+    /// How long it has lasted. Good news leaves out the time in which its page was closing.
+    pub(super) fn duration(&self, event: Event) -> Millis {
+        let is_good_news = matches!(event, Event::Improved | Event::Ended);
+        let recovered =
+            self.trackers().filter_map(Tracker::recovered).max().filter(|_| is_good_news);
+        self.incident.last_end().max(recovered).unwrap_or(self.now) - self.incident.began
+    }
+
+    pub(super) fn is_firing(&self) -> bool {
+        self.trackers().any(|it| it.page().is_firing())
+    }
+
     /// A service has no standing while it has neither failed nor recovered since the daemon started.
     fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member, Option<&FailingService>)> {
         let ongoing = self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
@@ -143,7 +183,7 @@ impl View<'_> {
     }
 
     fn severity(&self, standing: &FailingService) -> Severity {
-        if standing.page == Page::Due && !self.audience.is_partial {
+        if standing.page == Page::Open && !self.audience.is_partial {
             Severity::Critical
         } else {
             Severity::Warning

@@ -60,7 +60,7 @@ fn without_result(check: &Check) -> Notice {
 }
 
 /// One that has expired fails its check, and is then told as an outage.
-fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
+pub(in crate::sink) fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
     let lifetimes = check.slot.lifetimes();
     let own = stats.certificate_expiry.zip(lifetimes.own())?;
     let first = stats.chain_expiry.zip(lifetimes.chain()).filter(|it| it.0 < own.0).unwrap_or(own);
@@ -75,11 +75,11 @@ fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
     };
     let (urgent, overdue) = (within(Validity::urgent_within), within(Validity::overdue_within));
     // A `certificate` check may have a bound of its own.
-    let (expiry, _) = if check.definition.probe.judges_expiry() {
-        let warns = stats.last_outcome == Some(Outcome::Warning(Reason::TlsExpired));
+    let warns = stats.last_outcome == Some(Outcome::Warning(Reason::TlsExpired));
+    let (expiry, _) = if warns || check.definition.probe.judges_expiry() {
         warns.then(|| urgent.or(overdue).unwrap_or(first))?
     } else {
-        urgent.or(overdue)?
+        urgent.or(overdue).filter(|_| check.definition.probe.minds_expiry())?
     };
     Some(Notice {
         topic: Topic::Certificate(expiry.millis()),

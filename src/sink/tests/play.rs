@@ -83,6 +83,8 @@ pub(super) struct Heard {
     pub(super) resolved: Vec<(Ms, String)>,
     /// By instance.
     pub(super) probes: BTreeMap<usize, usize>,
+    /// The length of the last outage by the start and the end of its alert.
+    pub(super) alert_lasted: Option<Ms>,
     pub(super) last_verdict: Ms,
     pub(super) log: Vec<String>,
     /// The labels of the alerts that fire, by their group.
@@ -152,6 +154,10 @@ impl Heard {
                 at,
             );
         } else if group.remove(&labels.to_string()) && group.is_empty() {
+            let [start, end] = ["startsAt", "endsAt"].map(|it| {
+                alert[it].as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_millisecond()
+            });
+            self.alert_lasted = Some(end - start);
             self.end(page, at);
         }
     }
@@ -237,9 +243,13 @@ pub(super) fn play(script: &Script) -> Heard {
             began: Instant::now(),
             heard: Arc::default(),
         };
-        let registrations = script.instances.iter().map(|it| it.registered.start);
+        let registrations =
+            script.instances.iter().flat_map(|it| [it.registered.start, it.registered.end]);
         let windows = script.windows.iter().flat_map(|(_, span)| [span.start, span.end]);
-        let reloads = registrations.chain(windows).filter(|at| *at > 0).map(|at| (at, Act::Reload));
+        let reloads = registrations
+            .chain(windows)
+            .filter(|at| (1..script.length).contains(at))
+            .map(|at| (at, Act::Reload));
         let mut acts: Vec<_> = reloads.chain(script.acts.iter().copied()).collect();
         acts.sort_by_key(|(at, _)| *at);
         let mut operator =

@@ -222,6 +222,17 @@ impl Script {
         }
     }
 
+    /// These instances go at the start of the `gap`. At its end, others come that never listen. Returns those.
+    pub(super) fn replace(&mut self, old: &[usize], gap: &Span) -> Vec<usize> {
+        let first = self.instances.len();
+        for &index in old {
+            self.instances[index].registered.end = gap.start;
+            let (registered, starts) = (gap.end..Ms::MAX, Ms::MAX);
+            self.instances.push(Instance { registered, starts, ..self.instances[index].clone() });
+        }
+        (first..self.instances.len()).collect()
+    }
+
     /// The cache dies, which harms nobody. Much later the service that declares it goes down.
     fn outage_after_the_cache(&mut self, dice: &mut Dice, at: Ms) {
         self.outage("cache", at..at + 9 * MINUTE, false);

@@ -23,6 +23,10 @@ pub(super) struct Saved {
 type Map = HashMap<u64, Stats, foldhash::fast::RandomState>;
 
 impl Saved {
+    pub(super) fn is_empty(&self) -> bool {
+        self.maps.iter().all(Map::is_empty)
+    }
+
     /// The state of the check with this hash, or a new one.
     pub(super) fn entry(&mut self, hash: u64) -> &mut Stats {
         self.map(hash).entry(hash).or_default()

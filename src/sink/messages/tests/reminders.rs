@@ -117,7 +117,8 @@ fn acknowledged_errors_are_worse_once_nothing_passes_for_a_minute() {
     rig.world.heal("web");
     rig.is_silent_for(HOUR);
     rig.world.fail("web");
-    assert_eq!(rig.reminders_within(90), 1);
+    assert_eq!(rig.within(90), ["Update: web is down: connection timed out"]);
+    assert_eq!(rig.reminders_within(HOUR), 1);
 }
 
 #[test]

@@ -1,0 +1,150 @@
+//! Says why a service pages, or why not, for `rollcall explain` and the web page.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    api::view::DaemonView,
+    judge::{
+        incident::ServicePage,
+        page::{Hold, Page, timing::STARTING},
+        service::{Condition, Counts, State},
+    },
+    model::{Millis, clock::Timestamp},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PageExplanation {
+    /// `quiet`, `held`, `open` or `closing`.
+    state: String,
+    /// What holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// When that changes at the latest (RFC 3339), if this is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    until: Option<String>,
+    pub(crate) text: String,
+}
+
+impl PageExplanation {
+    /// `None` if no sample has had the service. A dependency is named only if it `is_visible`.
+    pub(in crate::api) fn of(
+        view: &DaemonView,
+        service: &str,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> Option<Self> {
+        let (counts, present) =
+            (view.services.sampled().get(service)?.counts, view.incidents.present());
+        if view.incidents.is_partial {
+            let text = format!(
+                "This agent sees only a part of {service}, so the hub or Prometheus' rules decide whether it pages."
+            );
+            return Some(Self { state: "quiet".to_owned(), reason: None, until: None, text });
+        }
+        let follows = present.standings.get(service).and_then(|it| it.follows.as_deref());
+        let follows = follows.map(|it| if is_visible(it) { it } else { "a dependency" });
+        let page = present.pages.get(service).cloned().unwrap_or_default();
+        Some(Self::new(service, counts, &page, follows))
+    }
+
+    fn new(service: &str, counts: Counts, known: &ServicePage, follows: Option<&str>) -> Self {
+        let (mut reason, evidence) = (None, evidence(counts));
+        let (state, until, text) = match known.page {
+            Page::Open => {
+                let part = follows.map(|it| format!(" as part of the outage of {it}"));
+                ("open", None, format!("pages{}: {evidence}.", part.unwrap_or_default()))
+            }
+            Page::Closing { until } => {
+                let end = format!("Its page closes at {}, unless it fails again.", time(until));
+                ("closing", Some(until), format!("has paged, and now {evidence}. {end}"))
+            }
+            Page::Held { reason: hold, until } => {
+                reason = Some(hold.as_str().to_owned());
+                let limit =
+                    until.map(|it| format!(" That ends by {}.", time(it))).unwrap_or_default();
+                (
+                    "held",
+                    until,
+                    format!("does not page yet: {evidence}, but {}.{limit}", in_words(hold)),
+                )
+            }
+            Page::Quiet => {
+                let until = known.starting_since.map(|since| since + STARTING);
+                let limit = until
+                    .map(|it| format!(" Failures of its new instances count from {}.", time(it)));
+                ("quiet", until, format!("does not page: {evidence}.{}", limit.unwrap_or_default()))
+            }
+        };
+        let until = until.map(|it| Timestamp::from_millis(it).to_string());
+        Self { state: state.to_owned(), reason, until, text: format!("{service} {text}") }
+    }
+}
+
+fn evidence(counts: Counts) -> String {
+    let (failing, total) = (counts.failing(), counts.in_service());
+    let extent = match (counts.errors(), counts.verdict().condition, failing) {
+        (Some(percent), ..) => return format!("about {percent} % of its probes fail"),
+        (_, Condition::Maintenance, _) => return "it is in maintenance".to_owned(),
+        (_, Condition::Unknown, 0) => return "no instance has a recent result".to_owned(),
+        (.., 0) if counts.sum(&[State::Starting]) > 0 => {
+            return "only instances that are starting do not serve".to_owned();
+        }
+        (.., 0) => return "no instance fails".to_owned(),
+        _ if total == 1 => "its only instance fails".to_owned(),
+        (.., 1) => format!("1 of {total} instances fails"),
+        _ => format!("{failing} of {total} instances fail"),
+    };
+    match counts.pages() {
+        true => extent,
+        false if failing > counts.may_serve() => {
+            format!("{extent}, which the hub finds to be no outage")
+        }
+        false => format!("{extent}, and at least as many serve or may serve"),
+    }
+}
+
+const fn in_words(hold: Hold) -> &'static str {
+    match hold {
+        Hold::Muted => "a window mutes it",
+        Hold::Recovering => "its latest probes have passed",
+        Hold::Delayed => "it has to fail for longer",
+        Hold::Unconfirmed => "no probe has confirmed that since the daemon started",
+        Hold::Verifying => "what fails is being probed again",
+        Hold::LookingAround => "its dependencies and neighbours are being probed for the cause",
+    }
+}
+
+fn time(at: Millis) -> String {
+    jiff::Timestamp::from_millisecond(at).unwrap_or_default().strftime("%H:%M:%S UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    #[test]
+    fn each_state_says_why_and_until_when() {
+        let all = [
+            (0, Page::Quiet, None, None),
+            (1, Page::Quiet, Some(0), None),
+            (2, Page::Held { reason: Hold::Delayed, until: Some(30_000) }, None, None),
+            (2, Page::Held { reason: Hold::Muted, until: None }, None, None),
+            (3, Page::Open, None, Some("db")),
+            (0, Page::Closing { until: 90_000 }, None, None),
+        ];
+        let texts = all.map(|(failing, page, starting_since, follows)| {
+            let page = ServicePage { page, starting_since, ..ServicePage::default() };
+            PageExplanation::new("web", Counts::failing_of(failing, 3), &page, follows).text + "\n"
+        });
+        expect![[r"
+            web does not page: no instance fails.
+            web does not page: 1 of 3 instances fails, and at least as many serve or may serve. Failures of its new instances count from 00:05:00 UTC.
+            web does not page yet: 2 of 3 instances fail, but it has to fail for longer. That ends by 00:00:30 UTC.
+            web does not page yet: 2 of 3 instances fail, but a window mutes it.
+            web pages as part of the outage of db: 3 of 3 instances fail.
+            web has paged, and now no instance fails. Its page closes at 00:01:30 UTC, unless it fails again.
+        "]]
+        .assert_eq(&texts.concat());
+    }
+}

@@ -1,0 +1,101 @@
+//! Applies a sample to the pages of an incident's services, and lists the pages of all.
+
+use std::collections::BTreeMap;
+
+use arcstr::ArcStr;
+
+use super::{FactKind, FailingService, Incident, Millis, Sample, standing};
+use crate::judge::{
+    page::{Inputs, Page},
+    service::Condition,
+};
+
+/// By service. One that has no recent incident and no starting instance is left out.
+pub(crate) type Pages = BTreeMap<ArcStr, ServicePage>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ServicePage {
+    pub(crate) page: Page,
+    /// When the outage behind its last page ended, and whether such a recovery has not lasted.
+    pub(crate) recovered: Option<Millis>,
+    pub(crate) is_recovery_in_doubt: bool,
+    /// Since when it has new instances whose failures do not count yet.
+    pub(crate) starting_since: Option<Millis>,
+    /// Whether its probes fail now and then.
+    pub(crate) has_suspected_errors: bool,
+    /// Its incident, beginning and cause, if it pages although a scrape may find it well: it has intermittent errors,
+    /// or is in a crash loop.
+    pub(crate) intermittent: Option<FailingService>,
+}
+
+impl Incident {
+    /// Call it once the incident has its services and its place.
+    pub(super) fn follow_pages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
+        let awaits_place = self.awaits_place();
+        for (name, member) in &mut self.services {
+            let counts = sample.counts_of(name);
+            if let Some(at) = sample.last_failure_of(name) {
+                member.tracker.note_failure(at, sample.suspected.contains_key(name));
+            }
+            // A service without instances may be about to get new ones. Only a hub knows that it was deleted.
+            let is_deleted = counts.in_service() == 0
+                && !sample.is_incomplete
+                && member.description.facts.iter().any(|it| it.kind == FactKind::Kubernetes);
+            let is_out = is_deleted || counts.verdict().condition == Condition::Maintenance;
+            member.tracker.expire(is_out, now);
+            let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
+                continue;
+            };
+            // Errors take minutes to be found over, and must not begin a page meanwhile.
+            let is_fading = failing.errors.as_ref().is_some_and(|it| !it.is_recent);
+            let current = if is_fading { counts.with_errors(0) } else { counts };
+            let inputs = Inputs {
+                counts,
+                is_current: current.pages_without(failing.recovering),
+                tipped_at: (failing.count > member.failing)
+                    .then(|| failing.latest.max(member.since)),
+                oldest_evidence: failing.oldest_evidence,
+                delay: member.delay,
+                is_muted: failing.is_muted(),
+                is_unconfirmed: is_starting && failing.is_unconfirmed(),
+                awaits_cause: !standing::awaited_dependencies(sample, name, member, now).is_empty()
+                    || standing::awaited_instances(sample, (member, failing), awaits_place, now)
+                        .is_some(),
+            };
+            if inputs.is_current {
+                member.follow_worsening(failing, counts, now);
+            }
+            member.tracker.step(&inputs, now);
+            member.update(name, failing, counts);
+        }
+    }
+}
+
+pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
+    let mut all = Pages::new();
+    for (service, since) in sample.starting.values() {
+        let earliest = all.entry(service.clone()).or_default().starting_since.get_or_insert(*since);
+        *earliest = (*earliest).min(*since);
+    }
+    for incident in incidents {
+        for (name, member) in &incident.services {
+            // A service that has left one incident for another has a part in both.
+            let (known, tracker) = (all.entry(name.clone()).or_default(), &member.tracker);
+            known.page = known.page.max(tracker.page());
+            known.recovered = known.recovered.max(tracker.recovered());
+            known.is_recovery_in_doubt |= tracker.is_recovery_in_doubt();
+            known.has_suspected_errors = sample.suspected.get(name).is_some_and(|it| it.is_recent);
+            let is_crash_loop = tracker.is_crash_loop() && member.dependency.is_none();
+            if tracker.page().is_firing() && (member.errors.is_some() || is_crash_loop) {
+                let facts: Vec<_> = member.facts(name).map(|it| it.brief().to_owned()).collect();
+                known.intermittent = Some(FailingService {
+                    incident: incident.id.clone(),
+                    since: member.since,
+                    brief: facts.join(". "),
+                    ..FailingService::default()
+                });
+            }
+        }
+    }
+    all
+}

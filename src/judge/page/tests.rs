@@ -1,0 +1,177 @@
+//! When a page opens and closes, in outages that are played second by second.
+
+use super::*;
+use crate::judge::incident::{sample::Failure, testing::World};
+
+/// `web-1` fails, and no instance has been probed for five seconds.
+fn with_an_old_failure(instances: usize) -> World {
+    let mut world = World::of(&["web-1", "web-2", "web-3"][..instances]);
+    world.probed = Some(world.now);
+    world.fail("web-1").wait(5);
+    world
+}
+
+fn page(world: &World) -> Page {
+    world.pages["web"].page
+}
+
+fn hold(world: &World) -> Option<Hold> {
+    world.history.incidents().find_map(|it| it.services.get("web")?.tracker.hold())
+}
+
+#[test]
+fn a_page_waits_for_a_new_probe_of_the_earlier_failures() {
+    let mut world = with_an_old_failure(3);
+    assert_eq!(hold(world.fail("web-2").wait(1)), Some(Hold::Verifying));
+    assert_eq!(page(world.clone().heal("web-1").wait(9)), Page::Quiet);
+    world.probed = Some(world.now);
+    assert_eq!(page(world.wait(1)), Page::Open);
+    assert_eq!(page(world.fail("web-3").wait(1)), Page::Open, "it is verified once");
+}
+
+#[test]
+fn probes_without_a_result_delay_it_by_three_seconds_and_a_total_outage_by_one() {
+    for (instances, seconds) in [(3, 3), (2, 1)] {
+        let mut world = with_an_old_failure(instances);
+        assert_eq!(hold(world.fail("web-2").wait(seconds)), Some(Hold::Verifying));
+        assert_eq!(page(world.clone().skip(-60_000)), Page::Open);
+        assert_eq!(page(world.wait(1)), Page::Open);
+    }
+}
+
+#[test]
+fn the_only_instance_pages_at_once() {
+    let mut world = World::of(&["web-1"]);
+    world.probed = Some(world.now - 2000);
+    assert_eq!(page(world.fail("web").wait(1)), Page::Open);
+}
+
+#[test]
+fn it_is_verified_when_an_instance_that_serves_leaves_or_a_window_ends() {
+    let mut world = with_an_old_failure(2);
+    world.instances.remove("web-2");
+    assert_eq!(hold(world.wait(1)), Some(Hold::Verifying));
+
+    let mut world = World::of(&["web-1"]);
+    world.probed = Some(world.now);
+    world.fail_as("web", &Failure { is_muted: true, ..Failure::default() }).wait(60);
+    world.each("web", |_, it| it.failure.as_mut().unwrap().is_muted = false);
+    assert_eq!(hold(world.wait(1)), Some(Hold::Verifying));
+}
+
+#[test]
+fn a_delay_counts_from_the_verdict_and_ends_with_a_new_probe() {
+    let mut world = World::of(&["web-1", "web-2", "web-3"]);
+    world.delay = 30_000;
+    assert!(world.fail("web-1").wait(29).standings["web"].is_delayed);
+    assert!(!world.wait(600).standings["web"].is_delayed);
+    world.probed = Some(world.now);
+    assert_eq!(hold(world.fail("web-2").wait(30)), Some(Hold::Delayed));
+    assert_eq!(hold(world.wait(1)), Some(Hold::Verifying));
+    world.probed = None;
+    assert_eq!(page(world.wait(1)), Page::Open);
+}
+
+#[test]
+fn the_crashes_of_a_loop_add_up_to_the_delay_and_distant_ones_do_not() {
+    for (pause, pages) in [(35, true), (301, false)] {
+        let mut world = World::of(&["web-1", "web-2", "web-3"]);
+        world.delay = 30_000;
+        world.fail("web-1");
+        for _ in 0..2 {
+            assert_eq!(hold(world.fail("web-2").wait(12)), Some(Hold::Delayed));
+            world.heal("web-2").wait(pause);
+        }
+        assert_eq!(page(world.fail("web-2").wait(12)) == Page::Open, pages);
+    }
+}
+
+#[test]
+fn the_third_page_of_a_crash_loop_is_intermittent_until_it_has_served_for_90_seconds() {
+    let mut world = World::of(&["web-1"]);
+    let crash = |world: &mut World| {
+        world.fail("web").wait(10).heal("web").wait(35).pages["web"].intermittent.is_some()
+    };
+    assert_eq!([0; 3].map(|_| crash(&mut world)), [false, false, true]);
+    assert!(page(world.wait(50)).is_firing());
+    assert_eq!(world.wait(10).pages["web"].intermittent, None);
+}
+
+#[test]
+fn a_relapse_is_verified_again() {
+    let mut world = with_an_old_failure(2);
+    world.fail("web-2").wait(5).heal("web").wait(5).fail("web-1").now += 100;
+    assert_eq!(hold(world.fail("web-2").wait(1)), Some(Hold::Verifying));
+}
+
+#[test]
+fn a_critical_instance_whose_last_probe_passed_is_no_reason_to_page() {
+    let mut world = with_an_old_failure(3);
+    world.each("web-1", |_, it| it.failure.as_mut().unwrap().is_recovering = true);
+    assert_eq!(hold(world.fail("web-2").wait(9)), Some(Hold::Recovering));
+    world.each("web-1", |_, it| it.failure.as_mut().unwrap().is_recovering = false).probed = None;
+    assert_eq!(page(world.wait(1)), Page::Open, "it has failed again");
+}
+
+#[test]
+fn a_page_waits_for_the_probes_of_a_dependency_but_not_for_ever() {
+    let mut world = World::shop();
+    world.probed = Some(world.now - 1);
+    assert_eq!(hold(world.fail("web").wait(19)), Some(Hold::LookingAround));
+    assert_eq!(page(world.wait(1)), Page::Open);
+    assert_eq!(
+        page(world.heal("web").wait(30).fail("web").wait(2)),
+        Page::Open,
+        "nor for a relapse"
+    );
+}
+
+#[test]
+fn a_page_closes_after_90_seconds_also_if_its_instances_are_gone_or_some_still_fail() {
+    for is_gone in [false, true] {
+        let mut world = World::of(&["web-1", "web-2"]);
+        world.fail("web").wait(5).heal("web-1").instances.retain(|_, _| !is_gone);
+        let until = world.now + 91_000;
+        assert_eq!(page(world.wait(90)), Page::Closing { until });
+        assert_eq!(page(world.wait(1)), Page::Quiet);
+    }
+}
+
+#[test]
+fn an_instance_without_a_result_does_not_close_a_page() {
+    let mut world = World::of(&["web-1", "web-2"]);
+    world.fail("web").wait(5).each("web-1", |_, it| it.is_unknown = true);
+    assert_eq!(page(world.wait(200)), Page::Open);
+}
+
+#[test]
+fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
+    for (is_isolated, seconds) in [(true, 90), (false, 300)] {
+        let mut world = World::of(&["web-1"]);
+        let errors = &mut world.fail("web").wait(5).heal("web").wait(1).err("web").errors[0];
+        (errors.percent, errors.is_isolated) = (0, is_isolated);
+        for _ in 1..seconds {
+            world.errors[0].last_failed = world.now;
+            assert!(world.wait(1).pages["web"].is_recovery_in_doubt);
+        }
+        assert!(world.wait(1).pages.values().all(|it| it.page == Page::Quiet));
+    }
+}
+
+#[test]
+fn the_manual_has_the_waits() {
+    let manual = include_str!("../../../docs/concepts.md");
+    for (wait, row) in [
+        (timing::STARTING, "New instances"),
+        (PROBE, "Failing instances"),
+        (PROBE_IF_DOWN, "The same"),
+        (LOOK_AROUND, "Dependencies"),
+        (timing::SCHEDULED_PROBE, "The first message"),
+        (timing::UPDATE, "An update"),
+        (timing::RECOVERY, "A chat"),
+        (CLOSING, "A page closes"),
+        (RELAPSE, "A further failure"),
+    ] {
+        assert!(manual.contains(&format!("{} s | {row}", wait / 1000)), "{row}");
+    }
+}
