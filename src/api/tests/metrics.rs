@@ -101,7 +101,10 @@ async fn busy() -> Rig {
 
 #[tokio::test]
 async fn each_service_has_its_instances_counted_once_and_the_node_has_not() {
-    let rig = Rig::new(&[
+    // Only instances that come after the first sample can be starting.
+    let rig = Rig::new(&[]).await;
+    rig.sample();
+    rig.register(&[
         "_node _node http http://10.0.0.9/",
         "web web-1 http http://10.0.0.1/",
         "web web-2 tcp tcp://10.0.0.2:80",
