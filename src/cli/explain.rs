@@ -291,7 +291,7 @@ fn certificate(explained: &Explanation, now: Timestamp) -> Vec<String> {
         return text::certificate(probe, now);
     }
     let expiry = explained.observed.certificate_expiry.as_deref();
-    let expiry = expiry.and_then(text::timestamp);
+    let expiry = expiry.and_then(Timestamp::parse);
     expiry.map(|expiry| text::expires(expiry, now)).into_iter().collect()
 }
 

@@ -9,7 +9,7 @@ use crate::{
 
 /// The time since a moment, in its two largest units: `3m12s`, `2d4h`.
 pub(super) fn age(at: &str, now: clock::Timestamp) -> Option<String> {
-    let seconds = now.since(timestamp(at)?).as_secs();
+    let seconds = now.since(clock::Timestamp::parse(at)?).as_secs();
     let grain = match seconds {
         0..3600 => 1,
         3600..86400 => 60,
@@ -40,24 +40,20 @@ pub(super) fn paint(status: &str) -> &'static str {
     }
 }
 
-/// Parses a timestamp of the API.
-pub(super) fn timestamp(text: &str) -> Option<clock::Timestamp> {
-    let moment = text.parse::<jiff::Timestamp>().ok()?;
-    Some(clock::Timestamp::from_millis(moment.as_millisecond()))
-}
-
 /// A description of the certificate: its expiry first, then any further lines.
 pub(super) fn certificate(probe: &native::Probe, now: clock::Timestamp) -> Vec<String> {
-    let Some(expiry) = probe.certificate_expiry.as_deref().and_then(timestamp) else {
+    let Some(expiry) = probe.certificate_expiry.as_deref().and_then(clock::Timestamp::parse) else {
         return Vec::new();
     };
     let mut lines = vec![expires(expiry, now)];
     let Some(certificate) = &probe.certificate else { return lines };
     lines.push(format!("subject {}, issuer {}", certificate.subject, certificate.issuer));
-    if timestamp(&certificate.start).is_some_and(|start| start > now) {
+    if clock::Timestamp::parse(&certificate.start).is_some_and(|start| start > now) {
         lines.push(format!("not valid before {}", certificate.start));
     }
-    if let Some(chain) = timestamp(&certificate.chain_expiry).filter(|chain| *chain < expiry) {
+    if let Some(chain) =
+        clock::Timestamp::parse(&certificate.chain_expiry).filter(|chain| *chain < expiry)
+    {
         lines.push(format!("another certificate in its chain {}", expires(chain, now)));
     }
     if !certificate.is_for_name {

@@ -34,11 +34,12 @@ pub(super) async fn start(
     tasks: &mut Tasks,
 ) -> Result<(), Fault> {
     let core = sources.core;
-    let client = discovery::client().await.map_err(|error| Fault::Failed {
+    let (client, cluster) = discovery::client().await.map_err(|error| Fault::Failed {
         name: "kubernetes",
         said: format!("`kubernetes.enabled` is set, but no cluster was found: {error}"),
     })?;
     if let Some(own) = &config.kubernetes.hub {
+        core.check_table.change_hub(|hub| hub.id = cluster.hub(&own.name));
         super::hub::start(sources, (config, own), (client, peer_port), tasks);
         return Ok(());
     }

@@ -23,6 +23,8 @@ pub(crate) type Reports = BTreeMap<ArcStr, Vec<Report>>;
 /// A hub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Hub {
+    /// The same for all its replicas, and their successors. A hub of another cluster has another.
+    pub(crate) id: ArcStr,
     /// `None` until it has judged the cluster.
     pub(crate) reports: Option<Arc<Reports>>,
     /// Those of all agents, from then on.

@@ -189,8 +189,7 @@ impl Alerter {
     async fn end_orphans(&self, peer: &Peer, silence: Duration) {
         let found = peer.orphans(silence).await;
         let Some(hub) = self.observed.check_table.hub() else { return };
-        let ends =
-            found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
+        let ends = found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
         let is_unknown = |it: &Arc<Alert>| peer.delivery.outbox().latest(&it.subject()).is_none();
         peer.delivery.extend(ends.filter(is_unknown).collect::<Vec<_>>());
     }
@@ -395,9 +394,11 @@ impl Alerter {
             let seen = Service { instances, shared, snapshot, doubts, graces, paged, errors };
             let (mut hold, hub) = (None, self.observed.check_table.hub());
             let mut take = |recovered: &[CheckKey]| {
-                let mut findings = match hub.as_ref().map(|it| it.of(service.as_str())) {
-                    Some(reports @ [_, ..]) => self.rules.evaluate_reports(reports, seen, now),
-                    Some([]) | None => self.rules.evaluate(seen, recovered, now),
+                let mut findings = match hub.as_ref().map(|it| (&it.id, it.of(service.as_str()))) {
+                    Some((id, reports @ [_, ..])) => {
+                        workloads::evaluate(&self.rules.template, (id, reports), seen, now)
+                    }
+                    Some((_, [])) | None => self.rules.evaluate(seen, recovered, now),
                 };
                 let context = Context {
                     service: &service,

@@ -40,6 +40,8 @@ mod gateway;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod hub;
 #[cfg(feature = "kubernetes")]
+mod identity;
+#[cfg(feature = "kubernetes")]
 mod ingress;
 #[cfg(feature = "kubernetes")]
 mod pattern;

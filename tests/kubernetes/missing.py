@@ -62,6 +62,11 @@ def outage_pages(workload):
     until(f"{name} in the hub's state", lambda: remembers(name))
 
 
+def hub_ids():
+    """By these a hub knows which alerts it may end."""
+    return {it["annotations"]["hub_id"] for it in alerts()}
+
+
 def services():
     """The status of each Service that the agent probes."""
     status, text = lab.fetch("http://127.0.0.1:8500/v1/health/state/any")
@@ -90,6 +95,7 @@ class Sequel:
         lab.run("helm", "uninstall", "rollcall", "--namespace=rollcall")
         api("DELETE", path("leases", "rollcall"))
         expect("what is left of the release", find(LEASE) | find(STATE), {})
+        first_hub = hub_ids()
         targets.posts.clear()
 
         apply()
@@ -101,6 +107,7 @@ class Sequel:
         scene.agent.start(node.name, lab.agent_token(node.pod))
         scene.healthy()
         outage_pages(WEB)
+        expect("the hub_id of the new installation's alerts", hub_ids(), first_hub)
 
     def deleted(self):
         """a running hub's Lease and ConfigMap are deleted: both come back, and only a new outage is told"""

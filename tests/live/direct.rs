@@ -115,10 +115,9 @@ services:\n{}",
     };
     wait_until("Prometheus scrapes", SOON, || query("rollcall_alerts_direct == 1").len() == 2);
     let mut expected = Vec::new();
-    let mut hear = |line: &str| {
+    let mut hear_within = |line: &str, limit| {
         expected.push(line.to_owned());
-        // A service that is missing after a restart counts as removed only after a minute.
-        wait_for(line, Duration::from_secs(60) + PAGE_HOLD + SOON, || {
+        wait_for(line, limit, || {
             let heard = outages(&sink);
             if heard.len() >= expected.len() { Ok(()) } else { Err(format!("{heard:?}")) }
         });
@@ -126,7 +125,7 @@ services:\n{}",
     };
 
     drop(web_server);
-    let so_far = hear("page firing RollcallCheckDown web");
+    let so_far = hear_within("page firing RollcallCheckDown web", SOON);
     let page = sink.heard().into_iter().find(|it| it.label("service_name") == "web").unwrap();
     assert_eq!(page.annotation("reason"), "connection_refused");
     assert_eq!(page.annotation("address"), format!("127.0.0.1:{web}"));
@@ -139,13 +138,14 @@ services:\n{}",
 
     lost.kill();
     drop(db_server);
-    hear("page firing RollcallCheckDown db");
+    hear_within("page firing RollcallCheckDown db", SOON);
     // One outage ends, and the other goes on, while the daemon is down.
     daemon.stop();
     let daemon = start(&[("web", web)]);
-    hear("page resolved RollcallCheckDown db");
+    // A service that is missing after a restart counts as removed only after a minute.
+    hear_within("page resolved RollcallCheckDown db", Duration::from_secs(60) + PAGE_HOLD + SOON);
     let _web_server = serve(web);
-    let all = hear("page resolved RollcallCheckDown web");
+    let all = hear_within("page resolved RollcallCheckDown web", PAGE_HOLD + SOON);
     thread::sleep(QUIET);
     assert_eq!(outages(&sink), all);
 

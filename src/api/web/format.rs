@@ -120,11 +120,6 @@ pub(super) fn utc(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
-/// Reads a time of the native API.
-pub(super) fn timestamp(text: &str) -> Option<Timestamp> {
-    Some(Timestamp::from_millis(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()))
-}
-
 /// A moment, as seen from now.
 #[derive(Debug, Clone)]
 pub(super) struct Moment {
@@ -141,7 +136,7 @@ impl Moment {
 
     /// From a time of the native API.
     pub(super) fn parse(text: &str, now: Timestamp) -> Self {
-        Self::new(timestamp(text).unwrap_or_default(), now)
+        Self::new(Timestamp::parse(text).unwrap_or_default(), now)
     }
 }
 

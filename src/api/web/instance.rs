@@ -127,7 +127,7 @@ impl CheckCard {
         let own = transitions.iter().rev().filter(|event| event.service == explained.service);
         let output = published.as_ref().map(|published| &published.output);
         let mut certificates = attempts.iter().rev().map(|attempt| &attempt.probe.certificate);
-        let expiry = observed.certificate_expiry.as_deref().and_then(format::timestamp);
+        let expiry = observed.certificate_expiry.as_deref().and_then(Timestamp::parse);
         let last = attempts.last().map(|last| chart::waterfall(&last.probe, Some(protocol)));
         let current = check.slot.current_status();
         let took = row::timing(view, check).took().map(|it| ("Last run took", format::period(it)));

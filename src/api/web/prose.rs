@@ -4,7 +4,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::format::{self, Moment};
+use super::format::Moment;
+use crate::model::clock::Timestamp;
 
 /// A command between backticks, or a time in RFC 3339.
 static MARKED: LazyLock<Regex> = LazyLock::new(|| {
@@ -25,7 +26,7 @@ pub(super) fn pieces(text: &str) -> Vec<Piece> {
     let (mut pieces, mut done) = (Vec::new(), 0);
     for found in MARKED.captures_iter(text) {
         let Some(whole) = found.get(0) else { continue };
-        let moment = format::timestamp(whole.as_str()).map(|at| Moment::new(at, at));
+        let moment = Timestamp::parse(whole.as_str()).map(|at| Moment::new(at, at));
         pieces.push(plain(&text[done..whole.start()]));
         pieces.push(match found.get(1) {
             Some(code) => Piece { is_code: true, ..plain(code.as_str()) },

@@ -35,6 +35,9 @@ pub(super) const CAUSE: &str = "cause";
 /// The annotation that says why an alert has ended, if not by a recovery.
 pub(super) const CLOSED_BY: &str = "closed_by";
 
+/// The annotation that says which hub has sent an alert.
+pub(super) const HUB_ID: &str = "hub_id";
+
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
 
@@ -43,7 +46,7 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
 
 /// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
-pub(super) const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
+const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What an alert is about: all its labels but [`DAEMON`] and [`INCIDENT`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;

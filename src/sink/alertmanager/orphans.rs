@@ -8,9 +8,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use serde::Deserialize;
 
 use super::{
-    alert::{Alert, DAEMON, HUB_ABSENCE, INCIDENT},
+    alert::{Alert, DAEMON, HUB_ID, INCIDENT},
     template::Template,
-    workloads,
 };
 use crate::{
     judge::workload::Condition,
@@ -33,43 +32,45 @@ pub(super) struct Listed {
     annotations: BTreeMap<String, String>,
     starts_at: String,
     updated_at: String,
-    ends_at: String,
 }
 
 impl Listed {
-    /// Whether a hub has sent it, and none has for so long. Those of Prometheus' rules are valid only for minutes.
+    /// Whether nobody has sent it for so long.
     pub(super) fn is_orphan(&self, silence: Duration, now: Timestamp) -> bool {
-        moment(&self.updated_at).zip(moment(&self.ends_at)).is_some_and(|(updated, ends)| {
-            now.since(updated) >= silence && ends.since(updated) > HUB_ABSENCE / 2
-        })
+        Timestamp::parse(&self.updated_at).is_some_and(|updated| now.since(updated) >= silence)
     }
 
-    /// Its end, if this hub would give an alert exactly these labels, and finds its trouble over. Any other may be
-    /// that of another cluster.
+    /// Its end, if it is an alert of this hub, and its object has recovered or is gone. Another cluster's may have the
+    /// same labels, or the same id if the two share a certificate authority.
     pub(super) fn end(
         mut self,
         hub: &Hub,
         template: &Template,
         now: Timestamp,
     ) -> Option<Arc<Alert>> {
-        if hub.role != Role::Leader || hub.is_outdated {
+        let is_own = self.annotations.get(HUB_ID).is_some_and(|it| *it == *hub.id)
+            && template.has_configured(&self.labels);
+        if !is_own || hub.role != Role::Leader || hub.is_outdated || hub.reports.is_none() {
             return None;
         }
+        let worst = hub.of(self.labels.get("service_name")?).first();
         let [daemon, incident] =
             [DAEMON, INCIDENT].map(|it| self.labels.remove(it).map(Into::into));
-        let worst = hub.of(self.labels.get("service_name")?).first()?;
-        let (page, ticket) = workloads::alerts(template, worst, now);
-        let over = match worst.verdict.condition {
-            Condition::Fine => vec![page, ticket],
-            Condition::Degraded => vec![page],
-            Condition::Down => Vec::new(),
+        let alert = Alert {
+            labels: Arc::new(self.labels),
+            daemon,
+            incident,
+            annotations: self.annotations,
+            link: None,
+            since_ms: Timestamp::parse(&self.starts_at)?.millis(),
+            ended_ms: None,
+            is_shared: false,
         };
-        let own = over.into_iter().find(|it| *it.labels == self.labels && it.daemon == daemon)?;
-        let since_ms = moment(&self.starts_at)?.millis();
-        Some(Alert { incident, since_ms, annotations: self.annotations, ..own }.ended(now))
+        let is_over = match worst.map(|it| it.verdict.condition) {
+            None | Some(Condition::Fine) => true,
+            Some(Condition::Degraded) => alert.is_page(),
+            Some(Condition::Down) => false,
+        };
+        is_over.then(|| alert.ended(now))
     }
-}
-
-fn moment(text: &str) -> Option<Timestamp> {
-    Some(Timestamp::from_millis(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()))
 }

@@ -14,7 +14,6 @@ use super::{
     findings::{Elsewhere, Findings},
     page::{self, Candidate, Stage, Tally},
     template::Template,
-    workloads,
 };
 use crate::{
     judge::service::{self, State},
@@ -22,7 +21,7 @@ use crate::{
     monitor::{
         checks::{Check, InstanceView, NODE_INSTANCE, discovered, grace::Graces},
         cluster::SharedCheck,
-        hub::{self, Report},
+        hub,
     },
     sink::{
         AlertingConfig,
@@ -199,16 +198,6 @@ impl Rules {
             }
         }
         findings
-    }
-
-    /// What follows from a hub's verdicts on a service.
-    pub(super) fn evaluate_reports(
-        &self,
-        reports: &[Report],
-        service: Service<'_>,
-        now: Timestamp,
-    ) -> Findings {
-        workloads::evaluate(&self.template, reports, service, now)
     }
 
     /// The page for intermittent errors. It has the name of the page that the service has already, if it can.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::alert::{
-    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, Labels, NODE_LOST, SEVERITIES,
+    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, SEVERITIES,
     TARGET_DOWN,
 };
 use crate::{
@@ -184,6 +184,26 @@ impl Template {
             ended_ms: None,
             is_shared: false,
         }
+    }
+
+    /// Whether these labels, less those that [`Self::of_report`] sets, are the configured ones.
+    pub(super) fn has_configured(&self, labels: &BTreeMap<String, String>) -> bool {
+        const SET: [&str; 10] = [
+            "alertname",
+            "severity",
+            "service_name",
+            "node",
+            "namespace",
+            discovered::NAMESPACE,
+            "check",
+            "protocol",
+            DAEMON,
+            INCIDENT,
+        ];
+        let is_configured = |(name, _): &(&String, &String)| !SET.contains(&name.as_str());
+        let (daemon, has_daemon) = &self.daemon;
+        labels.iter().filter(is_configured).eq(self.labels.iter().filter(is_configured))
+            && labels.get(DAEMON).map(String::as_str) == has_daemon.then_some(daemon.as_str())
     }
 
     /// The label `daemon`, unless other daemons may have to continue or end the alert.

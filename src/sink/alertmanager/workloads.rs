@@ -1,7 +1,7 @@
 //! Which alerts follow from a hub's verdicts. `alerts/` has rules with the same names and labels.
 
 use super::{
-    alert::{Alert, CHECK_DOWN, NODE_LOST, WORKLOAD_DEGRADED},
+    alert::{Alert, CHECK_DOWN, HUB_ID, NODE_LOST, WORKLOAD_DEGRADED},
     findings::Findings,
     rules::Service,
     template::Template,
@@ -15,7 +15,7 @@ use crate::{
 /// What follows for the workloads or the node of one service, of which the worst comes first.
 pub(super) fn evaluate(
     template: &Template,
-    reports: &[Report],
+    (hub_id, reports): (&str, &[Report]),
     Service { instances, paged, .. }: Service<'_>,
     now: Timestamp,
 ) -> Findings {
@@ -42,11 +42,14 @@ pub(super) fn evaluate(
             Condition::Fine | Condition::Degraded | Condition::Down => {}
         }
     }
+    for alert in &mut findings.firing {
+        alert.annotations.insert(HUB_ID.into(), hub_id.into());
+    }
     findings
 }
 
 /// The page and the ticket that a workload or a node can have.
-pub(super) fn alerts(template: &Template, report: &Report, now: Timestamp) -> (Alert, Alert) {
+fn alerts(template: &Template, report: &Report, now: Timestamp) -> (Alert, Alert) {
     let alert = |name, severity| template.of_report((name, severity), report, now);
     match report.node {
         Some(_) => (alert(NODE_LOST, "critical"), alert(NODE_LOST, "warning")),

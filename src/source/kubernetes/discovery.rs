@@ -1,6 +1,6 @@
 //! Runs the watches, and turns what they know into the lists of an agent's sources.
 
-use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, error::Error, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
@@ -15,6 +15,7 @@ use super::{
     config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
+    identity::ClusterId,
     pod::{Pod, Site},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
@@ -32,13 +33,14 @@ use crate::{
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Makes a client of the cluster that the environment names. It does not connect yet.
-pub(crate) async fn client() -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
+pub(crate) async fn client() -> Result<(Client, ClusterId), Box<dyn Error + Send + Sync>> {
     let mut config = kube::Config::infer().await?;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(Duration::from_secs(WATCH_SECONDS.into()) + CONNECT_TIMEOUT);
     // Every caller has its own back-off, and reports its failures meanwhile.
     config.default_retry = false;
-    Ok(config.try_into()?)
+    let id = ClusterId::of(&config);
+    Ok((config.try_into()?, id))
 }
 
 /// Discovers what the agent of one node probes.

@@ -33,7 +33,10 @@ impl Rig {
         let verdict = Verdict { condition, evidence, ..Verdict::default() };
         let reports =
             [("web.shop".into(), vec![Report { node, ..Report::new(subject, verdict) }])].into();
-        self.world.observed.check_table.change_hub(|hub| hub.reports = Some(Arc::new(reports)));
+        self.world
+            .observed
+            .check_table
+            .change_hub(|hub| (hub.id, hub.reports) = ("own".into(), Some(Arc::new(reports))));
     }
 
     /// What begins or ends within two seconds of this verdict.
@@ -45,6 +48,7 @@ impl Rig {
             // It must not expire while no hub runs, and so its end must not get lost.
             assert_eq!(alert.valid_for(self.alerter.timing()).as_secs(), 86_400);
             assert!(alert.ended(clock::Timestamp::default()).is_saved());
+            assert_eq!(alert.annotations["hub_id"], "own");
             let labels = alert
                 .labels
                 .iter()
@@ -108,26 +112,30 @@ async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
 }
 
 #[tokio::test]
-async fn a_leader_ends_the_page_of_a_healthy_workload_that_no_hub_repeats() {
-    // The seconds since its last repetition and for which it is valid, and one of its labels.
-    for (condition, age, valid, (name, value), ends) in [
-        (Condition::Fine, 3600, 86_400, ("job", "rollcall"), 1),
-        (Condition::Down, 3600, 86_400, ("job", "rollcall"), 0),
-        (Condition::Fine, 10, 86_400, ("job", "rollcall"), 0),
-        (Condition::Fine, 3600, 7200, ("job", "rollcall"), 0),
-        (Condition::Fine, 3600, 86_400, ("cluster", "other"), 0),
-        (Condition::Fine, 3600, 86_400, ("daemon", "other"), 0),
-        (Condition::Fine, 3600, 86_400, ("service_name", "other.shop"), 0),
+async fn a_leader_ends_its_own_page_that_nobody_repeats_once_the_workload_is_back_or_gone() {
+    // The seconds since its last repetition, the hub that has sent it, and one of its labels. The rules' alerts name none.
+    let (web, deleted) = (("service_name", "web.shop"), ("service_name", "deleted.shop"));
+    for (condition, age, sender, (name, value), ends) in [
+        (Condition::Fine, 3600, Some("own"), web, 1),
+        (Condition::Degraded, 3600, Some("own"), web, 1),
+        (Condition::Down, 3600, Some("own"), web, 0),
+        (Condition::Down, 3600, Some("own"), deleted, 1),
+        (Condition::Fine, 10, Some("own"), web, 0),
+        (Condition::Fine, 3600, Some("other"), web, 0),
+        (Condition::Fine, 3600, Some("other"), deleted, 0),
+        (Condition::Fine, 3600, None, web, 0),
+        (Condition::Fine, 3600, Some("own"), ("cluster", "other"), 0),
+        (Condition::Fine, 3600, Some("own"), ("daemon", "other"), 0),
     ] {
         let sent = clock::Timestamp::from_millis(clock::now().millis() - age * 1000);
+        let annotations: BTreeMap<_, _> = sender.map(|it| ("hub_id", it)).into_iter().collect();
         let mut page = serde_json::json!({
             "labels": {
                 "alertname": "RollcallCheckDown", "severity": "critical", "job": "rollcall",
                 "service_name": "web.shop", "check": "available", "protocol": "kubernetes",
                 "namespace": "shop", "target_namespace": "shop",
             },
-            "annotations": {}, "startsAt": sent.to_string(), "updatedAt": sent.to_string(),
-            "endsAt": sent.after(Duration::from_secs(valid)).to_string(),
+            "annotations": annotations, "startsAt": sent.to_string(), "updatedAt": sent.to_string(),
         });
         page["labels"][name] = value.into();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -149,6 +157,10 @@ async fn a_leader_ends_the_page_of_a_healthy_workload_that_no_hub_repeats() {
             ended = server.into_future() => panic!("{ended:?}"),
             () = rig.alerter.end_orphans(&peer, Duration::from_secs(1800)) => {}
         }
-        assert_eq!(peer.delivery.outbox().len(), ends, "{condition:?} {age} {valid} {name}");
+        assert_eq!(
+            peer.delivery.outbox().len(),
+            ends,
+            "{condition:?} {age} {sender:?} {name}={value}"
+        );
     }
 }
