@@ -36,6 +36,7 @@ pub(crate) mod incident;
 pub(crate) mod page;
 pub mod policy;
 pub(crate) mod quorum;
+mod reason;
 pub mod self_health;
 pub(crate) mod service;
 pub(crate) mod tally;

@@ -29,10 +29,10 @@ pub(crate) mod why;
 use self::why::Why;
 pub(crate) use self::{
     acknowledgement::Acknowledgement,
-    cause::{Fact, Kind as FactKind, list, with_reason},
+    cause::{Fact, Kind as FactKind, list},
     history::History,
     pages::{Pages, ServicePage},
-    sample::{Sample, is_response},
+    sample::Sample,
     standing::{FailingService, FailingServices},
 };
 use super::{error_rate::Errors, page::Tracker, service::Counts};

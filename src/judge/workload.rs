@@ -21,11 +21,8 @@ pub(crate) use self::circumstances::Need;
 use self::{
     circumstances::Circumstances, node::Nodes, pod::Pod, stopwatch::Stopwatch, survey::Survey,
 };
-use super::{
-    incident::Millis,
-    service::{self, Counts},
-};
-use crate::model::closed_set;
+use super::service::{self, Counts};
+use crate::model::{Millis, closed_set};
 
 const MINUTE: Millis = 60_000;
 

@@ -13,8 +13,10 @@ use super::{
     sample::{Failing, KEYS},
     why::{Why, in_words},
 };
-use crate::judge::{error_rate::Errors, page::Hold, service::Counts, workload::Evidence};
-use crate::model::{Reason, closed_set};
+use crate::judge::{
+    error_rate::Errors, page::Hold, reason::with_reason, service::Counts, workload::Evidence,
+};
+use crate::model::closed_set;
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
@@ -205,17 +207,6 @@ fn failure(service: &str, failing: &Failing, total: usize, why: Option<&Why>) ->
         _ => format!("{who} of {service} fail{ending}{}", with_reason(failing.reason)),
     };
     Fact { kind: Kind::Failure, text }
-}
-
-/// The end of a sentence that says that something fails.
-pub(crate) fn with_reason(reason: Option<Reason>) -> String {
-    match reason {
-        Some(part @ (Reason::Status | Reason::Header | Reason::Body)) => {
-            format!(" with an unexpected {part}")
-        }
-        Some(reason) => format!(" with {reason}"),
-        None => String::new(),
-    }
 }
 
 /// The subject of a sentence about some of a number of things, and the ending of its verb.

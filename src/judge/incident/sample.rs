@@ -15,6 +15,7 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
+        reason::is_response,
         service::{Condition, Counts, State},
         workload::{self, Evidence},
     },
@@ -401,12 +402,6 @@ fn narrow(common: &mut Attributes, next: &Attributes, seen: usize) {
             *common = None;
         }
     }
-}
-
-pub(crate) fn is_response(reason: Reason) -> bool {
-    use Reason::{ConnectionRefused, ConnectionReset, Dns, TimeoutConnect, TimeoutResponse};
-    let silences = [Dns, ConnectionRefused, ConnectionReset, TimeoutConnect, TimeoutResponse];
-    !silences.contains(&reason) && !matches!(reason, Reason::Unreachable | Reason::TimeoutTls)
 }
 
 fn shorten(text: &str) -> &str {

@@ -4,7 +4,7 @@ use arcstr::ArcStr;
 
 use super::Millis;
 use crate::{
-    judge::incident::{is_response, with_reason},
+    judge::reason::{is_response, with_reason},
     model::Reason,
 };
 
