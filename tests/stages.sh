@@ -91,6 +91,7 @@ etcd_integration_tests=(
     incidents::an_acknowledgement_holds_for_a_whole_cluster
     incidents::an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back
     incidents::the_daemons_of_a_cluster_show_the_same_incident
+    notifications::parts::one_failing_node_of_a_cluster_pages_and_is_named
 )
 
 # step COMMAND...: if it fails, so does the stage, but only at its end.

@@ -1,8 +1,9 @@
 //! `rollcall validate`: shows the problems of a configuration or of service files, or what they would
 //! run, what that needs from this host, and how fast it detects failures.
 
-use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io::Write, path::PathBuf, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use serde::Serialize;
 
 use super::{Exit, columns::aligned, many, print_json, run::FileArgs, show};
@@ -13,12 +14,16 @@ use crate::{
         detection_time::{self, Manner, Overlap},
         diagnostic::{Location, Problem, Report, Severity},
     },
+    judge::incident::list,
     model::duration::Period,
-    monitor::checks::Definition,
+    monitor::checks::{Definition, Part},
 };
 
 /// Maximum number of rows in the table; the totals below it count all checks.
 const MAX_ROWS: usize = 50;
+
+/// Maximum number of ports of one host that are named.
+const MAX_PARTS: usize = 5;
 
 /// What stands in place of a service for the checks of the node.
 const NODE: &str = crate::monitor::checks::NODE_INSTANCE;
@@ -84,6 +89,8 @@ struct Plan<'a> {
     services: usize,
     instances: usize,
     rows: Vec<Row<'a>>,
+    /// The instances that count as one, by their service and their whole.
+    parts: BTreeMap<(&'a str, u64), Vec<ArcStr>>,
     budget: Budget,
 }
 
@@ -109,7 +116,14 @@ impl<'a> Plan<'a> {
     fn of(config: &'a Settings) -> Self {
         let services: std::collections::HashSet<_> =
             config.registrations.iter().map(|r| &r.instance.service).collect();
+        let mut parts = BTreeMap::<_, Vec<_>>::new();
+        for instance in config.registrations.iter().map(|it| &it.instance) {
+            if let Some(Part { whole, name }) = Part::of_host("", &instance.meta) {
+                parts.entry((instance.service.as_str(), whole)).or_default().push(name);
+            }
+        }
         Self {
+            parts,
             services: services.len(),
             instances: config.registrations.len(),
             rows: rows(config),
@@ -136,6 +150,13 @@ impl<'a> Plan<'a> {
         if self.rows.len() > MAX_ROWS {
             text.extend(["and ", &(self.rows.len() - MAX_ROWS).to_string(), " more\n"]);
         }
+        text.extend(self.parts.iter().take(MAX_ROWS).map(|((service, _), names)| {
+            format!(
+                "{service}: {} count as one instance, which fails if any of them does; \
+                 list `instances` if they are replicas\n",
+                list(names, MAX_PARTS)
+            )
+        }));
         text.push_str(&self.totals());
         text
     }

@@ -40,6 +40,10 @@ const MEMORY: f64 = 67.0;
 /// Services with fewer targets need as many results as one with this number.
 const MIN_TARGETS: u32 = 3;
 
+/// After a short run of failures, so many further results are wanted soon. Errors at a third of the requests show again
+/// within them in 998 of 1,000 cases.
+const FOLLOW_UP: u32 = 15;
+
 /// The results of a check since its failures began.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Test {
@@ -51,6 +55,8 @@ pub(crate) struct Test {
     failures: f64,
     short_runs: f64,
     since_failure: u32,
+    /// How many results are left of [`FOLLOW_UP`].
+    wanted: u32,
     /// Once errors are found: their percentage, and the progress towards [`RECOVERY`].
     found: Option<(u8, u32)>,
 }
@@ -85,6 +91,9 @@ pub(crate) struct Errors {
     /// Whether they are too few to be suspected.
     #[serde(skip)]
     pub(crate) is_isolated: bool,
+    /// See [`Test::wants_results`].
+    #[serde(skip)]
+    pub(crate) wants_results: bool,
     /// Such as `500` or `timeout_response`.
     pub(crate) reason: ArcStr,
     pub(crate) detail: ArcStr,
@@ -113,6 +122,11 @@ impl Test {
         run >= 2 * LONG_RUN
     }
 
+    /// One that is [resumed](Self::resumed) does not.
+    pub(crate) const fn knows_targets(&self) -> bool {
+        self.targets > 0
+    }
+
     pub(crate) const fn set_targets(&mut self, targets: u32) {
         self.targets = targets;
     }
@@ -125,6 +139,7 @@ impl Test {
         self.failures = self.failures.mul_add(kept, failure);
         self.short_runs = self.short_runs.mul_add(kept, f64::from(!fails && run > 0));
         self.since_failure = if fails { 0 } else { self.since_failure.saturating_add(1) };
+        self.wanted = if !fails && run > 0 { FOLLOW_UP } else { self.wanted.saturating_sub(1) };
         // The limit keeps the failures of an outage from prolonging the test for hours.
         let limit = 5.0 + scale / 3.0;
         let is_onset = fails && self.surge <= 0.0 && self.results > MEMORY * scale / 4.0;
@@ -165,6 +180,17 @@ impl Test {
     /// Whether errors are found, or have occurred more than once.
     pub(crate) fn is_suspicious(&self) -> bool {
         self.found.is_some() || self.short_runs > 1.0
+    }
+
+    /// Whether errors may have just begun or ended, and its targets are too few for their schedule to show that in
+    /// minutes. They are looked for only in about the first 80 results, so a target that keeps failing now and then does
+    /// not keep getting extra probes.
+    pub(crate) fn wants_results(&self) -> bool {
+        let is_undecided = match self.found {
+            None => self.wanted > 0 && self.results < MEMORY,
+            Some(_) => !self.is_recent(),
+        };
+        is_undecided && (1..MIN_TARGETS).contains(&self.targets)
     }
 
     pub(crate) const fn is_recent(&self) -> bool {

@@ -54,6 +54,8 @@ closed_set! {
         Verifying = "verifying",
         /// Its dependencies, or other instances at its place, are probed, since they may show the cause.
         LookingAround = "looking_around",
+        /// It follows the outage of a dependency, whose page stands for its own and has not opened.
+        Dependency = "dependency",
     }
 }
 
@@ -84,6 +86,7 @@ pub(crate) struct Inputs {
     pub(crate) is_muted: bool,
     pub(crate) is_unconfirmed: bool,
     pub(crate) awaits_cause: bool,
+    pub(crate) awaits_dependency: bool,
 }
 
 /// The page of a service, from one sample to the next.
@@ -107,6 +110,9 @@ enum Phase {
     Verifying {
         since: Millis,
         after: Millis,
+        /// Whether each has done so once already.
+        #[serde(default)]
+        is_repeated: bool,
     },
     Due,
 }
@@ -164,13 +170,17 @@ impl Tracker {
         inputs: &Inputs,
         now: Millis,
     ) -> (Phase, Option<(Hold, Option<Millis>)>) {
-        let (since, after) = match self.phase {
-            Phase::Verifying { since, after } => (since, after),
-            Phase::Delayed => (now, now),
-            // The failure that has tipped the verdict needs no further probe.
-            Phase::NotDue | Phase::Due => (now, inputs.tipped_at.unwrap_or(now)),
+        let (since, mut after, mut is_repeated) = match self.phase {
+            Phase::Verifying { since, after, is_repeated } => (since, after, is_repeated),
+            Phase::Delayed => (now, now, false),
+            // The failure that has tipped the verdict counts as such a probe.
+            Phase::NotDue | Phase::Due => (now, inputs.tipped_at.unwrap_or(now), false),
         };
         let is_down = inputs.counts.verdict().condition == Condition::Down;
+        // In a rolling restart, an instance that is back may fail one probe by chance.
+        if !is_down && !is_repeated && inputs.oldest_evidence >= after {
+            (after, is_repeated) = (now, true);
+        }
         let is_verified = inputs.oldest_evidence >= after || inputs.counts.errors().is_some();
         let holds = [
             (!is_verified, Hold::Verifying, Some(if is_down { PROBE_IF_DOWN } else { PROBE })),
@@ -181,12 +191,16 @@ impl Tracker {
                 Hold::LookingAround,
                 Some(LOOK_AROUND),
             ),
+            (inputs.awaits_dependency && !self.downtime.is_firing, Hold::Dependency, None),
         ];
         let first = holds.into_iter().find(|(applies, _, limit)| {
             *applies && limit.is_none_or(|limit| !has_passed(since, limit, now))
         });
         first.map_or((Phase::Due, None), |(_, reason, limit)| {
-            (Phase::Verifying { since, after }, Some((reason, limit.map(|limit| since + limit))))
+            (
+                Phase::Verifying { since, after, is_repeated },
+                Some((reason, limit.map(|limit| since + limit))),
+            )
         })
     }
 
@@ -248,6 +262,14 @@ impl Tracker {
     /// What keeps the page from opening, also while an earlier one is closing.
     pub(crate) fn hold(&self) -> Option<Hold> {
         self.hold.map(|(reason, _)| reason)
+    }
+
+    /// Since when the failing instances have to be probed again, if they do.
+    pub(crate) const fn awaits_probes_since(&self) -> Option<Millis> {
+        match (self.phase, self.hold) {
+            (Phase::Verifying { after, .. }, Some((Hold::Verifying, _))) => Some(after),
+            _ => None,
+        }
     }
 
     /// When the verdict last ceased to page.

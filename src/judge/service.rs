@@ -44,6 +44,13 @@ impl State {
             (Status::Maintenance, _) => Self::Maintenance,
         }
     }
+
+    /// Of the parts of one instance, the greatest by this stands for it. One that is in maintenance, or has long been
+    /// without a result, hides neither the failure nor the recovery of another.
+    pub(crate) fn as_part(self) -> (bool, bool, Self) {
+        let is_silent = matches!(self, Self::Stale | Self::Inconclusive);
+        (self != Self::Maintenance, !is_silent, self)
+    }
 }
 
 closed_set! {

@@ -23,6 +23,7 @@ pub(crate) mod grace;
 mod instances;
 mod merge;
 mod output;
+mod part;
 #[cfg(test)]
 mod tests;
 mod visit;
@@ -52,6 +53,7 @@ pub use dirty::DirtySet;
 use grace::Graces;
 use instances::InstanceChecks;
 use merge::State;
+pub(crate) use part::Part;
 pub(crate) use visit::InstanceRef;
 pub use walk::Walk;
 

@@ -13,6 +13,8 @@ pub(crate) const CONFIRMATION: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub(crate) struct SharedCheck {
     pub(crate) instance: InstanceId,
+    /// See [`Part::whole_of`](super::checks::Part::whole_of).
+    pub(crate) whole: Option<u64>,
     /// `None` until it has a status.
     pub(crate) check: Option<CheckId>,
     /// What the daemons agree on, unless the instance is in maintenance.

@@ -6,7 +6,7 @@
 //! Each failing service has a `FailingService` there. Direct alerts, messages and, by way of metrics, the
 //! rules all take from it the cause and whether the alert is withheld.
 //!
-//! Outside a cluster, the checks of the node count as the service `_node`. Incidents are saved
+//! The checks of nodes count as the service `_node`. Incidents are saved
 //! within 5 seconds of a change. For a minute after a start, a service without a status does not
 //! count as recovered.
 

@@ -189,7 +189,8 @@ impl Alerter {
     async fn end_orphans(&self, peer: &Peer, silence: Duration) {
         let found = peer.orphans(silence).await;
         let Some(hub) = self.observed.check_table.hub() else { return };
-        let ends = found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
+        let ends =
+            found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
         let is_unknown = |it: &Arc<Alert>| peer.delivery.outbox().latest(&it.subject()).is_none();
         peer.delivery.extend(ends.filter(is_unknown).collect::<Vec<_>>());
     }
@@ -405,6 +406,7 @@ impl Alerter {
                     instances,
                     incidents: &self.incidents,
                     ledger,
+                    node: &self.rules.node,
                     pages: self.rules.check_down,
                     withheld,
                     is_for_ends: !recovered.is_empty(),

@@ -128,6 +128,7 @@ impl ClusterChecks for Catalog {
     fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
         let shared = |(id, status): &(&str, Status)| SharedCheck {
             instance: id.parse().unwrap(),
+            whole: None,
             check: "tcp".parse().ok(),
             status: *status,
             is_silent: false,

@@ -89,6 +89,32 @@ fn thirty_percent_of_errors_on_three_instances_page_within_five_minutes() {
     assert!(late.len() * 100 <= all.count(), "{late:?}");
 }
 
+/// A third of the requests fail at random, as they do behind a balancer that has other clients.
+#[test]
+fn one_bad_back_end_of_three_behind_one_address_pages_within_two_minutes() {
+    let all = seeds(100, 400);
+    let late = find(all.clone(), |seed| {
+        let mut script = Script::single(seed, 3 * MINUTE);
+        script.errors("assets", MINUTE..script.length, 333);
+        let heard = play(&script);
+        let rings =
+            [Receiver::Pager, Receiver::Alertmanager].map(|it| first_ring(&heard, it, MINUTE));
+        rings.contains(&None).then_some((seed, heard.probes[&0]))
+    });
+    assert!(late.len() * 20 <= all.count(), "{late:?}");
+}
+
+#[test]
+fn one_failed_probe_costs_a_single_address_a_few_more_and_pages_nobody() {
+    let mut script = Script::single(1, 10 * MINUTE);
+    let quiet = play(&script).probes[&0];
+    // The tripwire has it probed at once, and the confirmation passes.
+    script.outage("assets", MINUTE..MINUTE + 200, false);
+    let heard = play(&script);
+    assert!(matches!(heard.probes[&0] - quiet, 10..=17), "{quiet} {:?}", heard.probes);
+    assert!(heard.pages.is_empty() && heard.chat.is_empty(), "{:?}", heard.log);
+}
+
 /// `ERROR_HOURS=720` makes it a month. `judge::error_rate` plays that to the test alone.
 #[test]
 fn hours_with_one_percent_of_errors_page_nobody() {

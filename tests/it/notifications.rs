@@ -17,6 +17,8 @@ use crate::support::{
     wait::wait_for,
 };
 
+mod parts;
+
 /// The path, the header `X-Key` and the body of each post.
 type Posts = Arc<Mutex<Vec<(String, String, Value)>>>;
 

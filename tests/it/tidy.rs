@@ -166,13 +166,15 @@ fn the_scan_of_imports_sees_paths_and_groups() {
 
 /// To understand one file of a circle, a reader has to know them all.
 #[test]
-fn no_circle_of_imports_in_the_api_has_more_than_ten_files() {
+fn no_circle_of_imports_in_the_api_or_the_judge_has_more_than_ten_files() {
     let read = |path: &PathBuf| {
         let module = path.strip_prefix(root().join("src")).unwrap().with_extension("");
         (module, without_tests(&fs::read_to_string(path).unwrap()).to_owned())
     };
-    let largest = circles::largest(&product_files("src/api").iter().map(read).collect());
-    assert!((2..=10).contains(&largest.len()), "{largest:#?}");
+    for module in ["src/api", "src/judge"] {
+        let largest = circles::largest(&product_files(module).iter().map(read).collect());
+        assert!((2..=10).contains(&largest.len()), "{largest:#?}");
+    }
 }
 
 #[test]

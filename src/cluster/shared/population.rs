@@ -6,7 +6,7 @@
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
 //! - Each daemon tests its own probes for intermittent errors, and puts what it finds on the board.
-//! - The checks of a node are no service. They count for each instance on it.
+//! - The checks that daemons have of their nodes are the service `_node`, and also count for each instance there.
 //! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
 //!   without etcd knows only what it probes, and after a minute takes other services as removed.
@@ -24,9 +24,13 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+mod node;
 mod own;
 
-use self::own::{Overlay, Pass};
+use self::{
+    node::Node,
+    own::{Overlay, Pass},
+};
 use super::{
     SharedChecks,
     board::{Found, encode},
@@ -34,7 +38,7 @@ use super::{
     subject,
 };
 use crate::{
-    agent::NODE_MAINTENANCE,
+    agent::{NODE_INSTANCE, NODE_MAINTENANCE},
     judge::{
         self,
         error_rate::Errors,
@@ -43,7 +47,7 @@ use crate::{
     },
     model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex},
     monitor::{
-        checks::Changes,
+        checks::{Changes, Part},
         cluster::ClusterChecks as _,
         services::population::{Population, Subject},
     },
@@ -119,11 +123,20 @@ impl Population for Catalog {
             // The mirror waits for one service at most.
             let tables = store.read();
             for instance in tables.checked_service(&name) {
-                let listed =
-                    Listed { shared, tables: &tables, reasons: &reasons, instance, now, is_stale };
-                if listed.is_observed() && !pass.replaces(&instance.row, &listed) {
+                let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale };
+                let (listed, row) = (Listed { rows, instance }, &instance.row);
+                let is_own = row.origin.is_local() && row.node == shared.context.name;
+                if listed.is_observed() && !pass.replaces((&row.node, &row.id), is_own, &listed) {
                     look(&listed);
                 }
+            }
+        }
+        let tables = store.read();
+        let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale };
+        for node in tables.nodes().filter_map(|it| Node::new(rows, &it.name)) {
+            if !pass.replaces((node.name, NODE_INSTANCE), *node.name == shared.context.name, &node)
+            {
+                look(&node);
             }
         }
         pass.end();
@@ -176,42 +189,35 @@ fn location(node: &ArcStr, address: &str) -> (Option<ArcStr>, Option<ArcStr>) {
     (is_own.then(|| address.into()), Some(node.clone()))
 }
 
-struct Listed<'a> {
+/// The catalog at one look.
+#[derive(Clone, Copy)]
+struct Rows<'a> {
     shared: &'a SharedChecks,
     tables: &'a Tables,
     reasons: &'a Reasons,
-    instance: &'a Checked,
     now: Millis,
     is_stale: bool,
 }
 
-impl Listed<'_> {
-    /// Whether a daemon has it in its check table. Others are only listed, by a client.
-    fn is_observed(&self) -> bool {
-        self.instance.row.origin.is_local() || self.checks().next().is_some()
+impl<'a> Rows<'a> {
+    /// The checks that the daemon on a node has of that node.
+    fn node_checks(self, node: &str) -> impl Iterator<Item = CheckRef<'a>> {
+        self.tables.node_checks(node).filter(|row| row.origin.is_local() && !row.run.is_empty())
     }
 
-    /// Its checks that daemons run, with what these have observed.
-    fn checks(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
-        let node = self.tables.node(&self.instance.row.node);
-        let is_shared = node.is_some_and(|node| subject::is_shared_node(node));
-        self.instance.checks().filter_map(move |row| {
-            let is_run = (is_shared && subject::has_probe(row))
-                || (row.origin.is_local() && !row.run.is_empty());
-            is_run.then(|| (row, subject::observed(self.tables, row)))
+    /// Those of them that are critical.
+    fn node_failures(self, node: &str) -> impl Iterator<Item = CheckRef<'a>> {
+        self.node_checks(node).filter(move |row| {
+            !row.remarks().forecast && subject::observed(self.tables, *row) == Status::Critical
         })
     }
 
-    /// The critical checks that the daemon on its node has of that node.
-    fn node_failures(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
-        let all = self.tables.node_checks(&self.instance.row.node);
-        all.filter(|row| row.origin.is_local() && !row.run.is_empty() && !row.remarks().forecast)
-            .map(|row| (row, subject::observed(self.tables, row)))
-            .filter(|(_, status)| *status == Status::Critical)
+    fn is_in_maintenance(self, node: &str) -> bool {
+        self.tables.check_ref(node, NODE_MAINTENANCE).is_some()
     }
 
     /// Why a check fails, if this daemon probes it or its owner has called for votes.
-    fn reason(&self, row: CheckRef<'_>) -> Option<Reason> {
+    fn reason(self, row: CheckRef<'_>) -> Option<Reason> {
         let context = &self.shared.context;
         let instance = if row.origin.is_local() {
             (row.node == context.name).then(|| row.service().parse().ok())??
@@ -227,6 +233,52 @@ impl Listed<'_> {
         let Outcome::Failure(reason) = check.slot.read_numbers().last_outcome? else { return None };
         // A heartbeat has no reason but its output.
         check.definition.probe.pushed().is_none().then_some(reason)
+    }
+
+    /// How a critical check makes an instance on its node fail.
+    fn failure(self, row: CheckRef<'_>, instance: &str) -> Failure {
+        let (remarks, stamp) = (row.remarks(), row.since().millis());
+        let detail = remarks.strip(&row.output()).to_owned();
+        Failure {
+            instance: format!("{}/{instance}", row.node).into(),
+            // A row that is held back has the time of the status before.
+            since: if remarks.held { self.now } else { stamp },
+            stamp,
+            // Too late by the time that detection took, which errs on the side of a page.
+            last_passed: (!remarks.held).then_some(stamp),
+            reason: self.reason(row),
+            components: reported_components(&row.kind, judge::tally::without_tally(&detail)),
+            detail,
+            ..Failure::default()
+        }
+    }
+}
+
+/// An instance of the catalog.
+struct Listed<'a> {
+    rows: Rows<'a>,
+    instance: &'a Checked,
+}
+
+impl Listed<'_> {
+    /// Whether a daemon has it in its check table. Others are only listed, by a client.
+    fn is_observed(&self) -> bool {
+        self.instance.row.origin.is_local() || self.checks().next().is_some()
+    }
+
+    /// Its checks that daemons run, with what these have observed.
+    fn checks(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
+        let node = self.rows.tables.node(&self.instance.row.node);
+        let is_shared = node.is_some_and(|node| subject::is_shared_node(node));
+        self.instance.checks().filter_map(move |row| {
+            let is_run = (is_shared && subject::has_probe(row))
+                || (row.origin.is_local() && !row.run.is_empty());
+            is_run.then(|| (row, subject::observed(self.rows.tables, row)))
+        })
+    }
+
+    fn node_failure(&self) -> Option<CheckRef<'_>> {
+        self.rows.node_failures(&self.instance.row.node).next()
     }
 }
 
@@ -247,8 +299,16 @@ impl Subject for Listed<'_> {
         self.instance.row.tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
+    fn part(&self) -> Option<Part> {
+        Part::of_host(&self.instance.row.node, self.meta())
+    }
+
+    fn follows_node(&self) -> bool {
+        self.node_failure().is_some()
+    }
+
     fn state(&self, for_operators: bool) -> State {
-        if self.tables.check_ref(&self.instance.row.node, NODE_MAINTENANCE).is_some()
+        if self.rows.is_in_maintenance(&self.instance.row.node)
             || self.instance.checks().any(subject::is_maintenance)
         {
             return State::Maintenance;
@@ -259,13 +319,14 @@ impl Subject for Listed<'_> {
             State::of(if is_excused { Status::Passing } else { status }, remarks.stale)
         };
         let row = &self.instance.row;
-        let has_failed = || subject::failed_for(self.tables, &row.node).is_some();
+        let has_failed = || subject::failed_for(self.rows.tables, &row.node).is_some();
         let least = if !for_operators && has_failed() { State::Pending } else { State::Passing };
-        self.checks().chain(self.node_failures()).map(state).fold(least, State::max)
+        let of_node = self.node_failure().map(|_| State::Critical);
+        self.checks().map(state).chain(of_node).fold(least, State::max)
     }
 
     fn is_out_of_sight(&self) -> bool {
-        self.is_stale
+        self.rows.is_stale
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
@@ -274,27 +335,12 @@ impl Subject for Listed<'_> {
 
     fn failure(&self) -> Option<Failure> {
         let critical = self.checks().filter(|(_, status)| *status == Status::Critical);
-        let failure = |(row, _): (CheckRef<'_>, Status)| {
-            let (remarks, stamp) = (row.remarks(), row.since().millis());
-            let detail = remarks.strip(&row.output()).to_owned();
-            Failure {
-                instance: format!("{}/{}", row.node, self.instance.row.id).into(),
-                // A row that is held back has the time of the status before.
-                since: if remarks.held { self.now } else { stamp },
-                stamp,
-                // Too late by the time that detection took, which errs on the side of a page.
-                last_passed: (!remarks.held).then_some(stamp),
-                reason: self.reason(row),
-                components: reported_components(&row.kind, judge::tally::without_tally(&detail)),
-                detail,
-                ..Failure::default()
-            }
-        };
-        let own = critical.map(failure).reduce(Failure::with);
-        own.or_else(|| self.node_failures().next().map(failure))
+        let failure = |row| self.rows.failure(row, &self.instance.row.id);
+        let own = critical.map(|(row, _)| failure(row)).reduce(Failure::with);
+        own.or_else(|| self.node_failure().map(failure))
     }
 
     fn last_passed(&self) -> Option<Millis> {
-        self.checks().next().map(|_| self.now - PASSED_AGO)
+        self.checks().next().map(|_| self.rows.now - PASSED_AGO)
     }
 }

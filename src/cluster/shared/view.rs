@@ -14,7 +14,7 @@ use crate::{
     model::clock::Timestamp,
     model::{ServiceName, Status},
     monitor::{
-        checks::{self, Registration},
+        checks::{self, Part, Registration},
         cluster::{ClusterChecks, SharedCheck},
         posts::Posts,
     },
@@ -170,7 +170,9 @@ pub(super) fn checks_of_service(
             .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
         let subject = Subject::new(&row.node, row.service())?;
         let is_out = subject.maintenance(tables).is_some();
+        let instance = tables.instance(&row.node, row.service());
         Some(SharedCheck {
+            whole: instance.and_then(|it| Part::whole_of(&subject.id, &it.meta)),
             instance: subject.id,
             check: row.run.clone().try_into().ok(),
             status: if is_out { Status::Maintenance } else { subject::observed(tables, row) },
@@ -198,6 +200,7 @@ pub(super) fn checks_of_service(
         let Some(subject) = Subject::new(node, id).filter(|_| is_in_service) else { continue };
         let is_gone = subject::failed_for(tables, node) > Some(RESTART);
         let unchecked = SharedCheck {
+            whole: Part::whole_of(&subject.id, &instance.row.meta),
             instance: subject.id,
             check: None,
             status: Status::Passing,

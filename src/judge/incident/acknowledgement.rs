@@ -5,11 +5,17 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Incident, Member, Millis, sample::Failing};
-use crate::judge::service::Counts;
+use super::{
+    record::{Incident, Member},
+    sample::Failing,
+};
+use crate::{judge::service::Counts, model::Millis};
 
 /// Most services by which its incident is recognised.
 const MAX_SERVICES: usize = 16;
+
+/// Most parts of a service whose failure is remembered.
+const MAX_PARTS: usize = 100;
 
 /// It is stored: a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,7 +57,7 @@ impl Incident {
 
 impl Member {
     /// Notes whether a service whose verdict pages has got worse: it did not page just before, more of its instances
-    /// fail than ever, or its errors have become an outage. Call it before the sample is applied.
+    /// or parts fail than ever, or its errors have become an outage. Call it before the sample is applied.
     pub(super) fn follow_worsening(&mut self, failing: &Failing, counts: Counts, now: Millis) {
         let has_further = failing.count > self.failing;
         let has_spread = has_further && failing.count > self.peak && failing.errors.is_none();
@@ -61,6 +67,15 @@ impl Member {
             let is_dated = failing.judged.is_none() && (has_further || is_new);
             let dated = failing.errors.as_ref().map_or(failing.latest, |it| it.since);
             self.worsened = if is_dated && dated > self.worsened { dated } else { now };
+        }
+        let known = self.parts.len();
+        for part in &failing.parts {
+            if self.parts.len() < MAX_PARTS && !self.parts.contains(part) {
+                self.parts.push(part.clone());
+            }
+        }
+        if known > 0 && self.parts.len() > known {
+            self.worsened = now;
         }
         self.was_intermittent |= counts.errors().is_some();
         // Errors themselves make instances critical for a moment.

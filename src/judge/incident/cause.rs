@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Description, Incident, Member,
+    record::{Description, Incident, Member},
     sample::{Failing, KEYS},
     why::{Why, in_words},
 };
@@ -199,14 +199,24 @@ fn attributes(service: &str, failing: &Failing) -> Vec<Fact> {
 
 fn failure(service: &str, failing: &Failing, total: usize, why: Option<&Why>) -> Fact {
     let (who, ending) = share(failing.count, total, "instance");
+    let how = at_parts(failing) + &with_reason(failing.reason);
     let text = match (why, failing.instances.first()) {
         (Some(Why::Predicate(predicate)), _) if total == 1 => format!("{service} {predicate}"),
         (Some(Why::Predicate(predicate)), Some(instance)) => {
             format!("{who} of {service} fail{ending}; {instance} {predicate}")
         }
-        _ => format!("{who} of {service} fail{ending}{}", with_reason(failing.reason)),
+        _ if total == 1 && !failing.parts.is_empty() => format!("{service} fails{how}"),
+        _ => format!("{who} of {service} fail{ending}{how}"),
     };
     Fact { kind: Kind::Failure, text }
+}
+
+/// Such as ` at wiki.example.org:22`, if only parts of an instance fail.
+pub(super) fn at_parts(failing: &Failing) -> String {
+    match &failing.parts[..] {
+        [] => String::new(),
+        parts => format!(" at {}", list(parts, MAX_NAMED)),
+    }
 }
 
 /// The subject of a sentence about some of a number of things, and the ending of its verb.

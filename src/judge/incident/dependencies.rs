@@ -7,7 +7,7 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::Sample;
+use super::sample::Sample;
 
 /// The metadata key whose value lists the dependencies of a service, separated by commas.
 pub(crate) const KEY: &str = "depends_on";

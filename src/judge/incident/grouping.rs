@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use arcstr::ArcStr;
 
 use super::{
-    Incident, Member, Millis, Sample,
     outages::Outages,
     place::{self, Place},
+    record::{Incident, Member},
+    sample::Sample,
 };
+use crate::model::Millis;
 
 /// How far apart failures of one outage may be noticed.
 pub(super) const TOGETHER: Millis = 60_000;
@@ -107,8 +109,12 @@ impl<'a> Situation<'a> {
             let stays = present == Some(name) && !self.sample.counts_of(service).pages();
             let outage =
                 self.outages.get(name).filter(|it| stays || !it.unaffected.contains(service))?;
+            // In a brown-out, a probe that passes by luck is no recovery.
+            let may_be_luck = present == Some(name)
+                && (self.sample.suspected.contains_key(service)
+                    || self.sample.counts_of(name).pages());
             let is_in_grace = |until: Millis| {
-                since.max(last_failed.unwrap_or(since)) < until + GRACE
+                (may_be_luck || since.max(last_failed.unwrap_or(since)) < until + GRACE)
                     && self.memberships.contains_key(name)
             };
             let explains = since + TOGETHER >= outage.since && outage.until.is_none_or(is_in_grace);

@@ -10,18 +10,20 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Entry, FailingServices, Incident, Millis, Pages, PlaceEvidence, Sample, Step,
     dependencies::Problem,
     grouping::{self, Group, Situation},
     outages::Outages,
-    pages, standing,
+    pages::{self, Pages},
+    record::{Entry, Incident, PlaceEvidence, Step},
+    sample::Sample,
+    standing::{self, FailingServices},
 };
 use crate::{
     judge::{
         error_rate::Errors,
         page::timing::{RELAPSE, SCHEDULED_PROBE},
     },
-    model::hash,
+    model::{Millis, hash},
 };
 
 /// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.

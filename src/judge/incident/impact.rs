@@ -1,6 +1,6 @@
 //! How bad an incident is, for lists that show the worst first.
 
-use super::{FailingServices, Incident};
+use super::{record::Incident, standing::FailingServices};
 use crate::judge::service::Condition;
 
 /// Counts of an incident's services and instances. The greater of two is the worse.

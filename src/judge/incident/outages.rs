@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Member, Millis, Sample, grouping::ERRORS_TOGETHER};
+use super::{grouping::ERRORS_TOGETHER, record::Member, sample::Sample};
+use crate::model::Millis;
 
 /// After how long a dependent that still fails has an incident of its own, even without a further probe.
 const MAX_GRACE: Millis = 120_000;

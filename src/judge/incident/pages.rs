@@ -1,16 +1,24 @@
 //! Applies a sample to the pages of an incident's services, and lists the pages of all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use arcstr::ArcStr;
 
-use super::{FactKind, FailingService, Incident, Millis, Sample, standing};
-use crate::judge::{
-    page::{Inputs, Page},
-    service::Condition,
+use super::{
+    cause::Kind as FactKind,
+    record::{Incident, Member},
+    sample::Sample,
+    standing::{self, FailingService},
+};
+use crate::{
+    judge::{
+        page::{Inputs, Page},
+        service::Condition,
+    },
+    model::Millis,
 };
 
-/// By service. One that has no recent incident and no starting instance is left out.
+/// By service. One that has no recent incident, no starting instance and no undecided check is left out.
 pub(crate) type Pages = BTreeMap<ArcStr, ServicePage>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +31,8 @@ pub(crate) struct ServicePage {
     pub(crate) starting_since: Option<Millis>,
     /// Whether its probes fail now and then.
     pub(crate) has_suspected_errors: bool,
+    /// A check whose further results will show whether it has intermittent errors, or still has them.
+    pub(crate) undecided_check: Option<ArcStr>,
     /// Its incident, beginning and cause, if it pages although a scrape may find it well: it has intermittent errors,
     /// or is in a crash loop.
     pub(crate) intermittent: Option<FailingService>,
@@ -31,18 +41,18 @@ pub(crate) struct ServicePage {
 impl Incident {
     /// Call it once the incident has its services and its place.
     pub(super) fn follow_pages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
-        let awaits_place = self.awaits_place();
-        for (name, member) in &mut self.services {
+        let (awaits_place, mut known) = (self.awaits_place(), HashMap::new());
+        let root = |name| standing::root_of(self, sample, name, &mut known).cloned();
+        let roots: Vec<_> = self.services.keys().map(root).collect();
+        let mut all: Vec<_> = self.services.keys().cloned().zip(roots).collect();
+        // A page opens in the same sample as that of the dependency which it follows.
+        all.sort_by_key(|(_, root)| root.is_some());
+        for (name, root) in &all {
+            let awaits_dependency =
+                root.as_ref().is_some_and(|it| self.has_yet_to_page(sample, it));
+            let Some(member) = self.services.get_mut(name) else { continue };
             let counts = sample.counts_of(name);
-            if let Some(at) = sample.last_failure_of(name) {
-                member.tracker.note_failure(at, sample.suspected.contains_key(name));
-            }
-            // A service without instances may be about to get new ones. Only a hub knows that it was deleted.
-            let is_deleted = counts.in_service() == 0
-                && !sample.is_incomplete
-                && member.description.facts.iter().any(|it| it.kind == FactKind::Kubernetes);
-            let is_out = is_deleted || counts.verdict().condition == Condition::Maintenance;
-            member.tracker.expire(is_out, now);
+            member.follow_closing(name, sample, now);
             let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
                 continue;
             };
@@ -61,6 +71,7 @@ impl Incident {
                 awaits_cause: !standing::awaited_dependencies(sample, name, member, now).is_empty()
                     || standing::awaited_instances(sample, (member, failing), awaits_place, now)
                         .is_some(),
+                awaits_dependency,
             };
             if inputs.is_current {
                 member.follow_worsening(failing, counts, now);
@@ -69,6 +80,32 @@ impl Incident {
             member.update(name, failing, counts);
         }
     }
+
+    /// Whether the page of a service is held, or it has recovered without one. One that fails without paging holds up
+    /// no other.
+    fn has_yet_to_page(&self, sample: &Sample, service: &str) -> bool {
+        self.services.get(service).is_some_and(|it| match it.tracker.page() {
+            Page::Held { .. } => true,
+            Page::Quiet => !sample.failing.contains_key(service),
+            Page::Open | Page::Closing { .. } => false,
+        })
+    }
+}
+
+impl Member {
+    /// Lets a failed probe prolong a page that is closing, and closes it when its time has come.
+    fn follow_closing(&mut self, name: &ArcStr, sample: &Sample, now: Millis) {
+        let counts = sample.counts_of(name);
+        if let Some(at) = sample.last_failure_of(name) {
+            self.tracker.note_failure(at, sample.suspected.contains_key(name));
+        }
+        // A service without instances may be about to get new ones. Only a hub knows that it was deleted.
+        let is_deleted = counts.in_service() == 0
+            && !sample.is_incomplete
+            && self.description.facts.iter().any(|it| it.kind == FactKind::Kubernetes);
+        let is_out = is_deleted || counts.verdict().condition == Condition::Maintenance;
+        self.tracker.expire(is_out, now);
+    }
 }
 
 pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
@@ -76,6 +113,9 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
     for (service, since) in sample.starting.values() {
         let earliest = all.entry(service.clone()).or_default().starting_since.get_or_insert(*since);
         *earliest = (*earliest).min(*since);
+    }
+    for (service, check) in &sample.undecided {
+        all.entry(service.clone()).or_default().undecided_check = Some(check.clone());
     }
     for incident in incidents {
         for (name, member) in &incident.services {

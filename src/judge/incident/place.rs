@@ -8,11 +8,11 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{
-    Millis, Sample,
     cause::{MAX_NAMED, list},
     grouping::TOGETHER,
-    sample::{KEYS, PLACES},
+    sample::{KEYS, PLACES, Sample},
 };
+use crate::model::Millis;
 
 /// How many failing instances point to their place even if their services run nowhere else.
 const MANY: usize = 3;

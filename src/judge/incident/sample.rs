@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Millis, Step,
     dependencies::{self, Declared},
     grouping::TOGETHER,
+    record::Step,
 };
 use crate::{
     judge::{
@@ -19,7 +19,7 @@ use crate::{
         service::{Condition, Counts, State},
         workload::{self, Evidence},
     },
-    model::Reason,
+    model::{Millis, Reason},
 };
 
 /// The names of [`Attributes`]. The first [`PLACES`] say where an instance runs.
@@ -70,6 +70,8 @@ pub(crate) struct Failure {
     /// The failing components that it reports: each name, and the whole report of it.
     pub(crate) components: Vec<(String, String)>,
     pub(crate) attributes: Attributes,
+    /// If it consists of parts, such as the ports of a host, the names of those that fail.
+    pub(crate) parts: Vec<ArcStr>,
 }
 
 /// All services at one moment.
@@ -90,6 +92,8 @@ pub(crate) struct Sample {
     pub(super) elsewhere: [Option<ArcStr>; PLACES],
     /// The services whose probes fail now and then, with the first of their errors.
     pub(super) suspected: HashMap<ArcStr, Errors>,
+    /// For each service that serves, a check whose test for errors wants further results.
+    pub(super) undecided: BTreeMap<ArcStr, ArcStr>,
     /// The new instances whose failures do not count yet, by their keys: the service, and since when it is new.
     pub(crate) starting: BTreeMap<u64, (ArcStr, Millis)>,
     /// How long an outage must last before people are told, unless its service says otherwise.
@@ -129,6 +133,8 @@ pub(super) struct Failing {
     /// Whether any has responded, which shows that its host is up.
     pub(super) has_responded: bool,
     pub(super) instances: Vec<ArcStr>,
+    /// See [`Failure::parts`]. It is empty if several instances fail.
+    pub(super) parts: Vec<ArcStr>,
     /// Those of the first.
     pub(super) detail: String,
     pub(super) last_report: Option<Millis>,
@@ -157,7 +163,7 @@ pub(super) struct Others {
 }
 
 impl Failure {
-    /// The failure of an instance with two critical checks: the one that says more, since the first
+    /// The failure of an instance with two critical checks or parts: the one that says more, since the first
     /// of them failed.
     pub(crate) fn with(self, other: Self) -> Self {
         let (since, stamp) = (self.since, self.stamp).min((other.since, other.stamp));
@@ -170,6 +176,8 @@ impl Failure {
             last_failed,
             last_passed: self.last_passed.min(other.last_passed),
             is_unconfirmed,
+            is_muted: self.is_muted && other.is_muted,
+            parts: self.parts.iter().chain(&other.parts).take(MAX_INSTANCES).cloned().collect(),
             is_recovering: self.is_recovering && other.is_recovering,
             is_left_to_hub: self.is_left_to_hub && other.is_left_to_hub,
             ..if says(&other) > says(&self) { other } else { self }
@@ -239,6 +247,8 @@ impl Sample {
     pub(crate) fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
         if let Some(service) = self.services.get_mut(&all.first()?.service) {
             service.last_failed = all.iter().map(|it| it.last_failed).max();
+            let undecided = all.iter().find(|it| it.wants_results && service.counts.serving() > 0);
+            self.undecided.extend(undecided.map(|it| (it.service.clone(), it.check.clone())));
         }
         let mut repeated = all.iter().filter(|it| !it.is_isolated);
         let first = repeated.clone().min_by_key(|it| it.since)?;
@@ -262,9 +272,8 @@ impl Sample {
         !self.failing.is_empty()
     }
 
-    /// Adds what a passing instance is like, and when it last passed a probe. Call it after all have
-    /// been counted.
-    pub(crate) fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
+    /// Adds that a probe has passed at a place. Call it after all instances have been counted.
+    pub(crate) fn pass_at(&mut self, attributes: &Attributes, passed: Millis) {
         for (key, value) in attributes.iter().enumerate().take(PLACES) {
             let Some(value) = value else { continue };
             self.last_passed[key] = self.last_passed[key].max(Some(passed));
@@ -272,6 +281,11 @@ impl Sample {
                 *passes = (*passes).max(Some(passed));
             }
         }
+    }
+
+    /// The same for an instance that serves, which is also compared with the failing ones of its service.
+    pub(crate) fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
+        self.pass_at(attributes, passed);
         if let Some(known) = self.services.get_mut(service) {
             known.last_passed = known.last_passed.max(Some(passed));
         }
@@ -369,6 +383,7 @@ impl Failing {
             self.last_report = failure.last_report;
         }
         narrow(&mut self.common, &failure.attributes, self.count);
+        self.parts = if self.count == 0 { failure.parts } else { Vec::new() };
         self.count += 1;
         self.unconfirmed += usize::from(failure.is_unconfirmed);
         self.recovering += usize::from(failure.is_recovering);

@@ -5,16 +5,19 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use super::{
-    Incident, Member, Millis, Sample,
     cause::Fact,
-    sample::{Failing, PLACES},
+    record::{Incident, Member},
+    sample::{Failing, PLACES, Sample},
 };
-use crate::judge::{
-    page::{
-        Hold, Page,
-        timing::{LOOK_AROUND, PROBE, RELAPSE, SCHEDULED_PROBE, has_passed},
+use crate::{
+    judge::{
+        page::{
+            Hold, Page,
+            timing::{LOOK_AROUND, PROBE, RELAPSE, SCHEDULED_PROBE, has_passed},
+        },
+        service::{Condition, Counts},
     },
-    service::{Condition, Counts},
+    model::Millis,
 };
 
 /// Most dependents of a service that are waited for.
@@ -35,13 +38,15 @@ pub(crate) struct FailingService {
     pub(crate) has_common_cause: bool,
     pub(crate) since: Millis,
     pub(crate) counts: Counts,
+    /// The parts that fail, such as nodes, if they are those of a single instance.
+    pub(crate) parts: Vec<ArcStr>,
     /// The check that has intermittent errors.
     pub(crate) erring_check: Option<ArcStr>,
     pub(crate) page: Page,
     /// Whether none of it serves, and not merely for a moment of its intermittent errors.
     pub(crate) is_down: bool,
-    /// Whether its failing instances have to be probed again, and whether those that pass have.
-    pub(crate) awaits_failing: bool,
+    /// Since when its failing instances have to be probed again, and whether those that pass have.
+    pub(crate) awaits_failing: Option<Millis>,
     pub(crate) awaits_passing: bool,
     pub(crate) cause: String,
     /// The cause without what targets have written about their components.
@@ -93,7 +98,7 @@ pub(super) fn all(
             let awaited_dependents: Vec<_> = unprobed.take(MAX_DEPENDENTS).cloned().collect();
             let awaited_instances = awaited_instances(sample, (member, failing), awaits_place, now);
             let (awaits_failing, has_unprobed) = (
-                member.tracker.hold() == Some(Hold::Verifying),
+                member.tracker.awaits_probes_since(),
                 failing.others.confirmed < failing.others.count,
             );
             // For a page they are probed at once, and a failure is then confirmed.
@@ -103,6 +108,7 @@ pub(super) fn all(
                 incident: incident.id.clone(),
                 has_common_cause: has_several && now < incident.opened + RELAPSE,
                 since: member.since,
+                parts: failing.parts.clone(),
                 erring_check: failing.errors.as_ref().map(|it| it.check.clone()),
                 is_delayed: is_delayed(member, failing, now),
                 counts,
@@ -117,7 +123,7 @@ pub(super) fn all(
                 is_left_to_hub: failing.count > 0 && failing.left_to_hub == failing.count,
                 is_unconfirmed: is_starting && failing.is_unconfirmed(),
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
-                is_unsettled: awaits_failing
+                is_unsettled: awaits_failing.is_some()
                     || awaits_passing
                     || awaited_instances.is_some()
                     || awaits_pods(member, failing, counts, now)
@@ -173,7 +179,7 @@ fn awaits_pods(member: &Member, failing: &Failing, counts: Counts, now: Millis) 
 
 /// A warning waits for one instance to fail for the whole delay, so that a rolling restart gives none.
 fn is_delayed(member: &Member, failing: &Failing, now: Millis) -> bool {
-    member.tracker.hold() == Some(Hold::Delayed)
+    matches!(member.tracker.hold(), Some(Hold::Delayed | Hold::Dependency))
         || (member.tracker.page() != Page::Open && !has_passed(failing.first.0, member.delay, now))
 }
 
@@ -183,7 +189,7 @@ fn is_muted(sample: &Sample, service: &str) -> bool {
 
 /// The end of the chain that a service follows, which stops before one that is muted. `known` keeps
 /// long chains cheap.
-fn root_of<'a>(
+pub(super) fn root_of<'a>(
     incident: &'a Incident,
     sample: &Sample,
     service: &'a ArcStr,

@@ -2,8 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Millis, sample::Failing};
-use crate::{judge::tally::without_tally, model::Reason};
+use super::{cause::at_parts, sample::Failing};
+use crate::{
+    judge::tally::without_tally,
+    model::{Millis, Reason},
+};
 
 /// Most characters of what a target has said.
 const MAX_SAID: usize = 100;
@@ -34,13 +37,14 @@ impl Why {
         let detail = without_tally(detail);
         let predicate = of_heartbeat(detail, failing.last_report).or_else(|| of_forecast(detail));
         if let Some(predicate) = predicate {
-            return Some(Self::Predicate(predicate));
+            return Some(Self::Predicate(predicate + &at_parts(failing)));
         }
         let most_reported = components.values().rev().max_by_key(|(count, _)| *count);
         let finding = match most_reported {
             Some((_, report)) => shorten(of_component(report)),
             None => of_probe(*reason, detail),
         };
+        let finding = format!("{finding}{}", at_parts(failing)).trim_start().to_owned();
         (!finding.is_empty()).then_some(Self::Finding(finding))
     }
 

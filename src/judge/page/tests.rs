@@ -20,10 +20,13 @@ fn hold(world: &World) -> Option<Hold> {
 }
 
 #[test]
-fn a_page_waits_for_a_new_probe_of_the_earlier_failures() {
+fn a_page_waits_for_two_new_probes_of_the_earlier_failures() {
     let mut world = with_an_old_failure(3);
     assert_eq!(hold(world.fail("web-2").wait(1)), Some(Hold::Verifying));
     assert_eq!(page(world.clone().heal("web-1").wait(9)), Page::Quiet);
+    world.probed = Some(world.now);
+    assert_eq!(hold(world.wait(1)), Some(Hold::Verifying));
+    assert_eq!(page(world.clone().heal("web-1").wait(9)), Page::Quiet, "it has failed by chance");
     world.probed = Some(world.now);
     assert_eq!(page(world.wait(1)), Page::Open);
     assert_eq!(page(world.fail("web-3").wait(1)), Page::Open, "it is verified once");
@@ -124,6 +127,20 @@ fn a_page_waits_for_the_probes_of_a_dependency_but_not_for_ever() {
         Page::Open,
         "nor for a relapse"
     );
+}
+
+#[test]
+fn the_page_of_a_dependent_opens_with_that_of_its_dependency_and_not_without_it() {
+    let mut world = World::shop();
+    world.delay = 30_000;
+    world.fail("web").wait(8).fail("redis").wait(28);
+    assert_eq!(hold(&world), Some(Hold::Dependency));
+    assert!(world.standings["web"].is_delayed);
+    assert_eq!(hold(world.clone().heal("redis").wait(5)), Some(Hold::Dependency));
+    while world.wait(1).pages["redis"].page != Page::Open {
+        assert_eq!(hold(&world), Some(Hold::Dependency));
+    }
+    assert_eq!(page(&world), Page::Open);
 }
 
 #[test]

@@ -24,6 +24,13 @@ impl Definition {
     }
 }
 
+impl Check {
+    /// See [`Test::wants_results`].
+    pub(crate) fn wants_results(&self) -> bool {
+        self.class.slot.errors.wants_results()
+    }
+}
+
 impl CheckTable {
     /// Adds a result to the test of its class. `before` is the check's state without it.
     #[inline]

@@ -1,5 +1,6 @@
 //! Makes the probes that the page of a service waits for: of its own instances, of those that share their
-//! place, and of its declared dependencies and dependents. Also makes those that show whether a recovery lasts.
+//! place, and of its declared dependencies and dependents. Also makes those that show whether a recovery lasts, and
+//! whether a failure was one of many.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -19,7 +20,7 @@ use crate::{
             timing::{PROBE, RECOVERY, has_passed},
         },
     },
-    model::{Status, clock},
+    model::{Outcome, Status, clock},
     monitor::checks::{Check, CheckTable},
 };
 
@@ -28,6 +29,9 @@ const PAUSE: Duration = Duration::from_secs(10);
 
 /// The same for an instance at the place of a failure, and for a service that has just recovered.
 const NEIGHBOUR_PAUSE: Duration = Duration::from_millis(PROBE.unsigned_abs());
+
+/// The same for a check whose test for intermittent errors wants further results.
+const ERRORS_PAUSE: Duration = Duration::from_secs(1);
 
 /// Most such instances, and most such services, that are probed within that time.
 const MAX_NEIGHBOURS: usize = 100;
@@ -45,20 +49,23 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let mut before = Arc::<FailingServices>::default();
     let mut neighbours = HashMap::<ArcStr, Instant>::new();
     let mut recovered = HashMap::<ArcStr, Instant>::new();
+    let mut undecided = HashMap::<ArcStr, Instant>::new();
     loop {
+        let pause = if undecided.is_empty() { NEIGHBOUR_PAUSE } else { ERRORS_PAUSE };
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
             // A probe that says nothing changes nothing, and is made again.
-            () = sleep(NEIGHBOUR_PAUSE), if neighbours.len() + recovered.len() > 0 => {}
+            () = sleep(pause), if neighbours.len() + recovered.len() + undecided.len() > 0 => {}
         }
         probed.retain(|_, at| at.elapsed() < PAUSE);
         neighbours.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
         let present = incidents.present();
         let services = Arc::clone(&present.standings);
         let mut due = of_recovered(&present.pages, &mut recovered, check_table);
+        due.extend(of_undecided(incidents, &mut undecided, check_table));
         for (name, failing) in services.iter() {
-            if failing.awaits_failing && before.get(name).is_none_or(|it| !it.awaits_failing) {
+            if failing.awaits_failing > before.get(name).and_then(|it| it.awaits_failing) {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
                 critical.sort_by_cached_key(|check| check.slot.last_started());
                 due.extend(critical.into_iter().take(MAX_FAILING));
@@ -106,6 +113,36 @@ fn of_recovered(
         if is_watched && probed.len() < MAX_NEIGHBOURS && !probed.contains_key(name) {
             probed.insert(name.clone(), Instant::now());
             due.extend(passing_checks(check_table, name));
+        }
+    }
+    due
+}
+
+/// The checks to probe so that errors behind a single address are found in seconds instead of minutes.
+fn of_undecided(
+    incidents: &Incidents,
+    probed: &mut HashMap<ArcStr, Instant>,
+    check_table: &CheckTable,
+) -> Vec<Arc<Check>> {
+    // An agent has few targets of most services, and decides on no page.
+    if incidents.is_partial {
+        return Vec::new();
+    }
+    probed.retain(|_, at| at.elapsed() < ERRORS_PAUSE);
+    let mut due = Vec::new();
+    for (name, known) in incidents.present().pages.iter() {
+        if known.undecided_check.is_none()
+            || probed.len() >= MAX_NEIGHBOURS
+            || probed.contains_key(name)
+        {
+            continue;
+        }
+        for check in passing_checks(check_table, name).filter(|it| it.wants_results()) {
+            probed.insert(name.clone(), Instant::now());
+            // After a failure or a request for a pause, the schedule knows better.
+            if check.slot.read_numbers().last_outcome == Some(Outcome::Success) {
+                due.push(check);
+            }
         }
     }
     due

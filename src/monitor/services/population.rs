@@ -11,7 +11,10 @@ use crate::{
         service::State,
     },
     model::compact::Pairs,
-    monitor::{checks::Changes, hub::Hub},
+    monitor::{
+        checks::{Changes, Part},
+        hub::Hub,
+    },
 };
 
 /// All instances: those of the check table, or those of a cluster.
@@ -71,6 +74,11 @@ pub(crate) trait Subject {
     fn meta(&self) -> &Pairs;
 
     fn tags(&self) -> Vec<ArcStr>;
+
+    /// What it is a part of, unless it is a replica.
+    fn part(&self) -> Option<Part> {
+        Part::of_host("", self.meta())
+    }
 
     /// For the public, a certificate that is still valid passes, and an instance of a failed daemon does not.
     fn state(&self, for_operators: bool) -> State;

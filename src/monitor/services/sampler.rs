@@ -1,6 +1,7 @@
 //! Takes a sample of a population: the counts of all services, and the failures for incidents.
 
 use std::{
+    cmp,
     collections::{BTreeMap, BTreeSet, HashMap},
     mem,
     time::Duration,
@@ -71,16 +72,38 @@ struct Pass<'a> {
     services: Sampled,
     sample: Sample,
     /// The new instances that fail. How they count depends on the others.
-    newcomers: Vec<Newcomer>,
+    newcomers: Vec<Contribution>,
+    /// The instances that consist of parts, by their service and whole, as far as these have been seen.
+    wholes: Wholes,
     /// By service, with whether a window mutes all its instances.
     errors: BTreeMap<ArcStr, (Vec<Errors>, bool)>,
 }
 
-struct Newcomer {
+/// What an instance adds to the verdict on its service.
+struct Contribution {
     key: u64,
     service: ArcStr,
-    failure: Failure,
+    state: State,
     public: State,
+    is_new: bool,
+    /// Present if it is critical.
+    failure: Option<Failure>,
+}
+
+type Wholes = BTreeMap<(ArcStr, u64), Contribution>;
+
+impl Contribution {
+    /// That of two parts of one instance.
+    fn with(self, other: Self) -> Self {
+        let rank = |it: &Self| (it.state.as_part(), !it.is_new);
+        let (worse, better) =
+            if rank(&other) > rank(&self) { (other, self) } else { (self, other) };
+        Self {
+            public: cmp::max_by_key(worse.public, better.public, |it| it.as_part()),
+            failure: worse.failure.into_iter().chain(better.failure).reduce(Failure::with),
+            ..worse
+        }
+    }
 }
 
 impl Sampler {
@@ -98,6 +121,7 @@ impl Sampler {
             services: Sampled::default(),
             sample: Sample::default(),
             newcomers: Vec::new(),
+            wholes: Wholes::new(),
             errors: BTreeMap::new(),
         };
         // Asked first: the instances of a source are there before it counts as read.
@@ -115,6 +139,7 @@ impl Sampler {
                 pass.add(subject);
             }
         });
+        let mut serving = pass.add_wholes();
         pass.add_newcomers();
         pass.add_errors();
         let Pass { after, services, mut sample, .. } = pass;
@@ -124,7 +149,7 @@ impl Sampler {
         let is_whole = !after.roster.is_empty() && !population.is_stale();
         *self = Self { is_whole, has_sampled: true, ..after };
         if sample.has_failures() {
-            population.each(&mut |subject| compare(&mut sample, subject));
+            population.each(&mut |subject| compare(&mut sample, subject, &mut serving));
         }
         (services, sample)
     }
@@ -149,28 +174,46 @@ impl Pass<'_> {
             })
         };
         let is_new = self.after.roster.add((key, &name, state), &before.roster, first_seen);
+        let (part, mut failure) = (subject.part(), None);
         if state == State::Critical {
             if subject.follows_node() {
                 self.sample.declare(&name, NODE_INSTANCE);
             }
-            match subject.failure() {
-                Some(failure) => {
-                    let (is_muted, attributes) = (is_in(&windows.all), attributes(subject));
-                    let failure = Failure { is_muted, attributes, ..failure };
-                    if is_new {
-                        return self.newcomers.push(Newcomer {
-                            key,
-                            service: name,
-                            failure,
-                            public,
-                        });
-                    }
-                    self.sample.fail(&name, failure);
-                }
-                None => state = State::Pending,
+            failure = subject.failure().map(|failure| Failure {
+                is_muted: is_in(&windows.all),
+                attributes: attributes(subject),
+                parts: part.iter().map(|it| it.name.clone()).collect(),
+                ..failure
+            });
+            if failure.is_none() {
+                state = State::Pending;
             }
         }
-        self.count(&name, state, public);
+        let own = Contribution { key, service: name, state, public, is_new, failure };
+        let Some(part) = part else { return self.add_contribution(own) };
+        let whole = (own.service.clone(), part.whole);
+        let both = self.wholes.remove(&whole).into_iter().chain([own]);
+        self.wholes.extend(both.reduce(Contribution::with).map(|it| (whole, it)));
+    }
+
+    fn add_contribution(&mut self, own: Contribution) {
+        if own.is_new && own.failure.is_some() {
+            return self.newcomers.push(own);
+        }
+        if let Some(failure) = own.failure {
+            self.sample.fail(&own.service, failure);
+        }
+        self.count(&own.service, own.state, own.public);
+    }
+
+    /// Returns those that serve.
+    fn add_wholes(&mut self) -> BTreeSet<(ArcStr, u64)> {
+        let mut serving = BTreeSet::new();
+        for (whole, own) in mem::take(&mut self.wholes) {
+            serving.extend(matches!(own.state, State::Passing | State::Warning).then_some(whole));
+            self.add_contribution(own);
+        }
+        serving
     }
 
     /// Adds a workload or a node. Of several with the same name, the worst counts.
@@ -220,15 +263,16 @@ impl Pass<'_> {
 
     fn add_newcomers(&mut self) {
         self.after.roster.complete(&self.before.roster, self.setting.now);
-        for Newcomer { key, service, failure, public } in mem::take(&mut self.newcomers) {
-            let others_serve = self.services[&service].counts.may_serve() > 0;
-            if let Some(since) = self.after.roster.starting_since(key, others_serve) {
-                let public = if public == State::Critical { State::Starting } else { public };
-                self.count(&service, State::Starting, public);
-                self.sample.starting.insert(key, (service, since));
+        for mut own in mem::take(&mut self.newcomers) {
+            let others_serve = self.services[&own.service].counts.may_serve() > 0;
+            if let Some(since) = self.after.roster.starting_since(own.key, others_serve) {
+                let public =
+                    if own.public == State::Critical { State::Starting } else { own.public };
+                self.count(&own.service, State::Starting, public);
+                self.sample.starting.insert(own.key, (own.service, since));
             } else {
-                self.sample.fail(&service, failure);
-                self.count(&service, State::Critical, public);
+                own.is_new = false;
+                self.add_contribution(own);
             }
         }
     }
@@ -259,8 +303,9 @@ fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool
     !is_pod && !continues_outage && subject.has_passed().map_or(was_whole, |has_passed| !has_passed)
 }
 
-/// Adds what an instance is like, if it passes or is about to be judged.
-fn compare(sample: &mut Sample, subject: &dyn Subject) {
+/// Adds what an instance is like, if it passes or is about to be judged. The first part of each of the wholes that are
+/// `serving` stands for it. Any other that passes shows only that its host is up.
+fn compare(sample: &mut Sample, subject: &dyn Subject, serving: &mut BTreeSet<(ArcStr, u64)>) {
     let state = subject.state(true);
     if !matches!(state, State::Passing | State::Warning | State::Pending) || is_of_hub(subject) {
         return;
@@ -268,7 +313,12 @@ fn compare(sample: &mut Sample, subject: &dyn Subject) {
     let (passed, attributes) =
         (subject.last_passed().filter(|_| state != State::Pending), attributes(subject));
     if state != State::Pending {
-        sample.compare(&subject.service(), &attributes, passed.unwrap_or(Millis::MIN));
+        let (service, passed) = (subject.service(), passed.unwrap_or(Millis::MIN));
+        if subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole))) {
+            sample.compare(&service, &attributes, passed);
+        } else {
+            sample.pass_at(&attributes, passed);
+        }
     }
     if let Some(id) = subject.probed_id() {
         sample.offer(&id, &attributes, passed.is_none());

@@ -24,7 +24,7 @@ impl ErrorTest {
     }
 
     /// Takes a conclusive result, after a `run` of failures of its target. Returns whether errors have been
-    /// found, or are over.
+    /// found or are over, or the test has begun or ceased to want further results.
     pub(crate) fn observe(
         &self,
         observation: &Observation,
@@ -37,8 +37,9 @@ impl ErrorTest {
             *running = Some((Test::default(), Errors { since: at, ..Errors::default() }).into());
         }
         let Some((test, errors)) = running.as_deref_mut() else { return false };
-        let was_found = test.percent().is_some();
-        if fails {
+        let stage = |it: &Test| (it.percent().is_some(), it.wants_results());
+        let before = stage(test);
+        if fails || !test.knows_targets() {
             test.set_targets(targets());
         }
         match test.observe(fails, run) {
@@ -51,7 +52,11 @@ impl ErrorTest {
             Step::End => *running = None,
         }
         self.is_running.store(running.is_some(), Relaxed);
-        was_found != running.as_ref().is_some_and(|it| it.0.percent().is_some())
+        before != running.as_ref().map(|it| stage(&it.0)).unwrap_or_default()
+    }
+
+    pub(crate) fn wants_results(&self) -> bool {
+        self.running.lock().as_ref().is_some_and(|it| it.0.wants_results())
     }
 
     /// Forgets all results.
@@ -74,7 +79,13 @@ impl ErrorTest {
         let (test, errors) = running.as_deref()?;
         let percent = test.percent().unwrap_or(0);
         let (is_recent, is_isolated) = (test.is_recent(), !test.is_suspicious());
-        Some(Errors { percent, is_recent, is_isolated, ..errors.clone() })
+        Some(Errors {
+            percent,
+            is_recent,
+            is_isolated,
+            wants_results: test.wants_results(),
+            ..errors.clone()
+        })
     }
 }
 

@@ -41,7 +41,8 @@ pub(super) struct Elsewhere {
     checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
-    pub(super) instances: Counts,
+    /// The state of each instance, with the whole that it is a part of.
+    pub(super) instances: Vec<(Option<u64>, State)>,
     /// By the id of the check.
     pub(super) targets: BTreeMap<ArcStr, Counts>,
     /// The targets without a status, whose check is not known either.
@@ -77,7 +78,9 @@ impl Elsewhere {
             }
         }
         for checks in found.checks.values() {
-            found.instances.count(checks.iter().map(state).max().unwrap_or_default());
+            found
+                .instances
+                .push((checks[0].whole, checks.iter().map(state).max().unwrap_or_default()));
         }
         found
     }

@@ -14,7 +14,11 @@ use crate::{
         page::Page,
     },
     model::{ServiceName, clock::Timestamp},
-    monitor::{checks::InstanceView, incidents::Incidents, services},
+    monitor::{
+        checks::{InstanceView, NODE_INSTANCE, Part},
+        incidents::Incidents,
+        services,
+    },
     sink::messages::whole_seconds,
 };
 
@@ -47,6 +51,7 @@ pub(super) struct Context<'a> {
     pub(super) instances: &'a [InstanceView],
     pub(super) incidents: &'a Incidents,
     pub(super) ledger: &'a Ledger,
+    pub(super) node: &'a Part,
     /// Whether this daemon sends pages, and not only warnings.
     pub(super) pages: bool,
     pub(super) withheld: &'a Withheld,
@@ -89,11 +94,23 @@ impl Context<'_> {
         let hold = standing
             .filter(|_| present.is_sampled)
             .and_then(|it| self.await_evidence(it, is_starting, findings));
+        // Each daemon of a cluster has an alert about its own node, which does not wait for the others.
+        let is_of_others = self.service.as_str() == NODE_INSTANCE
+            && standing
+                .is_some_and(|it| !it.parts.is_empty() && !it.parts.contains(&self.node.name));
         if page.is_some_and(|it| it.page.is_firing()) {
-            self.hold_pages(findings);
+            if !is_of_others {
+                self.hold_pages(findings);
+            }
         } else if let Some(recovered) = page.and_then(|it| it.recovered) {
             findings.recovering.clear();
             findings.recovered = Some(recovered);
+            // A page that has closed does not wait for the verdict of a renamed check.
+            if standing.is_none()
+                && self.ledger.pages(self.service).all(|it| it.since_ms < recovered)
+            {
+                findings.elsewhere.kept.clear();
+            }
         }
         self.label_pages(standing, findings);
         if self.withheld.contains_key(self.service) {

@@ -44,7 +44,24 @@ pub(super) struct Candidate {
     pub(super) since: Option<Timestamp>,
 }
 
+/// Of the states of an instance's checks, each with whether it is unconfirmed, the greatest by this counts. One confirmed
+/// failure is enough, but a success needs all checks to be confirmed.
+pub(super) fn weight((state, is_unconfirmed): (State, bool)) -> (State, bool) {
+    (state, is_unconfirmed != (state == State::Critical))
+}
+
 impl Tally {
+    /// Each instance comes with the whole that it is a part of, if it is one.
+    pub(super) fn of_instances(mut all: Vec<(Option<u64>, (State, bool))>) -> Self {
+        all.sort_by_key(|(whole, it)| (*whole, Reverse((it.0.as_part(), weight(*it)))));
+        all.dedup_by(|next, first| first.0.is_some() && first.0 == next.0);
+        let mut tally = Self::default();
+        for (_, (state, is_unconfirmed)) in all {
+            tally.count(state, is_unconfirmed);
+        }
+        tally
+    }
+
     pub(super) const fn count(&mut self, state: State, is_unconfirmed: bool) {
         if is_unconfirmed { self.unconfirmed.count(state) } else { self.confirmed.count(state) }
     }

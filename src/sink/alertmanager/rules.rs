@@ -19,7 +19,7 @@ use crate::{
     judge::service::{self, State},
     model::{CheckKey, Status, clock::Timestamp},
     monitor::{
-        checks::{Check, InstanceView, NODE_INSTANCE, discovered, grace::Graces},
+        checks::{Check, InstanceView, NODE_INSTANCE, Part, discovered, grace::Graces},
         cluster::SharedCheck,
         hub,
     },
@@ -34,6 +34,8 @@ use crate::{
 pub(crate) struct Rules {
     pub(super) template: Template,
     pub(super) check_down: bool,
+    /// This daemon's part of the service `_node`.
+    pub(super) node: Part,
     /// A service that has an alert of its own.
     exempt: &'static str,
 }
@@ -128,6 +130,7 @@ impl Rules {
         Self {
             template: Template::new(config, place.node_name, place.is_in_cluster),
             check_down: config.check_down.unwrap_or(place.sees_all),
+            node: Part::of_node(place.node_name),
             exempt: place.exempt,
         }
     }
@@ -153,7 +156,8 @@ impl Rules {
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
-        let mut whole = Tally::default().with(findings.elsewhere.instances);
+        let elsewhere = findings.elsewhere.instances.iter();
+        let mut all: Vec<_> = elsewhere.map(|(whole, state)| (*whole, (*state, false))).collect();
         let mut checks = Checks::new();
         for view in instances.iter().filter(|it| it.instance.service.as_str() != self.exempt) {
             let unchecked =
@@ -178,13 +182,13 @@ impl Rules {
                     self.judge_certificate(check, condition, now, &mut findings);
                 }
             }
-            // One confirmed failure is enough, but a success needs all checks to be confirmed.
-            let weight = |(state, is_unconfirmed): &(State, bool)| {
-                (*state, *is_unconfirmed != (*state == State::Critical))
-            };
-            let (state, is_unconfirmed) = states.into_iter().max_by_key(weight).unwrap_or_default();
-            whole.count(state, is_unconfirmed);
+            let whole = Part::whole_of(&view.instance.id, &view.instance.meta);
+            all.push((
+                whole,
+                states.into_iter().max_by_key(|it| page::weight(*it)).unwrap_or_default(),
+            ));
         }
+        let whole = Tally::of_instances(all);
         for targets in checks.values() {
             self.judge_targets(targets, now, &mut findings);
         }

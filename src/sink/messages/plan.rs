@@ -18,7 +18,7 @@ use crate::{
         incident::{Incident, Millis, Pages},
         page::{
             Tracker,
-            timing::{LOOK_AROUND, RECOVERY, RELAPSE, UPDATE, has_passed},
+            timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
         },
     },
     monitor::incidents::IncidentState,
@@ -142,7 +142,10 @@ impl Plan {
 
     fn opening(&mut self, view: &View<'_>, since: Millis) -> Option<Message> {
         let (severity, id) = (view.alarm()?, &view.incident.id);
-        if !view.is_settled() && !has_passed(since, LOOK_AROUND, view.now) {
+        // Alertmanager has an open page already, so a pager waits only for the probes that are under way.
+        let rings = view.audience.is_pager && severity == Severity::Critical;
+        let limit = if rings { PROBE } else { LOOK_AROUND };
+        if !view.is_settled() && !has_passed(since, limit, view.now) {
             self.waiting.insert(id.clone(), since);
             return None;
         }

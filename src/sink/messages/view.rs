@@ -114,9 +114,12 @@ impl View<'_> {
         standings.all(|it| !it.is_unsettled && it.awaited_dependencies.is_empty())
     }
 
-    /// Whether no service pages, and none may.
+    /// Whether no service pages, and none may. A pager's page does not wait for the dependents of what has recovered.
     pub(super) fn is_minor(&self) -> bool {
-        self.ongoing().all(|(_, _, standing)| standing.is_some_and(|it| !it.counts.may_page()))
+        let is_minor = |it: &FailingService| {
+            !it.counts.may_page() || (self.audience.is_pager && self.is_in_grace(it))
+        };
+        self.ongoing().all(|(_, _, standing)| standing.is_some_and(is_minor))
     }
 
     /// Those of the services that follow no dependency, each with whether it is a reason for a message.
@@ -128,9 +131,11 @@ impl View<'_> {
                 self.is_alarming(standing) && standing.awaited_dependencies.is_empty();
             let major = Some(self.severity(standing)).filter(|severity| *severity > minor);
             let both = [minor].into_iter().chain(major);
-            Some(both.map(move |severity| {
-                (FailureKey::of(name, severity > minor), severity, is_alarming)
-            }))
+            let both = both.map(move |it| (FailureKey::of(name, it > minor), it));
+            // A site that follows the SSH port of its host is another outage, and so is a further node.
+            let parts = standing.parts.iter().map(move |it| FailureKey(hash::check(name, it)));
+            let all = both.chain(parts.zip(major.into_iter().cycle()));
+            Some(all.map(move |(key, severity)| (key, severity, is_alarming)))
         });
         each.flatten()
     }
@@ -175,11 +180,13 @@ impl View<'_> {
     }
 
     /// A dependent whose dependency has just recovered either does so too, or gets its own incident.
+    fn is_in_grace(&self, standing: &FailingService) -> bool {
+        standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root))
+    }
+
     fn is_alarming(&self, standing: &FailingService) -> bool {
-        let is_in_grace =
-            standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root));
         let is_withheld = standing.is_muted || standing.is_delayed || standing.is_left_to_hub;
-        !(is_withheld || standing.is_unconfirmed || is_in_grace)
+        !(is_withheld || standing.is_unconfirmed || self.is_in_grace(standing))
     }
 
     fn severity(&self, standing: &FailingService) -> Severity {

@@ -22,6 +22,9 @@ const ERRORS_NOTICED: Ms = 8 * MINUTE;
 /// So long after its end it may still ring.
 const AFTERMATH: Ms = 12 * SECOND;
 
+/// Two receivers ring, and hear of the end, less than this apart.
+const SKEW: Ms = 5 * SECOND;
+
 /// What one person would be woken for.
 #[derive(Debug)]
 struct Outage {
@@ -155,6 +158,24 @@ impl Outage {
     }
 }
 
+/// Whether the pager and Alertmanager tell the same story of an outage, whichever that is.
+fn agreement(outage: &Outage, heard: &Heard) -> Result<(), String> {
+    let of =
+        |receiver| heard.pages.iter().find(|it| it.receiver == receiver && outage.explains(it));
+    match (of(Receiver::Pager), of(Receiver::Alertmanager)) {
+        (None, None) => Ok(()),
+        (Some(page), None) | (None, Some(page)) => Err(format!("only {:?} rings", page.receiver)),
+        (Some(pager), Some(alert)) => {
+            let rang = pager.rang - alert.rang;
+            let ended = pager.ended.zip(alert.ended).map_or(0, |(pager, alert)| pager - alert);
+            if rang.abs().max(ended.abs()) >= SKEW {
+                return Err(format!("the pager rings {rang} ms later, and ends {ended} ms later"));
+            }
+            Ok(())
+        }
+    }
+}
+
 pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
     let outages = outages(script);
     for receiver in [Receiver::Pager, Receiver::Alertmanager] {
@@ -167,6 +188,9 @@ pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
                 .check(&pages)
                 .map_err(|fault| format!("{fault} at {receiver:?} for {outage:?}"))?;
         }
+    }
+    for outage in &outages {
+        agreement(outage, heard).map_err(|fault| format!("{fault} for {outage:?}"))?;
     }
     // It can have failed again just before the message.
     let still_fails = |(at, service): &&(Ms, String)| {

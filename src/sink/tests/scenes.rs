@@ -28,11 +28,31 @@ fn two_of_three_ring_at_once_and_end_90_seconds_after_one_is_back() {
 #[test]
 fn a_brown_out_is_one_page_and_is_not_called_resolved() {
     for seed in seeds(4, 20) {
-        let mut script = Script::only("assets", seed, 10 * MINUTE);
-        script.instances.truncate(1);
+        let mut script = Script::single(seed, 10 * MINUTE);
         script.errors("assets", MINUTE..script.length, 800);
         let heard = play(&script);
         assert_eq!((only_page(&heard).1, &heard.resolved[..]), (None, &[][..]), "{seed}");
+    }
+}
+
+/// In these worlds `db` has a brown-out or a crash loop. Probes pass by luck, dependents are slow to fail and to
+/// recover, and checks are renamed.
+#[test]
+fn a_dependency_that_comes_and_goes_is_the_same_page_for_both() {
+    for seed in [98, 119, 126, 183, 188] {
+        let script = Script::of(seed);
+        assert!(script.story[1].starts_with("db-0 "), "{:?}", script.story);
+        assert_eq!(fault_of(&script), None);
+    }
+}
+
+#[test]
+fn the_page_for_errors_behind_one_address_ends_within_five_minutes_of_them() {
+    for seed in seeds(2, 20) {
+        let mut script = Script::single(seed, 11 * MINUTE);
+        script.errors("assets", MINUTE..6 * MINUTE, 333);
+        let ended = only_page(&play(&script)).1;
+        assert!(ended.is_some_and(|at| at > 6 * 60), "{seed}: {ended:?}");
     }
 }
 

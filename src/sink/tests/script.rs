@@ -106,6 +106,13 @@ impl Script {
         script
     }
 
+    /// The service `assets` with one instance.
+    pub(super) fn single(seed: u64, length: Ms) -> Self {
+        let mut script = Self::only("assets", seed, length);
+        script.instances.truncate(1);
+        script
+    }
+
     /// The whole fleet, to which nothing happens.
     pub(super) fn quiet(dice: &mut Dice, seed: u64) -> Self {
         let mut script = Self { seed, length: 18 * MINUTE, ..Self::default() };
@@ -168,7 +175,7 @@ impl Script {
     }
 
     fn mishap_of_one(&mut self, dice: &mut Dice, service: &'static str, at: Ms) {
-        match dice.within(0..4) {
+        match dice.within(0..5) {
             0 => self.outage(service, at..at + dice.seconds(2..12), false),
             1 => {
                 let down = dice.seconds(12..20);
@@ -176,13 +183,15 @@ impl Script {
                     self.outage(service, crash..crash + down, false);
                 }
             }
+            // A bad back end, or a brown-out.
+            2 => self.errors(service, at..at + dice.seconds(200..500), dice.pick(&[333, 800])),
             _ => self.outage(service, at..at + dice.seconds(20..300), dice.one_in(3)),
         }
     }
 
     fn mishap_of_several(&mut self, dice: &mut Dice, service: &'static str, at: Ms) {
         let (all, long) = (self.instances_of(service), at..at + dice.seconds(100..400));
-        match dice.within(0..9) {
+        match dice.within(0..11) {
             0 | 1 => self.roll_out(dice, service, at),
             2 => self.scale_up(service, at, dice.seconds(15..240)),
             3 => self.scale_up(service, at, 8 * MINUTE),
@@ -193,6 +202,23 @@ impl Script {
                 self.windows.push((service, at - 20 * SECOND..at + dice.seconds(30..400)));
                 self.tell(format!("{:?}", self.windows));
                 self.outage(service, long, false);
+            }
+            8 => {
+                // It gets worse instance by instance.
+                let step = dice.seconds(10..45);
+                for (nth, index) in (0..).zip(all) {
+                    self.fail(&[index], at + nth * step..long.end, Fault::Refuses);
+                }
+            }
+            9 => {
+                // In an outage, all instances are replaced by others that fail for as long.
+                self.outage(service, long.clone(), false);
+                let gone = at + dice.seconds(20..70);
+                let gap = gone..gone + dice.seconds(0..20);
+                self.tell(format!("{service} is replaced in {gap:?}"));
+                for index in self.replace(&all, &gap) {
+                    self.instances[index].starts = long.end;
+                }
             }
             _ => self.outage(service, long, dice.one_in(3)),
         }

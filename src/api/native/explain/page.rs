@@ -71,7 +71,11 @@ impl PageExplanation {
                 let until = known.starting_since.map(|since| since + STARTING);
                 let limit = until
                     .map(|it| format!(" Failures of its new instances count from {}.", time(it)));
-                ("quiet", until, format!("does not page: {evidence}.{}", limit.unwrap_or_default()))
+                let doubt = known.undecided_check.as_ref().map(|it| {
+                    format!(" Its check {it} has just failed, and further probes will show how often it does.")
+                });
+                let more: String = limit.into_iter().chain(doubt).collect();
+                ("quiet", until, format!("does not page: {evidence}.{more}"))
             }
         };
         let until = until.map(|it| Timestamp::from_millis(it).to_string());
@@ -110,6 +114,7 @@ const fn in_words(hold: Hold) -> &'static str {
         Hold::Unconfirmed => "no probe has confirmed that since the daemon started",
         Hold::Verifying => "what fails is being probed again",
         Hold::LookingAround => "its dependencies and neighbours are being probed for the cause",
+        Hold::Dependency => "it fails with a dependency, whose page has not opened",
     }
 }
 

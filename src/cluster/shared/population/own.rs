@@ -17,10 +17,10 @@ use crate::{
     },
     model::compact::Pairs,
     monitor::{
-        checks::{InstanceRef, NODE_INSTANCE},
+        checks::{InstanceRef, NODE_INSTANCE, Part},
         services::{Held, population::Subject},
     },
-    store::{Tables, folded, row::Service},
+    store::{Tables, folded},
 };
 
 /// How long after etcd's return a row may take to follow. Failures are first put to the vote.
@@ -66,7 +66,6 @@ impl Overlay {
 /// One pass over all instances with an overlay.
 #[derive(Debug)]
 pub(super) struct Pass<'a> {
-    shared: &'a SharedChecks,
     overlay: &'a mut Overlay,
     /// What the check table has given, and no row has been compared with yet.
     shown: HashMap<String, State>,
@@ -76,7 +75,7 @@ pub(super) struct Pass<'a> {
 impl<'a> Pass<'a> {
     /// Calls `look` for the instances of the check table that count.
     pub(super) fn begin(
-        shared: &'a SharedChecks,
+        shared: &SharedChecks,
         overlay: &'a mut Overlay,
         look: &mut dyn FnMut(&dyn Subject),
     ) -> Self {
@@ -94,17 +93,21 @@ impl<'a> Pass<'a> {
                 }
             });
         }
-        Self { shared, overlay, shown, differing: HashSet::new() }
+        Self { overlay, shown, differing: HashSet::new() }
     }
 
     /// Whether a row is to be left out: its instance has been shown, or has been deregistered here.
-    pub(super) fn replaces(&mut self, row: &Service, listed: &dyn Subject) -> bool {
+    pub(super) fn replaces(
+        &mut self,
+        (node, id): (&str, &str),
+        is_own: bool,
+        listed: &dyn Subject,
+    ) -> bool {
         if !self.overlay.is_anywhere() {
             return false;
         }
-        let id = name(&row.node, &row.id);
+        let id = name(node, id);
         let shown = self.shown.remove(&id);
-        let is_own = row.origin.is_local() && row.node == self.shared.context.name;
         let is_replaced = shown.is_some() || (is_own && self.overlay.covers(&id));
         if is_replaced && shown != Some(listed.state(true)) {
             self.differing.insert(id);
@@ -137,10 +140,11 @@ struct Own<'a> {
 
 impl<'a> Own<'a> {
     fn new(held: InstanceRef<'a>, daemon: &ArcStr, tables: &'a Tables) -> Option<Self> {
-        if held.service().as_str() == NODE_INSTANCE {
+        let id = held.id().as_str();
+        // The checks of external nodes are no part of the service.
+        if held.service().as_str() == NODE_INSTANCE && id != NODE_INSTANCE {
             return None;
         }
-        let id = held.id().as_str();
         let (node, instance) = if held.checks().iter().any(|check| check.slot.is_shared()) {
             let found = subject::Subject::find(tables, id).map(|it| it.node().len());
             let (node, rest) = id.split_at(found.or_else(|| id.find('/'))?);
@@ -174,6 +178,15 @@ impl Subject for Own<'_> {
         self.held.tags()
     }
 
+    fn part(&self) -> Option<Part> {
+        let of_node = (self.instance == NODE_INSTANCE).then(|| Part::of_node(&self.node));
+        of_node.or_else(|| Part::of_host(&self.node, self.meta()))
+    }
+
+    fn follows_node(&self) -> bool {
+        self.held.follows_node()
+    }
+
     fn state(&self, for_operators: bool) -> State {
         self.held.state(for_operators)
     }
@@ -186,6 +199,7 @@ impl Subject for Own<'_> {
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
         match self.tables.instance(&self.node, self.instance) {
             Some(row) => location(&self.node, &row.address),
+            None if self.instance == NODE_INSTANCE => (None, None),
             None => location(&self.node, &self.held.location().0.unwrap_or_default()),
         }
     }

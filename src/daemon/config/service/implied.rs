@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{Roll, Template, aim, define, derived_id};
+use super::{Meta, Roll, Template, aim, define, derived_id};
 use crate::{
     daemon::config::{HashMap, check::Defined, ids::Ids, read::Reader},
-    monitor::checks::{Instance, Registration},
+    monitor::checks::{Instance, Part, Registration},
     probe::Endpoint,
 };
 
 /// Adds an instance for each destination of these checks. It gets the checks that go there, and
-/// those of the service that name no host.
+/// those of the service that name no host. The ports of one host are parts of it, not replicas.
 pub(super) fn instances(
     reader: &mut Reader<'_>,
     roll: &mut Roll,
@@ -20,7 +20,11 @@ pub(super) fn instances(
     let Some(service) = &template.name else { return };
     let named = aimed.iter().filter(|defined| defined.is_named).cloned().collect();
     let named = define(reader, &template.checks, named);
-    for (endpoint, mut own) in by_destination(aimed) {
+    let (destinations, mut ports) = (by_destination(aimed), HashMap::<_, usize>::default());
+    for (endpoint, _) in &destinations {
+        *ports.entry(endpoint.host.clone()).or_default() += 1;
+    }
+    for (endpoint, mut own) in destinations {
         let mut ids = Ids::default();
         for defined in own.iter_mut().filter(|defined| !defined.is_named) {
             let is_reserved = |id: &_| named.get(id).or(template.checks.get(id)).is_some();
@@ -32,7 +36,12 @@ pub(super) fn instances(
         let Some(id) = derived_id(reader, &prefix, &endpoint, &location) else { continue };
         let all = own.iter().chain(&template.checks.all);
         let Some(checks) = aim(reader, all, &endpoint, &location) else { continue };
-        let (tags, meta) = (Arc::clone(&template.tags), Arc::clone(&template.meta));
+        let (tags, mut meta) = (Arc::clone(&template.tags), Arc::clone(&template.meta));
+        if ports[&endpoint.host] > 1 {
+            let mut pairs: Meta = meta.iter().map(|(key, it)| (key.clone(), it.clone())).collect();
+            pairs.insert(Part::KEY.into(), endpoint.to_string().into());
+            meta = Arc::new(pairs.into());
+        }
         let instance = Instance { id, service: service.clone(), endpoint, tags, meta };
         roll.add(reader, Registration { instance, checks }, location);
     }

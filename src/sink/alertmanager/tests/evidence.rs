@@ -67,6 +67,8 @@ async fn a_rolling_restart_pages_only_when_an_instance_does_not_come_back() {
             assert_eq!(rig.sent_after("b", FAILS).await, "+b");
             assert_eq!(rig.sent_after("a", Outcome::Success).await, "-a");
             assert_eq!(rig.sent_after("c", FAILS).await, "+c");
+            assert_eq!(rig.sent_after("b", FAILS).await, "");
+            rig.observe("c", FAILS);
             assert_eq!(rig.sent_after("b", FAILS).await, "+*");
         })
         .await;

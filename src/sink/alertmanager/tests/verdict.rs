@@ -93,6 +93,7 @@ fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first_at_a_liv
     rig.observe("1:a", FAILS);
     let row = |instance: &str, check: &str, status, since| SharedCheck {
         instance: instance.parse().unwrap(),
+        whole: None,
         check: check.parse().ok(),
         status,
         is_silent: false,
@@ -109,6 +110,20 @@ fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first_at_a_liv
         let firing = evaluate(&rules, &rig.instances(), &catalog, clock::now()).firing;
         assert_eq!(firing.iter().filter(|it| it.severity() == "critical").count(), pages);
     }
+}
+
+#[test]
+fn the_parts_of_an_instance_count_once_and_by_the_worst_that_is_in_service() {
+    use crate::judge::service::State::{Critical, Inconclusive, Maintenance, Passing};
+    let pages = |all: &[(Option<u64>, _)]| {
+        let all = all.iter().map(|(whole, state)| (*whole, (*state, false)));
+        page::Tally::of_instances(all.collect()).counts().pages()
+    };
+    assert!(pages(&[(Some(1), Passing), (Some(1), Critical), (Some(1), Passing)]));
+    assert!(!pages(&[(Some(1), Inconclusive), (Some(1), Passing), (None, Critical)]));
+    assert!(pages(&[(Some(1), Maintenance), (Some(1), Critical)]));
+    assert!(!pages(&[(Some(1), Critical), (None, Passing), (Some(1), Critical)]));
+    assert!(pages(&[(None, Critical), (Some(1), Passing), (None, Critical), (Some(1), Passing)]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -60,15 +60,31 @@ fn an_acknowledgement_stops_reminders_until_the_incident_gets_worse() {
             rig.world.fail("web-1 web-2");
         },
     ];
-    for worsen in worsenings {
+    for (worsen, news) in worsenings.into_iter().zip(["Update: web is down", "Again: 2 of 3"]) {
         let mut rig = Rig::reminded(World::of(&["web-1", "web-2", "web-3"]));
         rig.world.fail("web-1 web-2");
         rig.within(10);
         rig.acknowledge();
         rig.is_silent_for(2 * HOUR);
         worsen(&mut rig);
-        assert_eq!(rig.reminders_within(HOUR + 5), 1 + usize::from(rig.all.len() == 3));
+        let told = rig.within(HOUR + 5);
+        let [first, second] = &told[..] else { panic!("{told:?}") };
+        assert!(first.starts_with(news) && second.starts_with("Reminder"), "{told:?}");
     }
+}
+
+#[test]
+fn a_further_part_that_fails_rings_again_and_ends_an_acknowledgement() {
+    let mut rig = Rig::reminded(World::of(&["wiki-1"]));
+    rig.audience.remind_every = Some(Duration::from_secs(100));
+    rig.world.fail_as("wiki", &Failure { parts: vec!["wiki:22".into()], ..Failure::default() });
+    assert_eq!(rig.within(10), ["wiki is down: at wiki:22"]);
+    rig.acknowledge();
+    rig.is_silent_for(400);
+    rig.world.each("wiki", |_, it| it.failure.as_mut().unwrap().parts.push("wiki:443".into()));
+    assert_eq!(rig.within(5), ["Update: wiki is down: at wiki:22 and wiki:443"]);
+    assert!(rig.last().memory.rings_again);
+    assert_eq!(rig.reminders_within(105), 1);
 }
 
 #[test]

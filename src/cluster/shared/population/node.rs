@@ -1,0 +1,81 @@
+//! The nodes of a cluster, as the parts of the service `_node`. It is down as soon as one of them fails.
+
+use std::sync::LazyLock;
+
+use arcstr::ArcStr;
+
+use super::{Rows, key};
+use crate::{
+    judge::{incident::sample::Failure, service::State},
+    model::{Millis, compact::Pairs},
+    monitor::{
+        checks::{NODE_INSTANCE, Part},
+        services::population::Subject,
+    },
+};
+
+pub(super) struct Node<'a> {
+    rows: Rows<'a>,
+    pub(super) name: &'a ArcStr,
+}
+
+impl<'a> Node<'a> {
+    /// `None` unless a daemon has checks of it.
+    pub(super) fn new(rows: Rows<'a>, name: &'a ArcStr) -> Option<Self> {
+        rows.node_checks(name).next().map(|_| Self { rows, name })
+    }
+}
+
+impl Subject for Node<'_> {
+    fn service(&self) -> ArcStr {
+        NODE_INSTANCE.into()
+    }
+
+    fn key(&self) -> u64 {
+        key(self.name, NODE_INSTANCE)
+    }
+
+    fn meta(&self) -> &Pairs {
+        static NONE: LazyLock<Pairs> = LazyLock::new(Pairs::default);
+        &NONE
+    }
+
+    fn tags(&self) -> Vec<ArcStr> {
+        Vec::new()
+    }
+
+    fn part(&self) -> Option<Part> {
+        Some(Part::of_node(self.name))
+    }
+
+    /// A node that lacks a result counts as passing, or it would keep up the page of another that has recovered.
+    fn state(&self, _: bool) -> State {
+        if self.rows.is_in_maintenance(self.name) {
+            State::Maintenance
+        } else if self.rows.node_failures(self.name).next().is_some() {
+            State::Critical
+        } else if self.rows.tables.is_saved_copy() {
+            State::Pending
+        } else {
+            State::Passing
+        }
+    }
+
+    fn is_out_of_sight(&self) -> bool {
+        self.rows.is_stale
+    }
+
+    /// Its checks say nothing about whether its instances can be reached.
+    fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
+        (None, None)
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        let all = self.rows.node_failures(self.name);
+        all.map(|row| self.rows.failure(row, NODE_INSTANCE)).reduce(Failure::with)
+    }
+
+    fn last_passed(&self) -> Option<Millis> {
+        None
+    }
+}

@@ -1,0 +1,205 @@
+//! What is kept of an incident. These types are also the format of its file: a new field needs a default.
+
+use std::collections::BTreeMap;
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::{cause::Fact, why::Why};
+use crate::{
+    judge::{error_rate::Errors, page::Tracker, service::Counts},
+    model::{Millis, closed_set},
+};
+
+/// Most entries of a timeline. The first and the latest are kept.
+const MAX_TIMELINE: usize = 100;
+
+/// Most former ids of an incident.
+const MAX_MERGED: usize = 100;
+
+/// One outage.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    /// Follows from its first failure, so daemons that see the same failures agree on it.
+    pub(crate) id: String,
+    /// The ids of the incidents that have turned out to be this one.
+    pub(crate) merged: Vec<String>,
+    pub(crate) began: Millis,
+    /// Since when nothing fails. Until the incident is closed, a relapse takes that back.
+    pub(crate) ended: Option<Millis>,
+    pub(crate) is_closed: bool,
+    /// How often it has gone on after an end.
+    pub(crate) relapses: u32,
+    pub(crate) services: BTreeMap<ArcStr, Member>,
+    /// How many services are left out, because their failure is long over or it has been closed.
+    pub(crate) omitted: usize,
+    /// Oldest first.
+    pub(crate) timeline: Vec<Entry>,
+    /// When it was noticed, which may be long after it began.
+    pub(crate) opened: Millis,
+    /// Whether it takes the failures for which there would be too many incidents.
+    pub(crate) is_widespread: bool,
+    pub(super) place: Option<PlaceEvidence>,
+}
+
+/// The statement about a host, node or zone, and how much it is about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PlaceEvidence {
+    pub(super) text: String,
+    pub(super) instances: usize,
+    pub(super) services: usize,
+}
+
+/// The part of a service in an incident.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Member {
+    /// When it last began to fail.
+    pub(crate) since: Millis,
+    pub(crate) ended: Option<Millis>,
+    /// How many instances fail now.
+    pub(crate) failing: usize,
+    /// The most that have failed at once.
+    pub(crate) peak: usize,
+    /// The declared dependency whose outage it belongs to. Only this may fold a notification into
+    /// another; services without it are in one incident by inference.
+    pub(crate) dependency: Option<ArcStr>,
+    /// The dependency that has recovered without it.
+    pub(super) outlasted: Option<ArcStr>,
+    pub(crate) description: Description,
+    #[serde(flatten)]
+    pub(crate) tracker: Tracker,
+    /// When it last began to page, or lost more instances than before.
+    #[serde(default)]
+    pub(super) worsened: Millis,
+    /// Some of its parts that have failed, such as ports or nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) parts: Vec<ArcStr>,
+    /// Whether it has paged for intermittent errors, and not been down for long since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) was_intermittent: bool,
+    /// How long it must fail before people are told.
+    #[serde(default)]
+    pub(super) delay: Millis,
+    /// Its intermittent errors as they were found, so that they go on after a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) errors: Option<Errors>,
+}
+
+/// A service at the worst moment of its latest failure.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Description {
+    pub(crate) failing: usize,
+    /// Without those in maintenance.
+    pub(crate) total: usize,
+    /// The first of the failing instances.
+    pub(crate) instances: Vec<ArcStr>,
+    /// What one of their probes found.
+    pub(crate) detail: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) why: Option<Why>,
+    /// The percentage of intermittent errors, if these were the worst.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) errors: Option<u8>,
+    /// Whether a hub has found it to be only degraded, and whether it is a node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_minor: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_node: bool,
+    pub(super) facts: Vec<Fact>,
+}
+
+impl Description {
+    pub(crate) fn counts(&self) -> Counts {
+        let counts =
+            Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
+        if self.is_minor { counts.without_page() } else { counts }
+    }
+}
+
+/// Something that happened to a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub(crate) at: Millis,
+    pub(crate) service: ArcStr,
+    pub(crate) step: Step,
+}
+
+closed_set! {
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub(crate) Step {
+        Failed = "failed",
+        Recovered = "recovered",
+        /// Nothing fails and nothing passes: its instances are gone or in maintenance.
+        Removed = "removed",
+        /// It still fails, in another incident.
+        Moved = "moved",
+    }
+}
+
+impl Incident {
+    /// Whether it has or had this id.
+    pub(crate) fn is_known_as(&self, id: &str) -> bool {
+        self.id == id || self.merged.iter().any(|former| former == id)
+    }
+
+    /// The incident as far as it concerns the services that are `shown`; `None` if it concerns none.
+    pub(crate) fn restricted(&self, shown: impl Fn(&str) -> bool) -> Option<Self> {
+        self.services.keys().find(|name| shown(name))?;
+        let services = self.services.iter().filter(|(name, _)| shown(name));
+        let mut part = Self {
+            services: services.map(|(name, member)| (name.clone(), member.clone())).collect(),
+            timeline: self.timeline.iter().filter(|it| shown(&it.service)).cloned().collect(),
+            id: self.id.clone(),
+            merged: self.merged.clone(),
+            place: self.place.clone(),
+            ..*self
+        };
+        for member in part.services.values_mut() {
+            member.dependency.take_if(|name| !shown(name));
+            member.outlasted.take_if(|name| !shown(name));
+        }
+        if part.services.len() < self.services.len() {
+            (part.place, part.omitted) = (None, 0);
+        }
+        Some(part)
+    }
+
+    /// When the last of its services ceased to fail, if all have.
+    pub(crate) fn last_end(&self) -> Option<Millis> {
+        self.services.values().map(|member| member.ended).reduce(|a, b| Some(a?.max(b?)))?
+    }
+
+    pub(super) fn note(&mut self, entry: Entry) {
+        let at = self.timeline.partition_point(|earlier| earlier.at <= entry.at);
+        self.timeline.insert(at, entry);
+        if self.timeline.len() > MAX_TIMELINE {
+            self.timeline.remove(MAX_TIMELINE / 2);
+        }
+    }
+
+    /// Ends the part of a service.
+    pub(super) fn end(&mut self, service: &ArcStr, step: Step, now: Millis) {
+        if let Some(member) = self.services.get_mut(service) {
+            (member.ended, member.failing, member.errors) = (Some(now), 0, None);
+            member.tracker.end(now);
+            self.note(Entry { at: now, service: service.clone(), step });
+        }
+    }
+
+    /// Whether it began before this failure. Ids decide a tie, so that all daemons decide alike.
+    pub(super) fn precedes(&self, began: Millis, id: &str) -> bool {
+        !self.id.is_empty() && (self.began, self.id.as_str()) <= (began, id)
+    }
+
+    /// Makes it one with an incident of this beginning and id. The earlier one gives both.
+    pub(super) fn merge(&mut self, began: Millis, mut id: String) {
+        if !self.precedes(began, &id) {
+            self.began = began;
+            std::mem::swap(&mut self.id, &mut id);
+        }
+        if !id.is_empty() && self.merged.len() < MAX_MERGED {
+            self.merged.push(id);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Instances that are not replicas: the ports of one host in a service that lists no instances, and the nodes of a
+//! cluster. They are parts of one whole, which counts as a single instance and fails if any part does.
+
+use arcstr::ArcStr;
+
+use crate::model::{InstanceId, compact::Pairs, hash};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Part {
+    /// The same for all parts of a whole, and for no other instance of their service.
+    pub(crate) whole: u64,
+    /// What people call it, such as `wiki.example.org:22` or `node n1`.
+    pub(crate) name: ArcStr,
+}
+
+impl Part {
+    /// The metadata key that makes an instance a part of its host. Its value is `HOST:PORT`.
+    pub(crate) const KEY: &str = "rollcall_part";
+
+    /// That of an instance with this metadata. Each `node` of a cluster has a whole of its own.
+    pub(crate) fn of_host(node: &str, meta: &Pairs) -> Option<Self> {
+        let name = meta.get(Self::KEY)?;
+        Some(Self { whole: hash::check(node, name.rsplit_once(':')?.0), name: name.clone() })
+    }
+
+    /// The whole of an instance whose id, if it is that of a cluster, is `NODE/ID`.
+    pub(crate) fn whole_of(id: &InstanceId, meta: &Pairs) -> Option<u64> {
+        let node = id.as_str().split_once('/').map_or("", |(node, _)| node);
+        Some(Self::of_host(node, meta)?.whole)
+    }
+
+    pub(crate) fn of_node(node: &str) -> Self {
+        Self { whole: 0, name: arcstr::format!("node {node}") }
+    }
+}
