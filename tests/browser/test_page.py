@@ -171,9 +171,14 @@ class WithoutScript(Either, unittest.TestCase):
     has_script = False
 
     def test_a_link_refreshes_the_page(self):
+        def wait_for_headline(text):
+            """The verdict on a service follows the statuses of its instances by a moment."""
+            until(text, lambda: text in self.page.request.get("/ui/").text())
+
+        wait_for_headline("All services are up")
         self.page.goto("/ui/")
         self.target.die()
-        self.daemon.wait_for("web-1", "critical")
+        wait_for_headline("1 service is down")
         expect(self.page.locator("h1")).to_have_text("All services are up")
         self.link("Refresh").click()
         expect(self.page.locator("h1")).to_have_text("1 service is down")
