@@ -33,6 +33,7 @@ const NEWER: [&str; 4] = [
 ];
 
 const EARLIEST_EXPIRY: &str = "probe_ssl_earliest_cert_expiry";
+const SERIAL: &str = "probe_dns_serial";
 
 /// Values by series, and help texts by metric.
 #[derive(Debug)]
@@ -113,6 +114,12 @@ fn compare(case: &str, [exporter, rollcall]: [u16; 2]) -> Vec<String> {
             return wrong;
         }
         wrong.push(format!("the case does not mean what it says: {log}"));
+    }
+    // The serial of the catalog's zone is the time, so ours must lie between two of theirs.
+    if let (Some(before), Some(own)) = (theirs.values.get_mut(SERIAL), ours.values.get(SERIAL))
+        && (*before..=Scrape::of(exporter, &query).values[SERIAL]).contains(own)
+    {
+        *before = *own;
     }
     align(&mut theirs, &mut ours);
     let (their_lines, our_lines) = (theirs.lines(), ours.lines());
