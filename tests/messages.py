@@ -193,6 +193,18 @@ def page() -> None:
     got = expect("[resolved] web was down for 5m3s (check http)", f"From {SINCE} to", "Was: 3 of")
     require(got["slack"].level == "good", "colour of the end")
 
+    first, grown = direct("db"), "The outage has grown: api is now down."
+    update = first | {
+        "labels": first["labels"] | {"now_down": "api"},
+        "annotations": {"description": grown},
+    }
+    post([first])
+    expect("[critical] db is down")
+    post([update])
+    expect("[critical] db is down (check http); the outage has grown", "Why: 3 of 3", grown)
+    post([ended(update, 330), ended(direct("db", lasted="5m0s"), 330)])
+    expect("[resolved] db was down for 5m0s", f"From {SINCE} for 5m0s")
+
     post([direct("wiki")])
     expect("[critical] wiki is down")
     post([ended(direct("wiki", closed_by="maintenance"), 60)])

@@ -57,6 +57,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: Most instances of a service are failing.
+              lasted: ""
               closed_by: ""
               condition: ""
               description: "Only 40% of the targets of http check http of service web are healthy."

@@ -55,6 +55,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              lasted: ""
               closed_by: ""
               condition: ""
               description: Only 0% of the targets of http check http of service redis are healthy.
@@ -137,6 +138,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              lasted: ""
               closed_by: ""
               condition: ""
               description: 100% of the targets of http check http of service redis are healthy.

@@ -197,6 +197,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              lasted: ""
               description: Service api fails intermittently. At the moment, 100% of the targets of http check http of service api are healthy.
               closed_by: ""
               condition: intermittent

@@ -13,9 +13,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: a workload is down from minute 2 to 6 and again for 30 s, while its cause changes
@@ -52,6 +52,7 @@ tests:
               protocol: kubernetes
             exp_annotations:
               summary: "A workload, Service, Ingress or route is down."
+              lasted: ""
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
@@ -71,6 +72,7 @@ tests:
               protocol: kubernetes
             exp_annotations:
               summary: "A workload, Service, Ingress or route is down."
+              lasted: ""
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"

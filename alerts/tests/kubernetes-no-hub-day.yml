@@ -2,8 +2,15 @@
 
 rule_files:
   - ../rollcall.alerts.yml
+  - ../rollcall-kubernetes.alerts.yml
 
 evaluation_interval: 4m
+
+group_eval_order:
+  - rollcall-slo.alerts
+  - rollcall-daemon.alerts
+  - rollcall-kubernetes.alerts
+  - rollcall-checks.alerts
 
 tests:
   - name: the agents take over a day after minute 12, when the hub was last scraped

@@ -2,8 +2,15 @@
 
 rule_files:
   - ../rollcall.alerts.yml
+  - ../rollcall-kubernetes.alerts.yml
 
 evaluation_interval: 10m
+
+group_eval_order:
+  - rollcall-slo.alerts
+  - rollcall-daemon.alerts
+  - rollcall-kubernetes.alerts
+  - rollcall-checks.alerts
 
 tests:
   - name: the agents page only for the outage that the hub had not delivered when it was last scraped

@@ -13,9 +13,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: alerts keep their annotations and are not doubled, until a hub finds all well at minute 16
@@ -67,6 +67,7 @@ tests:
               protocol: kubernetes
             exp_annotations:
               summary: "A workload, Service, Ingress or route is down."
+              lasted: ""
               description: "Most pods of workload web.shop are failing, or none serves."
               pods: "p"
               cause: "c"

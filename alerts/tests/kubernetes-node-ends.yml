@@ -12,9 +12,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: an alert that has ended is pending once, which stops the repeats of its end, and does not fire again

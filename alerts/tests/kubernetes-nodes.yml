@@ -14,9 +14,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: a node is cut off from minute 2 to 6, and its agent is still scraped

@@ -13,9 +13,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: an annotated check fails on all pods from minute 2 to 12, and the agents are restarted
@@ -445,6 +445,7 @@ tests:
               protocol: kubernetes
             exp_annotations:
               summary: "A workload, Service, Ingress or route is down."
+              lasted: ""
               description: "Service web.shop.svc fails for the agents that probe it."
               cause: "connection refused"
               pods: ""

@@ -14,9 +14,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: one broken pod of three, alone on its node, is not a broken workload

@@ -13,9 +13,9 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-kubernetes.alerts
   - rollcall-checks.alerts
   - rollcall-daemon.alerts
-  - rollcall-kubernetes.alerts
 
 tests:
   - name: an agent of the previous release loses permissions at minute 2, and is replaced at minute 31

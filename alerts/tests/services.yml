@@ -119,6 +119,7 @@ tests:
               protocol: http
             exp_annotations:
               summary: Most instances of a service are failing.
+              lasted: ""
               closed_by: ""
               condition: ""
               description: Only 50% of the targets of http check http of service shop/web are healthy.

@@ -19,6 +19,7 @@ mod class;
 mod failures;
 mod hub;
 mod jobs;
+mod pages;
 mod registry;
 mod target;
 
@@ -117,6 +118,7 @@ pub struct Scrape {
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
+    pages: Option<pages::Series>,
     hub: Option<hub::Series>,
     services: Arc<Sampled>,
     jobs: Vec<(ArcStr, Timing)>,
@@ -174,6 +176,7 @@ impl Scrape {
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             failures: Failures::default(),
+            pages: None,
             hub,
             services: Arc::default(),
             jobs: Vec::new(),
@@ -190,13 +193,17 @@ impl Scrape {
     /// The same scrape with the counts of services, the open incidents, the failing targets and the times of jobs.
     fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
-        let failures = Failures::new(
-            targets,
-            &view.incidents.present(),
-            view.reload.links.load_full(),
-            self.hub.is_some(),
-        );
-        Self { failures, services: view.services.sampled(), jobs: view.jobs.timings(), ..self }
+        let (present, is_hub) = (view.incidents.present(), self.hub.is_some());
+        let failures = Failures::new(targets, &present, view.reload.links.load_full(), is_hub);
+        let is_partial = view.incidents.is_partial || view.services.is_partial();
+        let pages = (!is_partial).then_some(pages::Series { present, is_hub });
+        Self {
+            failures,
+            pages,
+            services: view.services.sampled(),
+            jobs: view.jobs.timings(),
+            ..self
+        }
     }
 
     /// The next chunk; `None` at the end.
@@ -299,6 +306,9 @@ impl Scrape {
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
         self.failures.write_services(writer);
+        if let Some(pages) = &self.pages {
+            pages.write(writer);
+        }
         jobs::write(writer, &self.jobs);
         if let Some(hub) = &self.hub {
             hub.write(writer);

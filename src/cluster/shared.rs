@@ -25,6 +25,8 @@ mod owner;
 mod population;
 mod slots;
 mod subject;
+#[cfg(test)]
+pub(crate) mod testing;
 mod unposted;
 mod view;
 mod voter;

@@ -213,6 +213,8 @@ impl Reloader {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.links.store(Arc::new(config.alerting.links()));
         self.services.set_notify_after(config.alerting.notify_after.get());
+        let is_agent = config.kubernetes.enabled && !config.kubernetes.is_hub();
+        self.services.set_partial(!config.alerting.check_down.unwrap_or(!is_agent));
         self.services.configure(config.status_page.clone());
     }
 

@@ -11,7 +11,7 @@ use crate::{
     cluster::{acknowledgements::Key, shared::Catalog},
     monitor::{
         incidents::rechecks,
-        services::{Local, population::Population},
+        services::{Local, Workloads, population::Population},
     },
     runtime::tasks::Tasks,
 };
@@ -35,7 +35,8 @@ pub(super) async fn start(
     let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
         Arc::new(Catalog::new(Arc::clone(shared)))
     } else {
-        Arc::new(Local::new(Arc::clone(&core.check_table)).awaiting(core.unread_sources.clone()))
+        let local = Local::new(Arc::clone(&core.check_table)).awaiting(core.unread_sources.clone());
+        if config.kubernetes.is_hub() { Arc::new(Workloads(local)) } else { Arc::new(local) }
     };
     let (check_table, metrics) = (Arc::clone(&core.check_table), core.metrics.incidents.clone());
     let (mut readiness, mut events) = (core.readiness.subscribe(), core.events.follow(u64::MAX).1);

@@ -6,6 +6,7 @@
 mod acknowledgement;
 mod cause;
 pub(crate) mod dependencies;
+mod firing;
 mod grouping;
 mod history;
 mod impact;

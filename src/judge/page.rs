@@ -64,11 +64,6 @@ impl Page {
     pub(crate) const fn is_firing(self) -> bool {
         matches!(self, Self::Open | Self::Closing { .. })
     }
-
-    /// Whether it only waits for probes.
-    pub(crate) const fn is_imminent(self) -> bool {
-        matches!(self, Self::Held { reason: Hold::Verifying | Hold::LookingAround, .. })
-    }
 }
 
 /// What a sample says about a failing service.

@@ -1,9 +1,7 @@
 //! How a service is doing, from the numbers of its instances in each [`State`].
 //!
-//! Pages, badges, availability, incidents, messages and alerts all read this one [`Verdict`]. The shipped
-//! rule `RollcallCheckDown` repeats [`Counts::pages`] for Prometheus, and `docs/concepts.md` has the table.
-
-use std::ops::Add;
+//! Pages, badges, availability and incidents all read this one [`Verdict`], and `docs/concepts.md` has the table. The
+//! shipped rules repeat [`Counts::pages`] for the services that no daemon sees whole.
 
 use serde::{Deserialize, Serialize};
 
@@ -138,14 +136,6 @@ impl Counts {
         (self.errors > 0 && !self.with_errors(0).pages()).then_some(self.errors)
     }
 
-    /// The counts if all instances in these states turned out to be in another.
-    pub(crate) fn assuming(mut self, states: &[State], to: State) -> Self {
-        for state in states {
-            self.states[to as usize] += std::mem::take(&mut self.states[*state as usize]);
-        }
-        self
-    }
-
     pub(crate) fn serving(&self) -> usize {
         self.sum(&[State::Passing, State::Warning])
     }
@@ -175,7 +165,10 @@ impl Counts {
 
     /// Whether it would page if the pending instances failed. Lack of news is no recovery.
     pub(crate) fn may_page(&self) -> bool {
-        self.assuming(&[State::Pending], State::Critical).pages()
+        let mut worst = *self;
+        worst.states[State::Critical as usize] +=
+            std::mem::take(&mut worst.states[State::Pending as usize]);
+        worst.pages()
     }
 
     /// Whether it would page if so many of the failing instances served.
@@ -215,19 +208,6 @@ impl Counts {
 
     pub(crate) fn sum(&self, states: &[State]) -> usize {
         states.iter().map(|state| self.states[*state as usize] as usize).sum()
-    }
-}
-
-impl Add for Counts {
-    type Output = Self;
-
-    fn add(self, other: Self) -> Self {
-        let states = std::array::from_fn(|at| self.states[at] + other.states[at]);
-        Self {
-            states,
-            errors: self.errors.max(other.errors),
-            is_minor: self.is_minor || other.is_minor,
-        }
     }
 }
 

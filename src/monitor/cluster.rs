@@ -13,25 +13,21 @@ pub(crate) const CONFIRMATION: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub(crate) struct SharedCheck {
     pub(crate) instance: InstanceId,
-    /// See [`Part::whole_of`](super::checks::Part::whole_of).
-    pub(crate) whole: Option<u64>,
     /// `None` until it has a status.
     pub(crate) check: Option<CheckId>,
     /// What the daemons agree on, unless the instance is in maintenance.
     pub(crate) status: Status,
-    /// Whether it has long been without a result, or its failure is the last word of a daemon that is gone.
-    pub(crate) is_silent: bool,
-    /// Whether it is a check of this daemon's own instance, which the check table knows better.
-    pub(crate) is_own: bool,
     /// When the status of its row last changed.
     pub(crate) since: Timestamp,
 }
 
 /// The shared checks of a cluster. A daemon that is alone has none.
 pub(crate) trait ClusterChecks: Debug + Send + Sync {
-    /// Those of a service, whichever daemon owns them, and the checks that daemons have of their own
-    /// instances of it. An instance without checks has one without an id, which passes.
+    /// Those of a service, whichever daemon owns them.
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck>;
+
+    /// Whether another daemon has an instance of its own of a service.
+    fn runs_elsewhere(&self, service: &ServiceName) -> bool;
 
     /// Whether other daemons may have found something that this daemon's catalog does not show.
     fn is_stale(&self) -> bool;

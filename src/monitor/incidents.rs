@@ -3,8 +3,8 @@
 //! They are derived by `judge::incident` from the samples that `services` takes. Whoever tells people of
 //! incidents reads [`Incidents::present`], and waits on [`Incidents::changes`].
 //!
-//! Each failing service has a `FailingService` there. Direct alerts, messages and, by way of metrics, the
-//! rules all take from it the cause and whether the alert is withheld.
+//! Direct alerts, messages and, by way of metrics, the rules all take from it the page of each service, and from its
+//! `FailingService` the cause.
 //!
 //! The checks of nodes count as the service `_node`. Incidents are saved
 //! within 5 seconds of a change. For a minute after a start, a service without a status does not
@@ -40,9 +40,10 @@ use crate::{
     },
 };
 
-/// How often services are sampled without a change. Delays end, pages close and incidents change with time, and
-/// results grow stale.
-const WHILE_DELAYED: Duration = Duration::from_secs(1);
+/// How often the sampler and the senders look at what falls due by time.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
+
+/// How often services are sampled if nothing changes and no page waits. Incidents change with time, and results grow stale.
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
 
@@ -60,7 +61,6 @@ fn file(directory: &Path) -> StateFile {
 
 /// The incidents at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts about a sample")]
 pub(crate) struct IncidentState {
     pub(crate) history: Arc<History>,
     pub(crate) standings: Arc<FailingServices>,
@@ -71,16 +71,19 @@ pub(crate) struct IncidentState {
     pub(crate) is_starting: bool,
     /// Whether what other daemons have found may be missing, because the catalog is out of date.
     pub(crate) is_stale: bool,
-    /// Whether it comes from a sample, so that a new failure is going to show in a moment.
+    /// Whether it comes from a sample. Before the first, it has no pages.
     pub(crate) is_sampled: bool,
-    /// Whether outages must last a while before people are told, unless their services say otherwise.
-    pub(crate) has_delay: bool,
 }
 
 impl IncidentState {
     /// The latest acknowledgement of a whole incident, unless that has got worse since.
     pub(crate) fn acknowledgement_of(&self, incident: &Incident) -> Option<&Acknowledgement> {
         self.acknowledgements.iter().filter(|it| it.holds_for(incident)).max_by_key(|it| it.at)
+    }
+
+    /// Whether a service without a page is known to need none.
+    pub(crate) const fn has_all_pages(&self) -> bool {
+        self.is_sampled && !self.is_starting && !self.is_stale
     }
 
     /// For how long it can be relied on if no status changes.
@@ -92,7 +95,7 @@ impl IncidentState {
         } else if self.standings.values().any(|it| it.is_delayed)
             || self.pages.values().any(|it| matches!(it.page, Page::Closing { .. }))
         {
-            WHILE_DELAYED
+            TICK
         } else if self.history.is_active() || !self.pages.is_empty() {
             WHILE_ACTIVE
         } else {
@@ -124,7 +127,7 @@ impl Incidents {
         Arc::clone(&self.present.borrow())
     }
 
-    /// When the last sample began. [`Self::present`], if read afterwards, is no older.
+    /// When the last sample began.
     pub(crate) fn sampled_at(&self) -> Option<Timestamp> {
         *self.sampled_at.lock()
     }
@@ -182,7 +185,7 @@ impl Incidents {
         is_stale: bool,
         metrics: &IncidentMetrics,
     ) {
-        let (last, has_delay) = (self.present(), sample.delay > 0);
+        let last = self.present();
         let adopted = self.adopted.borrow().clone();
         let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
         let findings = history.observe(sample, clock::now().millis(), is_starting);
@@ -212,7 +215,6 @@ impl Incidents {
             is_starting,
             is_stale,
             is_sampled: true,
-            has_delay,
         });
         self.adopted
             .send_if_modified(|next| next.take_if(|it| Some(&*it) == adopted.as_ref()).is_some());

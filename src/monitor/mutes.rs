@@ -33,11 +33,6 @@ impl Mutes {
         self.0.store(selectors.into());
     }
 
-    /// Whether any instance of a service may be muted.
-    pub(crate) fn concern(&self, service: &str) -> bool {
-        self.0.load().iter().any(|selector| selector.has_service(service))
-    }
-
     /// Whether all instances of a service are muted, whatever their tags.
     pub(crate) fn cover(&self, service: &str) -> bool {
         self.0.load().iter().any(|selector| selector.covers(service, Vec::new))

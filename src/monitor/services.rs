@@ -3,7 +3,16 @@
 //! It samples a [`Population`] after each change, and passes the result on to incidents, availability and
 //! the status page. Probes do no work for any of them.
 
-use std::{collections::HashMap, path::Path, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    path::Path,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
@@ -20,10 +29,12 @@ pub(crate) mod population;
 mod sampler;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 pub(crate) use self::{
     local::{Held, Local},
     sampler::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
+    workloads::Workloads,
 };
 use self::{
     population::Population,
@@ -31,7 +42,7 @@ use self::{
 };
 use super::{
     availability::Availability,
-    incidents::Incidents,
+    incidents::{Incidents, TICK},
     mutes::Windows,
     status_page::{self, StatusPage},
 };
@@ -48,16 +59,13 @@ use crate::{
     runtime::{cpu::Stopwatch, housekeeping, metrics::incidents::IncidentMetrics, tasks::blocking},
 };
 
-/// How often the population is asked whether it has changed.
-const TICK: Duration = Duration::from_secs(1);
-
 /// The pause after a sample is this many times its CPU time, within these bounds.
 const SHARE: u32 = 20;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// How long sources, clients and probes have after a start to say what there is.
-const STARTUP: Duration = Duration::from_secs(60);
+pub(crate) const STARTUP: Duration = Duration::from_secs(60);
 
 /// The instances of a service at the last sample.
 #[derive(Debug, Clone, Copy, Default)]
@@ -87,6 +95,7 @@ pub(crate) struct Services {
     pub(crate) status_page: status_page::State,
     sampler: Mutex<Sampler>,
     notify_after: Mutex<Duration>,
+    is_partial: AtomicBool,
     woken: Notify,
 }
 
@@ -117,6 +126,15 @@ impl Services {
     /// Sets how long an outage must last before people are told, unless its service says otherwise.
     pub(crate) fn set_notify_after(&self, delay: Duration) {
         *self.notify_after.lock() = delay;
+    }
+
+    /// Whether other daemons have further instances of its services, so that its pages wake nobody.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.is_partial.load(Relaxed)
+    }
+
+    pub(crate) fn set_partial(&self, is_partial: bool) {
+        self.is_partial.store(is_partial, Relaxed);
     }
 
     /// Continues from the files in a data directory.

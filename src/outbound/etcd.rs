@@ -102,6 +102,11 @@ impl Client {
         Self::through(config, &Proxies::default())
     }
 
+    #[cfg(test)]
+    pub(crate) fn set_full(&self, is_full: bool) {
+        self.is_full.send_replace(is_full);
+    }
+
     pub(crate) fn through(config: &Config, proxies: &Proxies) -> Result<Self, String> {
         let proxies = proxies.for_etcd();
         let members = config.destinations()?.into_iter().map(|to| to.through(&proxies));

@@ -1,8 +1,8 @@
 //! Sends alerts straight to Alertmanager, by its API v2.
 //!
-//! Alerts follow from the present statuses (`rules`), not from the events, which only say where to
-//! look. So a missed event, a deregistration and a restart need no cases of their own. `incident` adds
-//! their cause, and withholds those that are muted or belong to another outage; `doubts` those that
+//! Alerts follow from the present statuses (`rules`) and from the published pages (`page`), not from the events,
+//! which only say where to look. So a missed event, a deregistration and a restart need no cases of their own.
+//! `incident` adds their cause, and withholds those that are muted or belong to another outage; `doubts` those that
 //! another daemon may have ended. `ledger` knows which alerts fire and which have ended; `peer` delivers
 //! them to one Alertmanager, and `receipts` tells Prometheus of that.
 
@@ -44,7 +44,7 @@ pub(crate) use self::rules::{Place, Rules};
 use self::{
     alert::{Alert, Labels, Timing, label},
     doubts::Doubts,
-    incident::{Context, Withheld},
+    incident::Context,
     ledger::Ledger,
     peer::Peer,
     receipts::Receipts,
@@ -55,12 +55,14 @@ use super::{
     observed::{Observed, Snapshot},
 };
 use crate::{
+    judge::incident::ServicePage,
     model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
     monitor::{
         checks::Changes,
         events::{Event, Missed, Subscription},
-        incidents::{IncidentState, Incidents},
+        incidents::{IncidentState, Incidents, TICK},
         notices::Latest,
+        services::MAX_PAUSE,
     },
     outbound::http::Client,
     runtime::{
@@ -69,15 +71,9 @@ use crate::{
     },
 };
 
-/// How often services with alerts are looked at, for targets that have been deregistered.
-const REVIEW_EVERY: Duration = Duration::from_secs(1);
-
 /// After an evaluation, the next waits this many times its CPU time. That bounds the share of a CPU
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
-
-/// The longest such wait.
-const MAX_REST: Duration = Duration::from_secs(10);
 
 /// The file of firing alerts within the data directory, so that they can be resolved after a restart.
 const FILE: &str = "alerts.json";
@@ -124,7 +120,7 @@ impl Triggers {
     fn new(events: Subscription, incidents: &Incidents, resend_interval: Duration) -> Self {
         let mut resend = interval_at(Instant::now() + resend_interval, resend_interval);
         resend.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let review = housekeeping::ticks(REVIEW_EVERY);
+        let review = housekeeping::ticks(TICK);
         Self { events, resend, review, incidents: incidents.changes(), seen: Arc::default() }
     }
 
@@ -136,7 +132,11 @@ impl Triggers {
             now.standings.iter().filter(|(name, it)| before.standings.get(*name) != Some(it));
         let ended = before.standings.keys().filter(|name| !now.standings.contains_key(*name));
         let paged = before.pages.iter().filter(|(name, it)| now.pages.get(*name) != Some(it));
-        let all = changed.map(|(name, _)| name).chain(ended).chain(paged.map(|(name, _)| name));
+        let restored = now.pages.iter().filter(|_| !before.is_sampled);
+        let all = changed
+            .map(|(name, _)| name)
+            .chain(ended)
+            .chain(paged.chain(restored).map(|(name, _)| name));
         all.filter_map(|name| name.parse().ok()).collect()
     }
 }
@@ -148,6 +148,7 @@ struct Reviewed {
     snapshot: Snapshot,
     catalog_index: u64,
     notices: Latest,
+    has_all_pages: bool,
 }
 
 impl Alerter {
@@ -241,13 +242,18 @@ impl Alerter {
     ) {
         let mut ledger = Ledger::load(&self.folder.join(FILE)).await;
         let changes = self.observed.check_table.changes();
-        let mut reviewed =
-            Reviewed { changes, snapshot: Snapshot::default(), catalog_index: 0, notices: None };
+        let mut reviewed = Reviewed {
+            changes,
+            snapshot: Snapshot::default(),
+            catalog_index: 0,
+            notices: None,
+            has_all_pages: false,
+        };
         // What Alertmanager still holds is no news to it, and keeps the rules standing down. The rest
         // waits for a probe: it may have recovered, and would be a new page.
         send(&ledger.held(self.resend_interval * 2, clock::now()));
         let mut triggers = Triggers::new(events, &self.incidents, self.resend_interval);
-        let (mut is_saved, mut withheld, mut doubts) = (true, Withheld::new(), Doubts::default());
+        let (mut is_saved, mut doubts) = (true, Doubts::default());
         loop {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
                 self.next_due(&mut triggers, stop).await;
@@ -259,14 +265,12 @@ impl Alerter {
                 if is_review {
                     services.extend(doubts.settle(&self.observed.check_table).await);
                     services.extend(self.to_review(&ledger, &mut reviewed));
-                    services.extend(withheld.keys().cloned());
                 }
                 if is_resend {
                     let all = self.observed.check_table.services();
                     services.extend(all.into_iter().chain(ledger.services()));
                 }
-                let news =
-                    self.update(&mut ledger, services, (&recovered, &doubts), &mut withheld).await;
+                let news = self.update(&mut ledger, services, &recovered, &doubts).await;
                 is_saved &= news.is_empty();
                 send(&news);
                 if is_resend {
@@ -280,8 +284,8 @@ impl Alerter {
                 }
             })
             .await;
-            let rest = MAX_REST.min(took * REST);
-            doubts.stall.expect(started + rest + REVIEW_EVERY);
+            let rest = MAX_PAUSE.min(took * REST);
+            doubts.stall.expect(started + rest + TICK);
             if !is_saved && (is_review || is_last) {
                 is_saved = self.save(&ledger).await;
             }
@@ -318,6 +322,9 @@ impl Alerter {
         let before = std::mem::replace(&mut reviewed.snapshot, observed.snapshot());
         let mut has_changed = reviewed.changes.are_there();
         reviewed.changes.look();
+        let has_all_pages = self.incidents.present().has_all_pages();
+        has_changed |=
+            std::mem::replace(&mut reviewed.has_all_pages, has_all_pages) != has_all_pages;
         if let Some(cluster) = &observed.cluster {
             services.extend(cluster.take_changed());
             let index = cluster.index();
@@ -369,31 +376,30 @@ impl Alerter {
         }
     }
 
-    /// Evaluates the rules for these services. Returns the alerts that are news, and notes the services of
-    /// those that are `withheld`.
+    /// Evaluates the rules for these services. Returns the alerts that are news.
     async fn update(
         &self,
         ledger: &mut Ledger,
         services: BTreeSet<ServiceName>,
-        (recovered, doubts): (&Recovered, &Doubts),
-        withheld: &mut Withheld,
+        recovered: &Recovered,
+        doubts: &Doubts,
     ) -> Vec<Arc<Alert>> {
-        let mut changed = Vec::new();
+        let (mut changed, quiet) = (Vec::new(), ServicePage::default());
         for service in services {
             let mut snapshot = self.observed.snapshot();
             snapshot.is_catalog_stale |= doubts.stall.is_recent();
             let instances = self.observed.check_table.service(service.as_str());
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
-            let (paged, graces) =
-                (ledger.paged_checks(&service), self.observed.check_table.graces());
-            let (instances, shared) = (&instances[..], &shared[..]);
-            let present = self.incidents.present();
-            let standing = present.standings.get(service.as_str());
-            let errors = standing.and_then(|it| it.erring_check.as_deref().zip(it.counts.errors()));
-            let (snapshot, paged) = (&snapshot, &paged[..]);
-            let seen = Service { instances, shared, snapshot, doubts, graces, paged, errors };
-            let (mut hold, hub) = (None, self.observed.check_table.hub());
+            let (present, hub) = (self.incidents.present(), self.observed.check_table.hub());
+            let seen = Service {
+                instances: &instances,
+                shared: &shared,
+                snapshot: &snapshot,
+                doubts,
+                page: present.pages.get(service.as_str()).unwrap_or(&quiet),
+                standing: present.standings.get(service.as_str()),
+            };
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = match hub.as_ref().map(|it| (&it.id, it.of(service.as_str()))) {
                     Some((id, reports @ [_, ..])) => {
@@ -401,18 +407,9 @@ impl Alerter {
                     }
                     Some((_, [])) | None => self.rules.evaluate(seen, recovered, now),
                 };
-                let context = Context {
-                    service: &service,
-                    instances,
-                    incidents: &self.incidents,
-                    ledger,
-                    node: &self.rules.node,
-                    pages: self.rules.check_down,
-                    withheld,
-                    is_for_ends: !recovered.is_empty(),
-                    now,
-                };
-                hold = context.apply(&mut findings);
+                findings.is_awaited |= !present.has_all_pages();
+                let context = Context { name: &service, service: seen, ledger, rules: &self.rules };
+                context.apply(&mut findings, !recovered.is_empty());
                 ledger.update(&service, findings, snapshot.is_complete, now)
             };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
@@ -422,8 +419,6 @@ impl Alerter {
             let latest: BTreeSet<_> = news.iter().map(|alert| Arc::clone(&alert.labels)).collect();
             changed.extend(earlier.into_iter().filter(|alert| !latest.contains(&alert.labels)));
             changed.extend(news);
-            withheld.remove(&service);
-            withheld.extend(hold.map(|hold| (service, hold)));
             yield_now().await;
         }
         changed

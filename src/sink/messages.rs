@@ -4,7 +4,7 @@
 //! words the difference; `notices` does both for what is no outage. A message waits in the outbox as data; `format` makes the body when it is sent,
 //! so that no key is ever stored. Until then, `backlog` keeps it up to date.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc};
 
 use http::Response;
 use tokio::{
@@ -46,22 +46,18 @@ pub(crate) use self::{
 };
 use super::{
     delivery::{Delivery, Receiver},
-    observed::Observed,
+    observed::{Observed, SURVEY_EVERY},
     stall::{self, Stall},
 };
 use crate::{
     model::clock,
-    monitor::{incidents::Incidents, notices::Notices},
+    monitor::{
+        incidents::{Incidents, TICK},
+        notices::Notices,
+    },
     outbound::http::{Client, Error},
     runtime::metrics::outbound::Outbound as Metrics,
 };
-
-/// How often the incidents are looked at while one is active, since messages also fall due by time. In a cluster
-/// they always are, so that a stall shows.
-const TICK: Duration = Duration::from_secs(1);
-
-/// The same for notices.
-const NOTICE_TICK: Duration = Duration::from_secs(5);
 
 /// The task of one webhook with a format.
 #[derive(Debug)]
@@ -139,13 +135,14 @@ impl Announcer {
                 None => delivery.extend(due),
             }
             delivery.revise(|waiting| backlog::revise(waiting, plan.attention(&waiting[0].key)));
+            // A daemon of a cluster never is, so that a stall shows.
             let is_idle = !present.history.is_active() && self.standby.is_none();
             tokio::select! {
                 () = stall.ended() => {}
                 Ok(()) = changes.changed() => {}
                 Ok(()) = notices.changed() => {}
                 () = sleep(TICK), if !is_idle => {}
-                () = sleep(NOTICE_TICK), if !notice_plan.is_idle() => {}
+                () = sleep(SURVEY_EVERY), if !notice_plan.is_idle() => {}
             }
         }
     }

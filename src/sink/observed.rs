@@ -20,19 +20,17 @@ use crate::{
         checks::{Check, CheckTable},
         cluster::ClusterChecks,
         notices::{Latest, Notices},
+        services::STARTUP,
         state::Stats,
     },
     runtime::{cpu::Stopwatch, housekeeping},
 };
 
-/// For how long after a start a restored failure waits for a probe. Some checks have none.
-const STARTUP: Duration = Duration::from_secs(60);
-
 /// How long a check may be unknown or stale before that is told.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// The pause between two surveys.
-const SURVEY_EVERY: Duration = Duration::from_secs(5);
+pub(super) const SURVEY_EVERY: Duration = Duration::from_secs(5);
 
 /// A survey uses at most one part in this many of a CPU.
 const SHARE: u32 = 100;
@@ -98,7 +96,9 @@ impl Observed {
     /// Whether other daemons probe checks of a service, or that is not known.
     pub(super) fn is_shared(&self, service: &str) -> bool {
         let (Some(cluster), Ok(service)) = (&self.cluster, service.parse()) else { return false };
-        cluster.is_stale() || cluster.of_service(&service).iter().any(|it| !it.is_own)
+        cluster.is_stale()
+            || cluster.runs_elsewhere(&service)
+            || !cluster.of_service(&service).is_empty()
     }
 
     pub(crate) const fn is_in_cluster(&self) -> bool {

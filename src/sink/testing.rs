@@ -128,14 +128,15 @@ impl ClusterChecks for Catalog {
     fn of_service(&self, _: &ServiceName) -> Vec<SharedCheck> {
         let shared = |(id, status): &(&str, Status)| SharedCheck {
             instance: id.parse().unwrap(),
-            whole: None,
             check: "tcp".parse().ok(),
             status: *status,
-            is_silent: false,
-            is_own: false,
             since: clock::now(),
         };
         self.statuses.lock().unwrap().iter().map(shared).collect()
+    }
+
+    fn runs_elsewhere(&self, _: &ServiceName) -> bool {
+        false
     }
 
     fn is_stale(&self) -> bool {

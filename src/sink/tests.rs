@@ -1,4 +1,4 @@
-//! Worlds of pages: a daemon with default settings watches a fleet on paused time. A seed makes a `script` of
+//! Worlds of pages: a daemon with default settings, or a cluster of three, watches a fleet on paused time. A seed makes a `script` of
 //! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
 //! pages were due, as `reminders` does for the reminders of a chat.
 //!
@@ -52,7 +52,13 @@ fn fault_of(script: &Script) -> Option<String> {
 
 #[test]
 fn no_world_has_a_false_lost_or_double_page() {
-    let faults = find(seeds(6, 60), |seed| fault_of(&Script::of(seed)));
+    let faults = find(seeds(6, 60), |seed| fault_of(&Script::of(seed, 0)));
+    assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
+}
+
+#[test]
+fn no_world_of_three_daemons_has_a_false_lost_or_double_page() {
+    let faults = find(seeds(3, 60), |seed| fault_of(&Script::of(seed, 2)));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
 

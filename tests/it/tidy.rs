@@ -328,7 +328,9 @@ fn metric_names_are_in_step() {
         .chain(catalogue::TLS);
     let exported: BTreeSet<&str> = families.map(|family| family.name).collect();
     let read = |name| fs::read_to_string(root().join("alerts").join(name)).unwrap();
-    let rules = ["rollcall.rules.yml", "rollcall.alerts.yml"].map(read).concat();
+    let rules = ["rollcall.rules.yml", "rollcall.alerts.yml", "rollcall-kubernetes.alerts.yml"]
+        .map(read)
+        .concat();
     let record = Regex::new(r"record: *(\S+)").unwrap();
     let recorded: BTreeSet<String> =
         record.captures_iter(&rules).map(|found| found[1].to_owned()).collect();

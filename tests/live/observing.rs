@@ -51,7 +51,8 @@ pub(crate) fn every_metric_is_in_the_catalogue(stage: &mut Stage) {
     let known: BTreeMap<String, String> = catalogue::ALL
         .iter()
         .chain(catalogue::FAILURES)
-        .chain([&&catalogue::SERVICE_FAILING])
+        .chain([&&catalogue::SERVICE_FAILING, &&catalogue::SERVICE_OUTAGE])
+        .chain([&&catalogue::SERVICE_PAGE, &&catalogue::PAGES_EXPORTED])
         .map(|family| (family.name.to_owned(), family.kind.as_str().to_owned()))
         .filter(|(name, _)| of_ours(name))
         .collect();
@@ -104,6 +105,8 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
     let absent = [
         "service:rollcall_intermittent_majority:sum",
         "service:rollcall_withheld:group",
+        // The daemon exports its pages.
+        "check:rollcall_counted_down:ratio",
         "check:rollcall_chosen_to_page:group",
         "instance_check:rollcall_critical_unobserved:group",
         "target:rollcall_closed_by_maintenance:group",

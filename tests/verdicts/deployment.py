@@ -30,13 +30,16 @@ class Alertmanager:
 
     def __init__(self):
         self.ends = {}
+        self.now_down = set()
         self.history = defaultdict(list)
         serve(ALERTMANAGER, self.answer)
 
     def answer(self, _, body):
         for alert in json.loads(body or "[]"):
             labels = alert["labels"]
-            if labels["alertname"] == "RollcallCheckDown":
+            if "now_down" in labels:
+                self.now_down.add(labels["now_down"])
+            elif labels["alertname"] == "RollcallCheckDown":
                 key = (labels["service_name"], labels["check"], *sorted(labels.items()))
                 end, now = datetime.fromisoformat(alert["endsAt"]).timestamp(), time.time()
                 if (end > now) != (self.ends.get(key, 0) > now):

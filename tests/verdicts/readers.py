@@ -116,6 +116,8 @@ class Look:
         yield "PagerDuty", f"{len(keys)} open", len(keys) == bool(row.pages)
         checks = self.lab.alertmanager.firing(row.name)
         yield "direct alerts", checks, are_the_checks(row, checks)
+        has_grown = row.name in self.lab.alertmanager.now_down
+        yield "direct update", has_grown, has_grown == row.grows
 
     def checks_of(self, row, expression):
         series = (it["metric"] for it in self.query(expression))
@@ -123,7 +125,7 @@ class Look:
 
     def rule(self, row, must_fire):
         state = "firing" if must_fire and row.pages else "pending|firing"
-        checks = self.checks_of(row, f'ALERTS{{alertname="RollcallCheckDown", alertstate=~"{state}"}}')
+        checks = self.checks_of(row, f'ALERTS{{alertname="RollcallCheckDown", now_down="", alertstate=~"{state}"}}')
         yield "rule", checks, are_the_checks(row, checks)
 
     def everything(self, row, must_fire):

@@ -52,6 +52,8 @@ class Row:
     recovers: bool = False
     # The chat also hears that the service cannot be checked.
     unchecked: bool = False
+    # It pages well before it is down, so Alertmanager gets an update.
+    grows: bool = False
 
     @property
     def critical(self):
@@ -82,7 +84,7 @@ TABLE = [
     Row("two-warn", [WARNS, FAILS, WARNS], "degraded", "warning"),
     Row("two-pending", [PENDING, FAILS, PENDING], "unknown", "warning"),
     Row("two-stale", [STALE, FAILS, STALE], "unknown", "warning", unchecked=True),
-    Row("stale-and-failing", [STALE, FAILS, FAILS], "down", "critical", "a", unchecked=True),
+    Row("stale-and-failing", [STALE, FAILS, FAILS], "down", "critical", "a", unchecked=True, grows=True),
     Row("stale-and-passing", [PASSES, PASSES, STALE], "degraded", unchecked=True),
     Row("two-inconclusive", [INCONCLUSIVE, FAILS, INCONCLUSIVE], "down", "critical", "a", unchecked=True),
     # Maintenance.

@@ -6,7 +6,7 @@
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
 //! - Each daemon tests its own probes for intermittent errors, and puts what it finds on the board.
-//! - The checks that daemons have of their nodes are the service `_node`, and also count for each instance there.
+//! - The checks of nodes are the service `_node`. Those of a daemon's node also count for each instance there.
 //! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
 //!   without etcd knows only what it probes, and after a minute takes other services as removed.
@@ -26,10 +26,12 @@ use tokio::time::Instant;
 
 mod node;
 mod own;
+#[cfg(test)]
+mod tests;
 
 use self::{
     node::Node,
-    own::{Overlay, Pass},
+    own::{Lag, Overlay, Pass},
 };
 use super::{
     SharedChecks,
@@ -38,7 +40,7 @@ use super::{
     subject,
 };
 use crate::{
-    agent::{NODE_INSTANCE, NODE_MAINTENANCE},
+    agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE},
     judge::{
         self,
         error_rate::Errors,
@@ -49,10 +51,13 @@ use crate::{
     monitor::{
         checks::{Changes, Part},
         cluster::ClusterChecks as _,
-        services::population::{Population, Subject},
+        services::{
+            STARTUP,
+            population::{Population, Subject},
+        },
     },
     probe::http::reported_components,
-    store::{CheckRef, Checked, Tables, folded},
+    store::{CheckRef, Checked, Tables, folded, row::Origin},
 };
 
 /// The catalog does not say when a check last passed. This long ago is assumed.
@@ -60,6 +65,9 @@ const PASSED_AGO: Millis = 30_000;
 
 /// How long a daemon that starts waits for the catalog, so that it names incidents as the others do.
 const FIRST_READ: Duration = Duration::from_secs(5);
+
+/// For so long a failed daemon may only be restarting, and Alertmanager still has its page.
+const RESTART: Duration = Duration::from_secs(120);
 
 /// Most checks whose errors a daemon shares.
 const MAX_ERRORS: usize = 200;
@@ -75,6 +83,7 @@ pub(crate) struct Catalog {
     /// The version of the board's errors at the last look.
     errors_seen: AtomicU64,
     overlay: Mutex<Overlay>,
+    lag: Mutex<Lag>,
     started: Instant,
 }
 
@@ -89,8 +98,22 @@ impl Catalog {
             seen: AtomicU64::new(u64::MAX),
             errors_seen: AtomicU64::new(0),
             overlay: Mutex::default(),
+            lag: Mutex::default(),
             started: Instant::now(),
         }
+    }
+
+    fn awaits_first_read(&self) -> bool {
+        self.shared.catalog.is_blank() && self.started.elapsed() < FIRST_READ
+    }
+
+    /// Whether all daemons have just started, and this one for the first time. Those that join later bring new instances.
+    fn is_new_cluster(&self) -> bool {
+        let tables = self.shared.catalog.read();
+        let mut members = tables.nodes().filter_map(|it| tables.check_ref(&it.name, ALIVE));
+        self.shared.context.check_table.is_first_run()
+            && self.started.elapsed() < STARTUP
+            && members.all(|it| clock::now().since(it.since()) < STARTUP)
     }
 
     fn reasons(&self) -> Reasons {
@@ -106,16 +129,23 @@ impl Catalog {
 }
 
 impl Population for Catalog {
+    fn begin_sample(&self) {
+        if !self.awaits_first_read() {
+            self.seen.store(self.shared.catalog.read().index(), Relaxed);
+            self.changes.lock().look();
+        }
+    }
+
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         let (shared, store) = (&*self.shared, &self.shared.catalog);
-        if store.is_blank() && self.started.elapsed() < FIRST_READ {
+        if self.awaits_first_read() {
             return;
         }
-        self.seen.store(store.read().index(), Relaxed);
-        self.changes.lock().look();
         let mut overlay = self.overlay.lock();
         let is_stale = self.is_stale();
-        overlay.follow(is_stale, Instant::now());
+        let is_initial = self.is_new_cluster();
+        let is_lagging = self.lag.lock().follow(shared);
+        overlay.follow(is_stale || is_lagging, Instant::now());
         let mut pass = Pass::begin(shared, &mut overlay, look);
         let names: Vec<_> = store.read().service_names().cloned().collect();
         let (now, reasons) = (clock::now().millis(), self.reasons());
@@ -123,7 +153,8 @@ impl Population for Catalog {
             // The mirror waits for one service at most.
             let tables = store.read();
             for instance in tables.checked_service(&name) {
-                let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale };
+                let rows =
+                    Rows { shared, tables: &tables, reasons: &reasons, now, is_stale, is_initial };
                 let (listed, row) = (Listed { rows, instance }, &instance.row);
                 let is_own = row.origin.is_local() && row.node == shared.context.name;
                 if listed.is_observed() && !pass.replaces((&row.node, &row.id), is_own, &listed) {
@@ -132,7 +163,7 @@ impl Population for Catalog {
             }
         }
         let tables = store.read();
-        let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale };
+        let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale, is_initial };
         for node in tables.nodes().filter_map(|it| Node::new(rows, &it.name)) {
             if !pass.replaces((node.name, NODE_INSTANCE), *node.name == shared.context.name, &node)
             {
@@ -145,6 +176,7 @@ impl Population for Catalog {
     fn has_changed(&self) -> bool {
         self.shared.index() != self.seen.load(Relaxed)
             || self.changes.lock().are_there()
+            || self.lag.lock().is_due()
             || self.shared.board.borrow().errors_changed != self.errors_seen.load(Relaxed)
     }
 
@@ -177,6 +209,11 @@ fn key(node: &str, instance: &str) -> u64 {
     hash::check(&folded(node), instance)
 }
 
+/// Whether a daemon runs the check of a row, whose node may be one that `has_shared_checks`.
+fn is_run(row: CheckRef<'_>, has_shared_checks: bool) -> bool {
+    (has_shared_checks && subject::has_probe(row)) || (row.origin.is_local() && !row.run.is_empty())
+}
+
 /// The host and the node of an instance.
 fn location(node: &ArcStr, address: &str) -> (Option<ArcStr>, Option<ArcStr>) {
     if node == subject::NODE {
@@ -197,12 +234,15 @@ struct Rows<'a> {
     reasons: &'a Reasons,
     now: Millis,
     is_stale: bool,
+    /// See [`Catalog::is_new_cluster`].
+    is_initial: bool,
 }
 
 impl<'a> Rows<'a> {
-    /// The checks that the daemon on a node has of that node.
+    /// The checks that daemons run of a node itself.
     fn node_checks(self, node: &str) -> impl Iterator<Item = CheckRef<'a>> {
-        self.tables.node_checks(node).filter(|row| row.origin.is_local() && !row.run.is_empty())
+        let is_external = self.tables.node(node).is_some_and(|it| subject::is_external(it));
+        self.tables.node_checks(node).filter(move |row| is_run(*row, is_external))
     }
 
     /// Those of them that are critical.
@@ -270,15 +310,13 @@ impl Listed<'_> {
     fn checks(&self) -> impl Iterator<Item = (CheckRef<'_>, Status)> {
         let node = self.rows.tables.node(&self.instance.row.node);
         let is_shared = node.is_some_and(|node| subject::is_shared_node(node));
-        self.instance.checks().filter_map(move |row| {
-            let is_run = (is_shared && subject::has_probe(row))
-                || (row.origin.is_local() && !row.run.is_empty());
-            is_run.then(|| (row, subject::observed(self.rows.tables, row)))
-        })
+        let all = self.instance.checks().filter(move |row| is_run(*row, is_shared));
+        all.map(|row| (row, subject::observed(self.rows.tables, row)))
     }
 
     fn node_failure(&self) -> Option<CheckRef<'_>> {
-        self.rows.node_failures(&self.instance.row.node).next()
+        let row = &self.instance.row;
+        self.rows.node_failures(&row.node).find(|it| it.origin.is_local())
     }
 }
 
@@ -289,6 +327,11 @@ impl Subject for Listed<'_> {
 
     fn key(&self) -> u64 {
         key(&self.instance.row.node, &self.instance.row.id)
+    }
+
+    fn is_initial(&self) -> bool {
+        let row = &self.instance.row;
+        self.rows.is_initial && (row.origin == Origin::Config || row.node == subject::NODE)
     }
 
     fn meta(&self) -> &Pairs {
@@ -338,6 +381,17 @@ impl Subject for Listed<'_> {
         let failure = |row| self.rows.failure(row, &self.instance.row.id);
         let own = critical.map(|(row, _)| failure(row)).reduce(Failure::with);
         own.or_else(|| self.node_failure().map(failure))
+    }
+
+    /// A daemon that is gone sends no alert, so its failures must not give the page its name.
+    fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
+        let is_gone =
+            subject::failed_for(self.rows.tables, &self.instance.row.node) > Some(RESTART);
+        for (row, status) in self.checks().filter(|(row, _)| !row.run.is_empty()) {
+            let state =
+                if is_gone { State::Inconclusive } else { State::of(status, row.remarks().stale) };
+            look(row.run.clone(), state, row.since().millis());
+        }
     }
 
     fn last_passed(&self) -> Option<Millis> {

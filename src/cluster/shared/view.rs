@@ -1,6 +1,6 @@
 //! What any daemon can tell about shared checks, whoever owns them.
 
-use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, mem, sync::Arc};
 
 use arcstr::ArcStr;
 
@@ -9,20 +9,16 @@ use super::{
     subject::{self, Definitions, Subject},
 };
 use crate::{
-    agent::{NODE_MAINTENANCE, publish::holds::status, register::Refused, rows},
+    agent::{publish::holds::status, register::Refused, rows},
     judge::quorum::Vote,
-    model::clock::Timestamp,
     model::{ServiceName, Status},
     monitor::{
-        checks::{self, Part, Registration},
+        checks::{self, Registration},
         cluster::{ClusterChecks, SharedCheck},
         posts::Posts,
     },
-    store::{CheckRef, Tables, row::Check},
+    store::{CheckRef, Checked, Tables, row::Check},
 };
-
-/// For so long a failed daemon may only be restarting, and Alertmanager still has its page.
-const RESTART: Duration = Duration::from_secs(120);
 
 /// Who probes a shared check, and what they say.
 #[derive(Debug, Clone, Default)]
@@ -138,7 +134,21 @@ impl SharedChecks {
 
 impl ClusterChecks for SharedChecks {
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck> {
-        checks_of_service(&self.catalog.read(), &self.context.name, service)
+        let tables = &*self.catalog.read();
+        let shown = |row| shared_check(tables, row);
+        if service.as_str() == rows::NODE_INSTANCE {
+            let rows = tables.nodes().flat_map(|node| tables.node_checks(&node.name));
+            return rows.filter_map(shown).collect();
+        }
+        let instances = tables.checked_service(service.as_str());
+        let instances = instances.filter(|instance| instance.row.name == service.as_str());
+        instances.flat_map(Checked::checks).filter_map(shown).collect()
+    }
+
+    fn runs_elsewhere(&self, service: &ServiceName) -> bool {
+        self.catalog.read().service(service.as_str()).any(|row| {
+            row.name == service.as_str() && row.origin.is_local() && row.node != self.context.name
+        })
     }
 
     fn is_stale(&self) -> bool {
@@ -158,67 +168,16 @@ impl ClusterChecks for SharedChecks {
     }
 }
 
-/// [`ClusterChecks::of_service`] at the daemon with this name.
-pub(super) fn checks_of_service(
-    tables: &Tables,
-    daemon: &str,
-    service: &ServiceName,
-) -> Vec<SharedCheck> {
-    let shown = |row: CheckRef<'_>| {
-        tables
-            .node(&row.node)
-            .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
-        let subject = Subject::new(&row.node, row.service())?;
-        let is_out = subject.maintenance(tables).is_some();
-        let instance = tables.instance(&row.node, row.service());
-        Some(SharedCheck {
-            whole: instance.and_then(|it| Part::whole_of(&subject.id, &it.meta)),
-            instance: subject.id,
-            check: row.run.clone().try_into().ok(),
-            status: if is_out { Status::Maintenance } else { subject::observed(tables, row) },
-            is_silent: row.remarks().stale,
-            is_own: false,
-            since: row.since(),
-        })
-    };
-    if service.as_str() == rows::NODE_INSTANCE {
-        return tables
-            .nodes()
-            .flat_map(|node| tables.node_checks(&node.name))
-            .filter_map(shown)
-            .collect();
-    }
-    let instances = tables.checked_service(service.as_str());
-    let instances = instances.filter(|instance| instance.row.name == service.as_str());
-    let mut all = Vec::new();
-    for instance in instances {
-        let (node, id, before) = (&instance.row.node, &instance.row.id, all.len());
-        all.extend(instance.checks().filter_map(shown));
-        // A daemon that has stopped says nothing about its instances: their last statuses count.
-        let is_in_service = tables.check_ref(node, NODE_MAINTENANCE).is_none()
-            && !instance.checks().any(subject::is_maintenance);
-        let Some(subject) = Subject::new(node, id).filter(|_| is_in_service) else { continue };
-        let is_gone = subject::failed_for(tables, node) > Some(RESTART);
-        let unchecked = SharedCheck {
-            whole: Part::whole_of(&subject.id, &instance.row.meta),
-            instance: subject.id,
-            check: None,
-            status: Status::Passing,
-            is_silent: false,
-            is_own: *node == daemon,
-            since: Timestamp::default(),
-        };
-        all.extend(instance.checks().filter(|row| row.origin.is_local()).filter_map(|row| {
-            let status = subject::observed(tables, row);
-            Some(SharedCheck {
-                check: Some(row.run.clone().try_into().ok()?),
-                status,
-                is_silent: row.remarks().stale || (status == Status::Critical && is_gone),
-                since: row.since(),
-                ..unchecked.clone()
-            })
-        }));
-        all.extend((instance.row.origin.is_local() && all.len() == before).then_some(unchecked));
-    }
-    all
+fn shared_check(tables: &Tables, row: CheckRef<'_>) -> Option<SharedCheck> {
+    tables
+        .node(&row.node)
+        .filter(|node| subject::is_shared_node(node) && subject::has_probe(row))?;
+    let subject = Subject::new(&row.node, row.service())?;
+    let is_out = subject.maintenance(tables).is_some();
+    Some(SharedCheck {
+        instance: subject.id,
+        check: row.run.clone().try_into().ok(),
+        status: if is_out { Status::Maintenance } else { subject::observed(tables, row) },
+        since: row.since(),
+    })
 }

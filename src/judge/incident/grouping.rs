@@ -10,16 +10,10 @@ use super::{
     record::{Incident, Member},
     sample::Sample,
 };
-use crate::model::Millis;
-
-/// How far apart failures of one outage may be noticed.
-pub(super) const TOGETHER: Millis = 60_000;
-
-/// The same for intermittent errors, whose beginning is less certain.
-pub(super) const ERRORS_TOGETHER: Millis = 5 * 60_000;
-
-/// How long a dependent may go on failing after its dependency has recovered.
-const GRACE: Millis = 30_000;
+use crate::{
+    judge::page::timing::{ERRORS_TOGETHER, GRACE, TOGETHER},
+    model::Millis,
+};
 
 /// The latest part of each service in an incident that is not closed, with the index of that.
 pub(super) type Memberships<'a> = HashMap<&'a ArcStr, (usize, &'a Member)>;

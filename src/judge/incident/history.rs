@@ -21,23 +21,13 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
-        page::timing::{RELAPSE, SCHEDULED_PROBE},
+        page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE, SCHEDULED_PROBE},
     },
     model::{Millis, hash},
 };
 
 /// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.
 const MAX_BURST: usize = 5;
-const BURST_TIME: Millis = 2 * 60_000;
-
-/// How long intermittent errors wait for the test of a dependency that may have them too.
-const ERRORS_WAIT: Millis = 2 * 60_000;
-
-/// The same for instances that such errors may have made critical by chance. They then pass again sooner.
-const CHANCE_WAIT: Millis = 30_000;
-
-/// After a longer absence of the daemon, errors have to be found anew. Alertmanager has forgotten them by then.
-const ERRORS_KEPT: Millis = 8 * 60_000;
 
 /// Most incidents that are not closed. Further failures share one.
 const MAX_ACTIVE: usize = 500;
@@ -117,7 +107,7 @@ impl History {
     pub(crate) fn errors(&self, now: Millis) -> Vec<Errors> {
         let members = self.active.iter().flat_map(|it| it.services.values());
         let all = members.filter_map(|it| it.errors.as_ref());
-        all.filter(|it| now - it.last_failed < ERRORS_KEPT).cloned().collect()
+        all.filter(|it| now - it.last_failed < ABSENCE).cloned().collect()
     }
 
     pub(crate) fn starting_since(&self, key: u64) -> Option<Millis> {
@@ -443,8 +433,9 @@ impl Round<'_> {
             && sample.declared.get(service).is_some_and(|all| all.iter().any(is_undecided));
         match sample.counts_of(service).errors() {
             _ if !awaits_dependency => own,
-            Some(_) => own.max(ERRORS_WAIT),
-            None => own.max(CHANCE_WAIT),
+            Some(_) => own.max(MAX_GRACE),
+            // Instances that the dependency's errors have made critical by chance soon pass again.
+            None => own.max(GRACE),
         }
     }
 

@@ -5,14 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{grouping::ERRORS_TOGETHER, record::Member, sample::Sample};
-use crate::model::Millis;
-
-/// After how long a dependent that still fails has an incident of its own, even without a further probe.
-const MAX_GRACE: Millis = 120_000;
-
-/// How long a dependent must go on passing to show that an outage does not affect it.
-const UNAFFECTED_AFTER: Millis = 60_000;
+use super::{record::Member, sample::Sample};
+use crate::{
+    judge::page::timing::{ERRORS_TOGETHER, MAX_GRACE, TOGETHER},
+    model::Millis,
+};
 
 /// A time in which no instance of a service passed, with its relapses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +129,7 @@ impl Outages {
 
 impl Outage {
     fn spares(&self, dependent: Served) -> bool {
-        self.down_between(dependent.since, dependent.until) >= UNAFFECTED_AFTER
+        self.down_between(dependent.since, dependent.until) >= TOGETHER
     }
 
     /// For how long the service was down between two moments, at least.

@@ -1,19 +1,23 @@
 //! Applies a sample to the pages of an incident's services, and lists the pages of all.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    mem,
+};
 
 use arcstr::ArcStr;
 
 use super::{
     cause::Kind as FactKind,
+    firing::Firing,
     record::{Incident, Member},
     sample::Sample,
     standing::{self, FailingService},
 };
 use crate::{
     judge::{
-        page::{Inputs, Page},
-        service::Condition,
+        page::{Inputs, Page, timing::RELAPSE},
+        service::{Condition, Counts},
     },
     model::Millis,
 };
@@ -22,8 +26,16 @@ use crate::{
 pub(crate) type Pages = BTreeMap<ArcStr, ServicePage>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub(crate) struct ServicePage {
     pub(crate) page: Page,
+    /// Empty unless it is open or closing.
+    pub(crate) firing: Firing,
+    /// Those of each check that it names.
+    pub(crate) targets: BTreeMap<ArcStr, Counts>,
+    /// Whether the page of a dependency stands for it, or is about to.
+    pub(crate) is_covered: bool,
+    pub(crate) is_in_maintenance: bool,
     /// When the outage behind its last page ended, and whether such a recovery has not lasted.
     pub(crate) recovered: Option<Millis>,
     pub(crate) is_recovery_in_doubt: bool,
@@ -79,6 +91,50 @@ impl Incident {
             member.tracker.step(&inputs, now);
             member.update(name, failing, counts);
         }
+        self.follow_open_pages(&all, sample, now);
+    }
+
+    /// Takes the services, each with the root of the dependencies that it follows.
+    fn follow_open_pages(
+        &mut self,
+        all: &[(ArcStr, Option<ArcStr>)],
+        sample: &Sample,
+        now: Millis,
+    ) {
+        let earlier = self.services.values().find_map(|it| it.firing.as_ref()?.group.clone());
+        let is_shared = earlier.is_some() || self.has_several_roots();
+        let group = (now < self.opened + RELAPSE)
+            .then(|| earlier.unwrap_or_else(|| self.id.as_str().into()));
+        for (name, root) in all {
+            let Some((member, failing)) = self.paging_member(name).zip(sample.failing.get(name))
+            else {
+                continue;
+            };
+            let counts = sample.counts_of(name);
+            let is_down = member.is_down(counts);
+            let firing = member.firing.get_or_insert_with(|| {
+                // A dependency may yet turn out to be the cause.
+                let may_share = is_shared || (root.is_none() && sample.declared.contains_key(name));
+                Firing {
+                    since: now,
+                    group: group.clone().filter(|_| may_share),
+                    ..Firing::default()
+                }
+            });
+            firing.name_checks(failing, counts);
+            if !is_down || mem::replace(&mut firing.was_down, true) {
+                continue;
+            }
+            for paging in root.iter().chain([name]) {
+                if let Some(firing) = self.paging_member(paging).and_then(|it| it.firing.as_mut()) {
+                    firing.note_down(name, now);
+                }
+            }
+        }
+    }
+
+    fn paging_member(&mut self, service: &str) -> Option<&mut Member> {
+        self.services.get_mut(service).filter(|it| it.tracker.page() == Page::Open)
     }
 
     /// Whether the page of a service is held, or it has recovered without one. One that fails without paging holds up
@@ -89,6 +145,12 @@ impl Incident {
             Page::Quiet => !sample.failing.contains_key(service),
             Page::Open | Page::Closing { .. } => false,
         })
+    }
+
+    /// Whether a service fails, and gets no more than a ticket.
+    fn only_warns(&self, sample: &Sample, service: &str) -> bool {
+        sample.is_failing(service)
+            && self.services.get(service).is_some_and(|it| it.tracker.page() == Page::Quiet)
     }
 }
 
@@ -105,6 +167,12 @@ impl Member {
             && self.description.facts.iter().any(|it| it.kind == FactKind::Kubernetes);
         let is_out = is_deleted || counts.verdict().condition == Condition::Maintenance;
         self.tracker.expire(is_out, now);
+        self.firing.take_if(|_| !self.tracker.page().is_firing());
+    }
+
+    /// Whether none of it serves, and not merely for a moment of its intermittent errors.
+    pub(super) fn is_down(&self, counts: Counts) -> bool {
+        counts.verdict().condition == Condition::Down && !self.was_intermittent
     }
 }
 
@@ -118,10 +186,25 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
         all.entry(service.clone()).or_default().undecided_check = Some(check.clone());
     }
     for incident in incidents {
+        let mut roots = HashMap::new();
         for (name, member) in &incident.services {
             // A service that has left one incident for another has a part in both.
             let (known, tracker) = (all.entry(name.clone()).or_default(), &member.tracker);
-            known.page = known.page.max(tracker.page());
+            let failing = sample.failing.get(name);
+            if tracker.page() > known.page {
+                let targets = |id: &ArcStr| Some(failing?.checks.get(id)?.counts);
+                (known.page, known.firing) =
+                    (tracker.page(), member.firing.clone().unwrap_or_default());
+                let checks = known.firing.checks.iter();
+                known.targets =
+                    checks.map(|id| (id.clone(), targets(id).unwrap_or_default())).collect();
+            }
+            if member.ended.is_none() || failing.is_none() {
+                let root = standing::root_of(incident, sample, name, &mut roots);
+                known.is_covered = root.is_some_and(|it| !incident.only_warns(sample, it));
+            }
+            known.is_in_maintenance =
+                sample.counts_of(name).verdict().condition == Condition::Maintenance;
             known.recovered = known.recovered.max(tracker.recovered());
             known.is_recovery_in_doubt |= tracker.is_recovery_in_doubt();
             known.has_suspected_errors = sample.suspected.get(name).is_some_and(|it| it.is_recent);

@@ -9,10 +9,9 @@ use arcstr::ArcStr;
 
 use super::{
     cause::{MAX_NAMED, list},
-    grouping::TOGETHER,
     sample::{KEYS, PLACES, Sample},
 };
-use crate::model::Millis;
+use crate::{judge::page::timing::TOGETHER, model::Millis};
 
 /// How many failing instances point to their place even if their services run nowhere else.
 const MANY: usize = 3;

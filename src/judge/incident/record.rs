@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{cause::Fact, why::Why};
+use super::{cause::Fact, firing::Firing, why::Why};
 use crate::{
     judge::{error_rate::Errors, page::Tracker, service::Counts},
     model::{Millis, closed_set},
@@ -68,6 +68,8 @@ pub(crate) struct Member {
     pub(crate) description: Description,
     #[serde(flatten)]
     pub(crate) tracker: Tracker,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) firing: Option<Firing>,
     /// When it last began to page, or lost more instances than before.
     #[serde(default)]
     pub(super) worsened: Millis,

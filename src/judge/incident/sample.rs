@@ -9,12 +9,12 @@ use arcstr::ArcStr;
 
 use super::{
     dependencies::{self, Declared},
-    grouping::TOGETHER,
     record::Step,
 };
 use crate::{
     judge::{
         error_rate::Errors,
+        page::timing::TOGETHER,
         reason::is_response,
         service::{Condition, Counts, State},
         workload::{self, Evidence},
@@ -145,10 +145,20 @@ pub(super) struct Failing {
     pub(super) components: BTreeMap<String, (usize, String)>,
     /// The passing instances of the service.
     pub(super) others: Others,
+    /// By the id of the check.
+    pub(super) checks: BTreeMap<ArcStr, Targets>,
     pub(super) errors: Option<Errors>,
     has_audible_errors: bool,
     /// What a hub knows of it, and whether it is a node.
     pub(super) judged: Option<(Evidence, bool)>,
+}
+
+/// The targets of one check of a failing service.
+#[derive(Debug, Default)]
+pub(super) struct Targets {
+    pub(super) counts: Counts,
+    /// The earliest [`Failure::stamp`] of those that fail.
+    pub(super) stamp: Option<Millis>,
 }
 
 /// How the passing instances of a service differ from the failing ones.
@@ -270,6 +280,26 @@ impl Sample {
 
     pub(crate) fn has_failures(&self) -> bool {
         !self.failing.is_empty()
+    }
+
+    pub(crate) fn is_failing(&self, service: &str) -> bool {
+        self.failing.contains_key(service)
+    }
+
+    /// Adds a check of an instance, with when its state last changed. Call it after all instances have been counted.
+    pub(crate) fn count_check(
+        &mut self,
+        service: &str,
+        check: ArcStr,
+        state: State,
+        stamp: Millis,
+    ) {
+        let Some(failing) = self.failing.get_mut(service) else { return };
+        let targets = failing.checks.entry(check).or_default();
+        targets.counts.count(state);
+        if state == State::Critical {
+            targets.stamp = Some(targets.stamp.map_or(stamp, |known| known.min(stamp)));
+        }
     }
 
     /// Adds that a probe has passed at a place. Call it after all instances have been counted.

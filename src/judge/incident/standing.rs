@@ -13,9 +13,9 @@ use crate::{
     judge::{
         page::{
             Hold, Page,
-            timing::{LOOK_AROUND, PROBE, RELAPSE, SCHEDULED_PROBE, has_passed},
+            timing::{LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
         },
-        service::{Condition, Counts},
+        service::Counts,
     },
     model::Millis,
 };
@@ -34,14 +34,10 @@ pub(crate) type FailingServices = BTreeMap<ArcStr, FailingService>;
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub(crate) struct FailingService {
     pub(crate) incident: String,
-    /// Whether that has just begun, and has other services that fail by themselves.
-    pub(crate) has_common_cause: bool,
     pub(crate) since: Millis,
     pub(crate) counts: Counts,
     /// The parts that fail, such as nodes, if they are those of a single instance.
     pub(crate) parts: Vec<ArcStr>,
-    /// The check that has intermittent errors.
-    pub(crate) erring_check: Option<ArcStr>,
     pub(crate) page: Page,
     /// Whether none of it serves, and not merely for a moment of its intermittent errors.
     pub(crate) is_down: bool,
@@ -81,7 +77,7 @@ pub(super) fn all(
     for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
-        let (has_several, awaits_place) = (incident.has_several_roots(), incident.awaits_place());
+        let awaits_place = incident.awaits_place();
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
             let dependency = incident.dependency_of(name).or_else(|| dependents.remove(name));
@@ -106,14 +102,12 @@ pub(super) fn all(
                 has_unprobed && counts.pages() && !has_passed(failing.latest, 2 * PROBE, now);
             let standing = FailingService {
                 incident: incident.id.clone(),
-                has_common_cause: has_several && now < incident.opened + RELAPSE,
                 since: member.since,
                 parts: failing.parts.clone(),
-                erring_check: failing.errors.as_ref().map(|it| it.check.clone()),
                 is_delayed: is_delayed(member, failing, now),
                 counts,
                 page: member.tracker.page(),
-                is_down: counts.verdict().condition == Condition::Down && !member.was_intermittent,
+                is_down: member.is_down(counts),
                 awaits_failing,
                 awaits_passing,
                 cause: joined(|fact| &fact.text),
@@ -143,7 +137,7 @@ pub(super) fn all(
 }
 
 impl Incident {
-    fn has_several_roots(&self) -> bool {
+    pub(super) fn has_several_roots(&self) -> bool {
         self.services.values().filter(|it| it.dependency.is_none()).count() > 1
     }
 

@@ -188,6 +188,12 @@ fn the_manual_has_the_waits() {
         (timing::RECOVERY, "A chat"),
         (CLOSING, "A page closes"),
         (RELAPSE, "A further failure"),
+        (timing::TOGETHER, "Failures that begin"),
+        (timing::ERRORS_TOGETHER, "Intermittent errors"),
+        (timing::GRACE, "A dependent may"),
+        (timing::MAX_GRACE, "It may fail"),
+        (timing::BURST_TIME, "More than five"),
+        (timing::ABSENCE, "A direct alert"),
     ] {
         assert!(manual.contains(&format!("{} s | {row}", wait / 1000)), "{row}");
     }

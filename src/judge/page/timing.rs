@@ -1,5 +1,7 @@
 //! The waits between a verdict and a page. A test holds the table in `docs/concepts.md` against them.
 
+use std::time::Duration;
+
 use crate::model::Millis;
 
 /// For how long new instances may fail without counting against their service.
@@ -29,6 +31,29 @@ pub(crate) const CLOSING: Millis = 90_000;
 
 /// For how long after its end a failure of the same service continues an outage.
 pub(crate) const RELAPSE: Millis = 5 * 60_000;
+
+/// How far apart the failures of one outage may be noticed.
+pub(crate) const TOGETHER: Millis = 60_000;
+
+/// The same for intermittent errors, whose beginning is less certain.
+pub(crate) const ERRORS_TOGETHER: Millis = 5 * 60_000;
+
+/// For how long a dependency that is not known to fail may still explain the failed probes of a dependent.
+pub(crate) const GRACE: Millis = 30_000;
+
+/// The same where single probes cannot tell: the failures are intermittent, or the dependent is not probed again.
+pub(crate) const MAX_GRACE: Millis = 2 * 60_000;
+
+/// The time within which many new incidents are a burst.
+pub(crate) const BURST_TIME: Millis = 2 * 60_000;
+
+/// For how long a page outlives its daemon. By then the shipped rules have reported that: they take five minutes, a
+/// scrape and an evaluation a minute apart each, and the route's wait.
+pub(crate) const ABSENCE: Millis = 8 * 60_000;
+
+pub(crate) const fn duration(wait: Millis) -> Duration {
+    Duration::from_millis(wait.unsigned_abs())
+}
 
 /// Whether a wait is over. A clock that is set back must not prolong it.
 pub(crate) const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {

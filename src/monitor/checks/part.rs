@@ -3,7 +3,7 @@
 
 use arcstr::ArcStr;
 
-use crate::model::{InstanceId, compact::Pairs, hash};
+use crate::model::{compact::Pairs, hash};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Part {
@@ -21,12 +21,6 @@ impl Part {
     pub(crate) fn of_host(node: &str, meta: &Pairs) -> Option<Self> {
         let name = meta.get(Self::KEY)?;
         Some(Self { whole: hash::check(node, name.rsplit_once(':')?.0), name: name.clone() })
-    }
-
-    /// The whole of an instance whose id, if it is that of a cluster, is `NODE/ID`.
-    pub(crate) fn whole_of(id: &InstanceId, meta: &Pairs) -> Option<u64> {
-        let node = id.as_str().split_once('/').map_or("", |(node, _)| node);
-        Some(Self::of_host(node, meta)?.whole)
     }
 
     pub(crate) fn of_node(node: &str) -> Self {

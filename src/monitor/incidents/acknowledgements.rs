@@ -36,9 +36,8 @@ pub(crate) const MAX_NOTE: usize = 512;
 const MAX_KEPT: usize = 500;
 const MAX_SIZE: usize = 128 << 10;
 
-/// How often the keeper is read, and how often if that fails.
+/// How often the keeper is read.
 const READ_EVERY: Duration = Duration::from_secs(2);
-const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 
@@ -157,7 +156,7 @@ impl Incidents {
                 warn!(%error, "Cannot read the acknowledgements; will retry");
             }
             has_failed = result.is_err();
-            sleep(if has_failed { RETRY_EVERY } else { READ_EVERY }).await;
+            sleep(if has_failed { housekeeping::IDLE } else { READ_EVERY }).await;
         }
     }
 

@@ -11,13 +11,13 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::{Instant, sleep};
 
-use super::Incidents;
+use super::{Incidents, TICK};
 use crate::{
     judge::{
         incident::{FailingServices, Pages},
         page::{
             Page,
-            timing::{PROBE, RECOVERY, has_passed},
+            timing::{PROBE, RECOVERY, duration, has_passed},
         },
     },
     model::{Outcome, Status, clock},
@@ -27,13 +27,7 @@ use crate::{
 /// The shortest time between two probes of a dependency or dependent, however many services fail.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// The same for an instance at the place of a failure, and for a service that has just recovered.
-const NEIGHBOUR_PAUSE: Duration = Duration::from_millis(PROBE.unsigned_abs());
-
-/// The same for a check whose test for intermittent errors wants further results.
-const ERRORS_PAUSE: Duration = Duration::from_secs(1);
-
-/// Most such instances, and most such services, that are probed within that time.
+/// Most instances at the place of a failure that are probed at a time, and most services whose recovery or errors are.
 const MAX_NEIGHBOURS: usize = 100;
 
 /// Most checks of a dependency or dependent that are probed.
@@ -51,7 +45,7 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let mut recovered = HashMap::<ArcStr, Instant>::new();
     let mut undecided = HashMap::<ArcStr, Instant>::new();
     loop {
-        let pause = if undecided.is_empty() { NEIGHBOUR_PAUSE } else { ERRORS_PAUSE };
+        let pause = if undecided.is_empty() { duration(PROBE) } else { TICK };
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
@@ -59,7 +53,7 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
             () = sleep(pause), if neighbours.len() + recovered.len() + undecided.len() > 0 => {}
         }
         probed.retain(|_, at| at.elapsed() < PAUSE);
-        neighbours.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
+        neighbours.retain(|_, at| at.elapsed() < duration(PROBE));
         let present = incidents.present();
         let services = Arc::clone(&present.standings);
         let mut due = of_recovered(&present.pages, &mut recovered, check_table);
@@ -104,7 +98,7 @@ fn of_recovered(
     probed: &mut HashMap<ArcStr, Instant>,
     check_table: &CheckTable,
 ) -> Vec<Arc<Check>> {
-    probed.retain(|_, at| at.elapsed() < NEIGHBOUR_PAUSE);
+    probed.retain(|_, at| at.elapsed() < duration(PROBE));
     let (now, mut due) = (clock::now().millis(), Vec::new());
     for (name, known) in pages {
         let is_watched = matches!(known.page, Page::Closing { .. })
@@ -128,7 +122,7 @@ fn of_undecided(
     if incidents.is_partial {
         return Vec::new();
     }
-    probed.retain(|_, at| at.elapsed() < ERRORS_PAUSE);
+    probed.retain(|_, at| at.elapsed() < TICK);
     let mut due = Vec::new();
     for (name, known) in incidents.present().pages.iter() {
         if known.undecided_check.is_none()
@@ -155,7 +149,7 @@ fn passing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item
         let schedule = &it.definition.schedule;
         it.definition.is_frequent()
             && schedule.pace.confirm_probes > 0
-            && schedule.interval > NEIGHBOUR_PAUSE
+            && schedule.interval > duration(PROBE)
     });
     allowed.take(MAX_HEALTHY)
 }

@@ -19,17 +19,14 @@ use crate::{
         hash,
         sync::Mutex,
     },
-    monitor::{
-        checks::{Changes, Check, CheckTable, InstanceRef, discovered},
-        hub::Hub,
-    },
+    monitor::checks::{Changes, Check, CheckTable, InstanceRef, discovered},
     probe::http::reported_components,
 };
 
 /// The instances that this daemon checks.
 #[derive(Debug)]
 pub(crate) struct Local {
-    check_table: Arc<CheckTable>,
+    pub(super) check_table: Arc<CheckTable>,
     changes: Mutex<Changes>,
     unread_sources: TaskTracker,
 }
@@ -47,8 +44,11 @@ impl Local {
 }
 
 impl Population for Local {
-    fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
+    fn begin_sample(&self) {
         self.changes.lock().look();
+    }
+
+    fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         let mut visit = self.check_table.visit();
         while visit.advance(|instance| look(&Held(instance))) {}
     }
@@ -65,20 +65,12 @@ impl Population for Local {
         self.check_table.errors(earlier)
     }
 
-    fn is_stale(&self) -> bool {
-        false
-    }
-
     fn is_incomplete(&self) -> bool {
-        !self.unread_sources.is_empty() || self.hub().is_some_and(|it| it.reports.is_none())
+        !self.unread_sources.is_empty()
     }
 
     fn is_first_run(&self) -> bool {
         self.check_table.is_first_run()
-    }
-
-    fn hub(&self) -> Option<Arc<Hub>> {
-        self.check_table.hub()
     }
 }
 
@@ -129,6 +121,13 @@ impl Subject for Held<'_> {
         let of = |all: &[Arc<Check>]| all.iter().filter_map(|it| failure(it)).reduce(Failure::with);
         let found = of(self.0.checks()).or_else(|| of(self.0.failing_node()?))?;
         Some(Failure { instance: self.0.id().shared(), ..found })
+    }
+
+    fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
+        for check in self.0.checks() {
+            let changed = check.slot.read_numbers().changed.unwrap_or_default();
+            look(check.definition.id.shared(), check.slot.contribution(true), changed.millis());
+        }
     }
 
     fn last_passed(&self) -> Option<Millis> {

@@ -1,7 +1,5 @@
 //! The instances that services are judged by, wherever they are held.
 
-use std::sync::Arc;
-
 use arcstr::ArcStr;
 
 use crate::{
@@ -13,16 +11,22 @@ use crate::{
     model::compact::Pairs,
     monitor::{
         checks::{Changes, Part},
-        hub::Hub,
+        hub::Report,
     },
 };
 
-/// All instances: those of the check table, or those of a cluster.
+/// All instances: those of the check table, of a cluster, or of a hub.
 pub(crate) trait Population: Send + Sync {
+    /// Resets [`Self::has_changed`].
+    fn begin_sample(&self) {}
+
     /// Calls `look` for every instance. It must be quick.
     fn each(&self, look: &mut dyn FnMut(&dyn Subject));
 
-    /// Whether a status may have changed since [`Self::each`] was last called.
+    /// The same for those that are not counted, because they have a verdict or will get one.
+    fn each_verdict(&self, _look: &mut dyn FnMut(&dyn Subject, Option<&Report>)) {}
+
+    /// Whether a status may have changed since the last sample began.
     fn has_changed(&self) -> bool;
 
     /// A signal of every change, if there is one.
@@ -36,7 +40,9 @@ pub(crate) trait Population: Send + Sync {
     }
 
     /// Whether the statuses may be out of date.
-    fn is_stale(&self) -> bool;
+    fn is_stale(&self) -> bool {
+        false
+    }
 
     /// Whether instances may be missing because their source cannot be read.
     fn is_incomplete(&self) -> bool {
@@ -46,11 +52,6 @@ pub(crate) trait Population: Send + Sync {
     /// Whether the daemon has started without any saved result.
     fn is_first_run(&self) -> bool {
         false
-    }
-
-    /// The verdicts that stand for the instances of a hub.
-    fn hub(&self) -> Option<Arc<Hub>> {
-        None
     }
 }
 
@@ -64,6 +65,11 @@ pub(crate) trait Subject {
     /// Whether each of its checks has ever passed, if that is known.
     fn has_passed(&self) -> Option<bool> {
         None
+    }
+
+    /// Whether it is in the configuration with which the daemons of a cluster have just started for the first time.
+    fn is_initial(&self) -> bool {
+        false
     }
 
     /// Its id in the check table, if it can be probed from there.
@@ -98,6 +104,9 @@ pub(crate) trait Subject {
 
     /// How it fails, without its attributes; `None` if it has just ceased to.
     fn failure(&self) -> Option<Failure>;
+
+    /// Calls `look` with the id and the state of each of its checks, and with when that last changed.
+    fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis));
 
     /// When it was last seen to be well; `None` if that is in doubt.
     fn last_passed(&self) -> Option<Millis>;

@@ -24,7 +24,7 @@ use crate::{
     model::duration::Period,
     monitor::{
         checks::{NODE_INSTANCE, discovered},
-        hub::{self, Hub, Report},
+        hub::Report,
         mutes::{Selector, Windows},
     },
 };
@@ -112,6 +112,7 @@ impl Sampler {
         population: &dyn Population,
         setting: Setting<'_>,
     ) -> (Sampled, Sample) {
+        population.begin_sample();
         let mut pass = Pass {
             setting,
             before: self,
@@ -130,15 +131,8 @@ impl Sampler {
         for errors in population.errors(&setting.history.errors(setting.now)) {
             pass.errors.entry(errors.service.clone()).or_insert((Vec::new(), true)).0.push(errors);
         }
-        let mut hub = None;
-        population.each(&mut |subject| {
-            if is_of_hub(subject) {
-                // Asked only now, so that a later verdict counts as a change of the population.
-                pass.add_verdict(subject, hub.get_or_insert_with(|| population.hub()).as_deref());
-            } else {
-                pass.add(subject);
-            }
-        });
+        population.each_verdict(&mut |subject, report| pass.add_verdict(subject, report));
+        population.each(&mut |subject| pass.add(subject));
         let mut serving = pass.add_wholes();
         pass.add_newcomers();
         pass.add_errors();
@@ -149,7 +143,11 @@ impl Sampler {
         let is_whole = !after.roster.is_empty() && !population.is_stale();
         *self = Self { is_whole, has_sampled: true, ..after };
         if sample.has_failures() {
-            population.each(&mut |subject| compare(&mut sample, subject, &mut serving));
+            population.each(&mut |subject| {
+                let state = subject.state(true);
+                count_checks(&mut sample, subject, state);
+                compare(&mut sample, (subject, state), &mut serving);
+            });
         }
         (services, sample)
     }
@@ -170,7 +168,8 @@ impl Pass<'_> {
         let (before, failing) = (self.before, self.failing.get(name.as_str()).copied());
         let first_seen = || {
             history.starting_since(key).or_else(|| {
-                (!self.is_initial && is_new(subject, before.is_whole, failing)).then_some(now)
+                let is_initial = self.is_initial || subject.is_initial();
+                (!is_initial && is_new(subject, before.is_whole, failing)).then_some(now)
             })
         };
         let is_new = self.after.roster.add((key, &name, state), &before.roster, first_seen);
@@ -217,12 +216,12 @@ impl Pass<'_> {
     }
 
     /// Adds a workload or a node. Of several with the same name, the worst counts.
-    fn add_verdict(&mut self, subject: &dyn Subject, hub: Option<&Hub>) {
+    fn add_verdict(&mut self, subject: &dyn Subject, report: Option<&Report>) {
         let (name, Setting { windows, now, .. }) = (subject.service(), self.setting);
         let is_in = |all: &[Selector]| all.iter().any(|it| it.covers(&name, || subject.tags()));
         self.add_settings(&name, subject);
         let is_in_maintenance = subject.state(true) == State::Maintenance;
-        let report = hub.and_then(|it| it.of(&name).first()).filter(|_| !is_in_maintenance);
+        let report = report.filter(|_| !is_in_maintenance);
         let service = self.services.entry(name.clone()).or_default();
         if let Some(Report { verdict, node, follows, .. }) = report {
             for backend in follows {
@@ -290,10 +289,6 @@ impl Pass<'_> {
     }
 }
 
-fn is_of_hub(subject: &dyn Subject) -> bool {
-    discovered::source(subject.meta()) == Some(hub::SOURCE)
-}
-
 /// Whether an instance is new that the last sample lacks. `failing` is whether its service paged, if it failed.
 fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool {
     // Kubernetes says itself which pods are starting.
@@ -303,11 +298,28 @@ fn is_new(subject: &dyn Subject, was_whole: bool, failing: Option<bool>) -> bool
     !is_pod && !continues_outage && subject.has_passed().map_or(was_whole, |has_passed| !has_passed)
 }
 
+/// Adds the checks of an instance whose service fails. Parts are no replicas, so one that passes outvotes no other.
+fn count_checks(sample: &mut Sample, subject: &dyn Subject, state: State) {
+    let service = subject.service();
+    if state == State::Maintenance || !sample.is_failing(&service) {
+        return;
+    }
+    let is_replica = subject.part().is_none();
+    subject.each_check(&mut |check, state, changed| {
+        if is_replica || state == State::Critical {
+            sample.count_check(&service, check, state, changed);
+        }
+    });
+}
+
 /// Adds what an instance is like, if it passes or is about to be judged. The first part of each of the wholes that are
 /// `serving` stands for it. Any other that passes shows only that its host is up.
-fn compare(sample: &mut Sample, subject: &dyn Subject, serving: &mut BTreeSet<(ArcStr, u64)>) {
-    let state = subject.state(true);
-    if !matches!(state, State::Passing | State::Warning | State::Pending) || is_of_hub(subject) {
+fn compare(
+    sample: &mut Sample,
+    (subject, state): (&dyn Subject, State),
+    serving: &mut BTreeSet<(ArcStr, u64)>,
+) {
+    if !matches!(state, State::Passing | State::Warning | State::Pending) {
         return;
     }
     let (passed, attributes) =

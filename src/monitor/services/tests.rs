@@ -102,6 +102,8 @@ impl Subject for Single {
         Some(Failure { instance: "web-1".into(), ..Failure::default() })
     }
 
+    fn each_check(&self, _: &mut dyn FnMut(ArcStr, State, Millis)) {}
+
     fn last_passed(&self) -> Option<Millis> {
         None
     }

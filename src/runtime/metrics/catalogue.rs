@@ -165,6 +165,14 @@ families! {
         "When an alert of `rollcall_alert_delivered` began, in seconds since the Unix epoch.";
     SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
         "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
+    SERVICE_PAGE = "rollcall_service_page" Gauge Check ["service_name", "check", "incident"]
+        "For each check that the [page](concepts.md#when-a-page-opens-and-closes) of a service names, 1 while somebody is to be woken, and 0 while the page is closing or withheld; otherwise absent. `incident` is set if it may be [one page with others](../alerts/README.md#one-page-for-an-incident).";
+    SERVICE_OUTAGE = "rollcall_service_outage_seconds" Gauge Check ["service_name"]
+        "For how long the page of a service has been open, without the time in which it is closing; absent once it has closed.";
+    SERVICE_NOW_DOWN = "rollcall_service_now_down" Gauge Check ["service_name", "check", "now_down"]
+        "1 for each service that has [gone down since](alerts.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
+    PAGES_EXPORTED = "rollcall_pages_exported" Gauge Process []
+        "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, and while the catalog is stale.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]

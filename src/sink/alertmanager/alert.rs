@@ -6,6 +6,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    judge::page::timing::{ABSENCE, duration},
     model::{
         Reason,
         clock::{self, Timestamp},
@@ -29,8 +30,14 @@ pub(super) const DAEMON: &str = "daemon";
 /// The label that the pages of services with a common cause share.
 pub(super) const INCIDENT: &str = "incident";
 
+/// The label of an alert that only says that an outage has grown.
+pub(super) const NOW_DOWN: &str = "now_down";
+
 /// The annotation with the evidence of the incident.
 pub(super) const CAUSE: &str = "cause";
+
+/// The annotations with the evidence of one target's last probe.
+pub(super) const OF_PROBE: [&str; 4] = ["address", "reason", "detail", "last_success"];
 
 /// The annotation that says why an alert has ended, if not by a recovery.
 pub(super) const CLOSED_BY: &str = "closed_by";
@@ -40,10 +47,6 @@ pub(super) const HUB_ID: &str = "hub_id";
 
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
-
-/// How long the shipped rules may take to report a dead daemon: their five minutes, a scrape and an
-/// evaluation a minute apart each, and the route's wait.
-const ABSENCE_REPORTED: Duration = Duration::from_secs(8 * 60);
 
 /// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
 const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
@@ -143,7 +146,7 @@ impl Alert {
         let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
         // A ticket that any daemon may continue is not worth the longer wait for its expiry.
         let is_lasting = self.daemon.is_some() || self.severity() == "critical";
-        let absence = if is_lasting { ABSENCE_REPORTED } else { Duration::ZERO };
+        let absence = if is_lasting { duration(ABSENCE) } else { Duration::ZERO };
         resend_interval + takeover.max(absence).max(resend_interval * 3)
     }
 

@@ -1,12 +1,11 @@
 //! What the rules say about a service, and what other daemons have found about it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
-use super::alert::{Alert, CERTIFICATE, CHECK_DOWN, Labels, label};
+use super::alert::{Alert, CERTIFICATE, Labels, label};
 use crate::{
-    judge::service::{Counts, State},
     model::Status,
     monitor::{checks::InstanceView, cluster::SharedCheck},
 };
@@ -21,8 +20,6 @@ pub(super) struct Findings {
     pub(super) unverified: BTreeSet<Labels>,
     /// Undecided alerts that are sent again, since a present result of this daemon supports them.
     pub(super) verified: BTreeSet<Labels>,
-    /// Pages whose condition is over, although some of their targets are still critical.
-    pub(super) recovering: BTreeSet<Labels>,
     /// Alerts that are over because of maintenance, which is no recovery.
     pub(super) in_maintenance: BTreeSet<Labels>,
     /// Tickets that are over because a page has taken their place.
@@ -31,6 +28,8 @@ pub(super) struct Findings {
     pub(super) recovered: Option<i64>,
     /// Whether the service has any instance.
     pub(super) exists: bool,
+    /// Whether results or samples are awaited that may show it to fail.
+    pub(super) is_awaited: bool,
     pub(super) elsewhere: Elsewhere,
 }
 
@@ -41,14 +40,6 @@ pub(super) struct Elsewhere {
     checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
-    /// The state of each instance, with the whole that it is a part of.
-    pub(super) instances: Vec<(Option<u64>, State)>,
-    /// By the id of the check.
-    pub(super) targets: BTreeMap<ArcStr, Counts>,
-    /// The targets without a status, whose check is not known either.
-    pub(super) unassigned: Counts,
-    /// The checks that have no target here, and whose page may still be true.
-    pub(super) kept: BTreeSet<ArcStr>,
 }
 
 /// What has become of the failure of a target that has moved.
@@ -68,19 +59,8 @@ impl Elsewhere {
             return found;
         }
         let here: HashSet<_> = here.iter().map(|view| &view.instance.id).collect();
-        let state = |it: &SharedCheck| State::of(it.status, it.is_silent);
-        for one in shared.iter().filter(|it| !it.is_own && !here.contains(&it.instance)) {
+        for one in shared.iter().filter(|it| !here.contains(&it.instance)) {
             found.checks.entry(one.instance.shared()).or_default().push(one.clone());
-            if let Some(check) = &one.check {
-                found.targets.entry(check.shared()).or_default().count(state(one));
-            } else if one.status == Status::Unknown {
-                found.unassigned.count(state(one));
-            }
-        }
-        for checks in found.checks.values() {
-            found
-                .instances
-                .push((checks[0].whole, checks.iter().map(state).max().unwrap_or_default()));
         }
         found
     }
@@ -112,10 +92,5 @@ impl Elsewhere {
         } else {
             checks.map(of_check).max().unwrap_or(Outcome::Over)
         }
-    }
-
-    /// Whether an alert about a whole check, all of whose targets have moved, may still be true.
-    pub(super) fn keeps(&self, labels: &Labels) -> bool {
-        label(labels, "alertname") == CHECK_DOWN && self.kept.contains(label(labels, "check"))
     }
 }

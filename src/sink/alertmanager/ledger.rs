@@ -10,11 +10,11 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    alert::{Alert, CHECK_DOWN, CLOSED_BY, DAEMON, Labels, TARGET_DOWN, WORKLOAD_DEGRADED, label},
+    alert::{Alert, CLOSED_BY, DAEMON, Labels, label},
     findings::{Elsewhere, Findings, Outcome},
 };
 use crate::{
-    judge::page::timing::{CLOSING, RELAPSE, has_passed},
+    judge::page::timing::{RELAPSE, has_passed},
     model::{
         ServiceName,
         clock::{self, Timestamp},
@@ -34,13 +34,6 @@ const MAX_RESOLVED: usize = 5000;
 /// cluster may learn of the move before it learns of the status.
 const SETTLING: Duration = Duration::from_secs(3);
 
-/// How long a page waits for the last of its targets once most are back. They are seen to recover
-/// one by one, and without the page that mutes it, the last would get a ticket.
-const RECOVERY: Duration = Duration::from_millis(CLOSING.unsigned_abs());
-
-/// After so long without the daemon's page, the rule may send its own: a minute, less a scrape.
-const RULE_STEPS_IN: Duration = Duration::from_secs(45);
-
 /// Alerts whose targets another daemon probes, with since when.
 type Moved = BTreeMap<Labels, (Arc<Alert>, Timestamp)>;
 
@@ -55,14 +48,9 @@ pub(super) struct Ledger {
     restored: BTreeSet<Labels>,
     /// Those that an Alertmanager holds, with when that was last known.
     delivered: BTreeMap<Labels, Timestamp>,
-    /// The pages that no Alertmanager holds, with since when, and those that have been so for too long.
-    undelivered: BTreeMap<Labels, Timestamp>,
-    late: BTreeSet<Labels>,
     /// Those that are not sent while they fire: they expire unless somebody who knows sends them. Among
     /// them are those of a check's former owner, which must be known here to be ended.
     suspended: BTreeSet<Labels>,
-    /// The pages that wait for their last targets, with since when.
-    recovering: BTreeMap<ServiceName, BTreeMap<Labels, Timestamp>>,
     /// The certificates that seem to have been renewed, with since when.
     renewed: BTreeMap<Labels, Timestamp>,
 }
@@ -122,13 +110,6 @@ impl Ledger {
     /// Takes note of which alerts an Alertmanager holds. Returns whether they are others than before.
     pub(super) fn set_delivered(&mut self, delivered: BTreeSet<Labels>, now: Timestamp) -> bool {
         let has_changed = !self.delivered.keys().eq(&delivered);
-        let missing = self.firing().filter(|it| {
-            it.is_page() && !delivered.contains(&it.labels) && !self.suspended.contains(&it.labels)
-        });
-        let since = |labels| self.undelivered.get(labels).copied().unwrap_or(now);
-        self.undelivered = missing.map(|it| (Arc::clone(&it.labels), since(&it.labels))).collect();
-        let late = self.undelivered.iter().filter(|(_, since)| now.since(**since) >= RULE_STEPS_IN);
-        self.late.extend(late.map(|(labels, _)| Arc::clone(labels)));
         self.delivered = delivered.into_iter().map(|labels| (labels, now)).collect();
         has_changed
     }
@@ -145,13 +126,12 @@ impl Ledger {
         self.firing.keys().chain(self.moved.keys()).cloned()
     }
 
-    /// The services whose alerts may change by time alone: a target has just moved, or a page waits
-    /// for its last ones.
+    /// The services whose alerts may change by time alone: a target has just moved.
     pub(super) fn settling(&self, now: Timestamp) -> impl Iterator<Item = ServiceName> {
         let recent = self.moved.iter().filter(move |(_, alerts)| {
             alerts.values().any(|(_, at)| now.since(*at) < SETTLING * 3)
         });
-        recent.map(|(service, _)| service).chain(self.recovering.keys()).cloned()
+        recent.map(|(service, _)| service).cloned()
     }
 
     pub(super) fn firing(&self) -> impl Iterator<Item = &Arc<Alert>> {
@@ -164,34 +144,10 @@ impl Ledger {
             || self.moved.get(service).is_some_and(|alerts| alerts.contains_key(labels))
     }
 
-    /// Whether the shipped rule may have stepped in for a page.
-    pub(super) fn is_late(&self, labels: &Labels) -> bool {
-        self.late.contains(labels)
-    }
-
-    pub(super) fn is_suspended(&self, labels: &Labels) -> bool {
-        self.suspended.contains(labels)
-    }
-
     /// The pages of a service.
     pub(super) fn pages(&self, service: &ServiceName) -> impl Iterator<Item = &Arc<Alert>> {
         let all = self.firing.get(service).into_iter().flat_map(BTreeMap::values);
         all.filter(|it| it.is_page())
-    }
-
-    /// The checks that these name.
-    pub(super) fn paged_checks(&self, service: &ServiceName) -> Vec<String> {
-        self.pages(service).map(|it| label(&it.labels, "check").to_owned()).collect()
-    }
-
-    /// Whether targets of a service are reported down, but none of its checks.
-    pub(super) fn only_warns_of(&self, service: &str) -> bool {
-        let Some(alerts) = service.parse::<ServiceName>().ok().and_then(|it| self.firing.get(&it))
-        else {
-            return false;
-        };
-        let has = |name| alerts.keys().any(|labels| label(labels, "alertname") == name);
-        (has(TARGET_DOWN) || has(WORKLOAD_DEGRADED)) && !has(CHECK_DOWN)
     }
 
     /// Takes over what the rules say about a service, and returns the alerts that have begun, ended or
@@ -203,10 +159,7 @@ impl Ledger {
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings {
-            firing, undecided, unverified, verified, recovering, exists, elsewhere, ..
-        } = findings;
-        let recovering = self.follow_recovery(service, recovering, now);
+        let Findings { firing, undecided, unverified, verified, exists, elsewhere, .. } = findings;
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
         let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
@@ -225,27 +178,12 @@ impl Ledger {
             moved.insert(labels, (alert, now));
         }
         changed.extend(end_moved(&mut moved, &elsewhere, &undecided, now));
-        let not_stored =
-            moved.values().filter(|(alert, _)| elsewhere.outcome(alert) == Outcome::NotStored);
-        let not_stored: BTreeSet<_> =
-            not_stored.map(|(alert, _)| label(&alert.labels, "check")).collect();
         for (labels, mut alert) in before {
-            // The catalog counts these targets as healthy, so it says nothing about their page.
-            let is_awaited = label(&labels, "alertname") == CHECK_DOWN
-                && not_stored.contains(label(&labels, "check"));
-            let is_kept = elsewhere.keeps(&labels);
-            let is_open = undecided.contains(&labels)
-                || recovering.contains(&labels)
-                || is_kept
-                || is_awaited
-                || self.doubts_renewal(&alert, now);
+            let is_open = undecided.contains(&labels) || self.doubts_renewal(&alert, now);
             if is_open || !(exists || is_complete) {
                 if verified.contains(&labels) {
                     changed.extend(self.suspended.remove(&labels).then(|| Arc::clone(&alert)));
-                } else if unverified.contains(&labels)
-                    || is_awaited
-                    || (is_kept && elsewhere.is_stale)
-                {
+                } else if unverified.contains(&labels) {
                     self.suspended.insert(Arc::clone(&labels));
                 }
                 after.insert(labels, alert);
@@ -313,7 +251,6 @@ impl Ledger {
     fn end(&mut self, alert: &Alert, now: Timestamp) -> Arc<Alert> {
         self.restored.remove(&alert.labels);
         self.renewed.remove(&alert.labels);
-        self.late.remove(&alert.labels);
         self.suspended.remove(&alert.labels);
         let alert = alert.ended(now);
         // Repeated later, the end could undo the next alert, which another daemon has sent.
@@ -332,28 +269,6 @@ impl Ledger {
             // Many at once, so that sorting is rare.
             self.resolved = all.into_iter().skip(MAX_RESOLVED / 4).collect();
         }
-    }
-
-    /// Those of these pages that fire, and are to wait for their last targets.
-    fn follow_recovery(
-        &mut self,
-        service: &ServiceName,
-        mut pages: BTreeSet<Labels>,
-        now: Timestamp,
-    ) -> BTreeSet<Labels> {
-        let before = self.recovering.remove(service).unwrap_or_default();
-        let since = |labels: &Labels| before.get(labels).copied().unwrap_or(now);
-        let firing = self.firing.get(service);
-        pages.retain(|labels| {
-            firing.is_some_and(|firing| firing.contains_key(labels))
-                && !self.restored.contains(labels)
-                && now.since(since(labels)) < RECOVERY
-        });
-        if !pages.is_empty() {
-            let waiting = pages.iter().map(|labels| (Arc::clone(labels), since(labels)));
-            self.recovering.insert(service.clone(), waiting.collect());
-        }
-        pages
     }
 
     /// All that is to be sent again.

@@ -1,125 +1,115 @@
-//! Whether the page of a service is due, and which of its checks it names.
+//! Carries the page of a service to Alertmanager, as one alert for each check that the page names.
 //!
-//! The service's verdict decides. But a status may be missing, or in doubt, so the judge is also asked
-//! what it would say once that is known. A page begins and ends only if that cannot change the answer.
+//! In a cluster, every daemon has the same page, and those that see such a check fail send the same alert. A
+//! repetition that arrives after another daemon's end would ring again. So such an alert is repeated only while the
+//! page is open and the catalog is current. After that, it takes a failure that this daemon has seen itself.
 
-use std::cmp::Reverse;
+use std::sync::Arc;
 
-use crate::{
-    judge::service::{Counts, State},
-    model::clock::Timestamp,
+use super::{
+    alert::{Alert, CHECK_DOWN, NOW_DOWN, OF_PROBE, label},
+    findings::Findings,
+    incident::Context,
+    rules::{Rules, Service, Targets},
 };
+use crate::{judge::page::Page, model::clock::Timestamp, monitor::checks::NODE_INSTANCE};
 
-/// The instances of a service, or the targets of one of its checks.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Tally {
-    confirmed: Counts,
-    /// Another daemon may have seen a later status of these.
-    unconfirmed: Counts,
-}
-
-/// What is to become of a page, from its end to its beginning.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
-    Over,
-    /// It waits for its last failing targets.
-    Recovering,
-    /// It would be due if unconfirmed targets failed. Their former owner may have paged for failures that
-    /// it could not store.
-    Doubtful,
-    /// It would be due if the targets without a status failed, so it stays as it is.
-    Undecided,
-    Due,
-}
-
-/// A check that the page may name.
-#[derive(Debug)]
-pub(super) struct Candidate {
-    pub(super) targets: Tally,
-    /// Whether this daemon can count on somebody to send the page under this name.
-    pub(super) is_eligible: bool,
-    /// Whether the page has this name already, and no other daemon has to come to the same choice.
-    pub(super) is_kept: bool,
-    /// When it first failed according to the catalog, which is the same for all daemons.
-    pub(super) since: Option<Timestamp>,
-}
-
-/// Of the states of an instance's checks, each with whether it is unconfirmed, the greatest by this counts. One confirmed
-/// failure is enough, but a success needs all checks to be confirmed.
-pub(super) fn weight((state, is_unconfirmed): (State, bool)) -> (State, bool) {
-    (state, is_unconfirmed != (state == State::Critical))
-}
-
-impl Tally {
-    /// Each instance comes with the whole that it is a part of, if it is one.
-    pub(super) fn of_instances(mut all: Vec<(Option<u64>, (State, bool))>) -> Self {
-        all.sort_by_key(|(whole, it)| (*whole, Reverse((it.0.as_part(), weight(*it)))));
-        all.dedup_by(|next, first| first.0.is_some() && first.0 == next.0);
-        let mut tally = Self::default();
-        for (_, (state, is_unconfirmed)) in all {
-            tally.count(state, is_unconfirmed);
-        }
-        tally
-    }
-
-    pub(super) const fn count(&mut self, state: State, is_unconfirmed: bool) {
-        if is_unconfirmed { self.unconfirmed.count(state) } else { self.confirmed.count(state) }
-    }
-
-    /// With the targets of other daemons, which the catalog confirms.
-    pub(super) fn with(self, others: Counts) -> Self {
-        Self { confirmed: self.confirmed + others, ..self }
-    }
-
-    pub(super) fn counts(&self) -> Counts {
-        self.confirmed + self.unconfirmed
-    }
-
-    /// Whether it pages even if the unconfirmed failures are over.
-    pub(super) fn is_certain(&self) -> bool {
-        (self.confirmed + self.unconfirmed.assuming(&[State::Critical], State::Passing)).pages()
-    }
-
-    pub(super) fn stage(&self) -> Stage {
-        let has_failures = self.counts().failing() > 0;
-        // Those that have long had no result do not keep up a page by themselves.
-        let open = [State::Pending, State::Starting, State::Inconclusive];
-        let worst =
-            self.confirmed.assuming(if has_failures { &open } else { &open[..1] }, State::Critical);
-        if self.counts().pages() {
-            Stage::Due
-        } else if (worst + self.unconfirmed).pages() {
-            Stage::Undecided
-        } else if (worst + self.unconfirmed.assuming(&[State::Passing], State::Critical)).pages() {
-            Stage::Doubtful
-        } else if has_failures {
-            Stage::Recovering
-        } else {
-            Stage::Over
+impl Rules {
+    /// Adds the alert under the name of a check, as far as this daemon's targets of it support that.
+    pub(super) fn add_page(
+        &self,
+        Service { page, standing, snapshot, .. }: Service<'_>,
+        here: &Targets<'_>,
+        now: Timestamp,
+        findings: &mut Findings,
+    ) {
+        let Some(any) = here.any else { return };
+        let Some(targets) = page.targets.get(any.definition.id.as_str()) else { return };
+        let counts = standing.map(|it| it.counts).unwrap_or_default();
+        let (alert, is_verified) = match here.critical.first() {
+            _ if counts.errors().is_some() => (self.template.service_down(any, counts, now), true),
+            Some(check) => (self.template.check_down(check, *targets, now), here.has_evidence),
+            // The page keeps its name while other checks fail in its place.
+            None if counts.pages() && targets.failing() == 0 && here.unknown.is_empty() => {
+                (self.template.service_down(any, counts, now), !snapshot.is_catalog_stale)
+            }
+            None => return,
+        };
+        if page.page == Page::Open && is_verified {
+            findings.firing.push(alert);
+        } else if alert.is_shared {
+            findings.unverified.insert(Arc::clone(&alert.labels));
+            findings.firing.push(alert);
         }
     }
 }
 
-/// The stage of the page under the name of each check. While the service pages, it is due for each check
-/// that fails at most of its targets, or else for the one that fails at the most.
-pub(super) fn stages(service: &Tally, checks: &[Candidate]) -> Vec<Stage> {
-    let whole = service.stage();
-    let has_majority = checks.iter().any(|it| it.is_eligible && it.targets.stage() == Stage::Due);
-    let rank = |(at, it): &(usize, &Candidate)| {
-        let failing = it.targets.counts().failing();
-        // Another name would be another page for the same outage.
-        (it.is_kept, it.is_eligible && failing > 0, failing, it.since.map(Reverse), Reverse(*at))
-    };
-    let chosen =
-        checks.iter().enumerate().max_by_key(rank).filter(|_| !has_majority).map(|it| it.0);
-    let stage = |(at, it): (usize, &Candidate)| match (whole, it.targets.stage()) {
-        (Stage::Due, _) if chosen == Some(at) => Stage::Due,
-        (Stage::Due, Stage::Over) if it.targets.confirmed.sum(&[State::Pending]) > 0 => {
-            Stage::Undecided
+impl Context<'_> {
+    /// Adds a copy of the page for each service that has gone down since. Alertmanager notifies only of new alerts.
+    pub(super) fn add_updates(&self, findings: &mut Findings) {
+        let first = findings.firing.iter().find(|it| label(&it.labels, "alertname") == CHECK_DOWN);
+        let Some(first) = first.cloned() else { return };
+        for service in &self.service.page.firing.now_down {
+            let mut update = first.clone();
+            Arc::make_mut(&mut update.labels).insert(NOW_DOWN.to_owned(), service.to_string());
+            let description = format!("The outage has grown: {service} is now down.");
+            update.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
+            update.annotations.insert("description".to_owned(), description);
+            if findings.unverified.contains(&first.labels) {
+                findings.unverified.insert(Arc::clone(&update.labels));
+            }
+            findings.firing.push(update);
         }
-        (Stage::Due, own) => own,
-        (Stage::Recovering, Stage::Over) => Stage::Over,
-        (whole, _) => whole,
-    };
-    checks.iter().enumerate().map(stage).collect()
+    }
+
+    /// Keeps the alerts that this daemon has sent for a page until that closes.
+    pub(super) fn keep_pages(&self, findings: &mut Findings) {
+        let Service { page, snapshot, .. } = self.service;
+        findings.recovered = page.recovered.filter(|_| page.page != Page::Open);
+        for alert in self.ledger.pages(self.name) {
+            let labels = Arc::clone(&alert.labels);
+            if page.is_in_maintenance {
+                findings.in_maintenance.insert(Arc::clone(&labels));
+            }
+            if findings.firing.iter().any(|it| it.labels == labels)
+                || findings.in_maintenance.contains(&labels)
+                || !self.goes_on(alert, findings)
+            {
+                continue;
+            }
+            findings.undecided.insert(Arc::clone(&labels));
+            let is_current =
+                page.page == Page::Open && self.is_named(alert) && !snapshot.is_catalog_stale;
+            if !is_current && (alert.daemon.is_none() || alert.is_shared) {
+                findings.unverified.insert(labels);
+            }
+        }
+    }
+
+    fn goes_on(&self, alert: &Alert, findings: &Findings) -> bool {
+        let page = self.service.page;
+        match page.page {
+            Page::Open if self.name.as_str() == NODE_INSTANCE => !self.is_open_for_others(alert),
+            Page::Open => {
+                let is_sent =
+                    |it: &Alert| it.is_page() && !findings.unverified.contains(&it.labels);
+                self.is_named(alert) || !findings.firing.iter().any(is_sent)
+            }
+            Page::Held { .. } | Page::Closing { .. } => true,
+            // The daemon may have been killed before it had saved the page.
+            Page::Quiet => findings.is_awaited && page.recovered < Some(alert.since_ms),
+        }
+    }
+
+    fn is_named(&self, alert: &Alert) -> bool {
+        self.service.page.targets.contains_key(label(&alert.labels, "check"))
+    }
+
+    /// Each node has alerts of its own, which do not wait for another node to recover.
+    fn is_open_for_others(&self, alert: &Alert) -> bool {
+        self.service.standing.is_some_and(|it| {
+            let is_own_well = !it.parts.is_empty() && !it.parts.contains(&self.rules.node.name);
+            !self.is_named(alert) || (is_own_well && !alert.is_shared)
+        })
+    }
 }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{
-    alert::{Alert, Labels, label},
+    alert::{Alert, Labels, NOW_DOWN, label},
     peer::Peer,
 };
 use crate::runtime::metrics::outbound::Outbound as Metrics;
@@ -45,7 +45,9 @@ impl Receipts {
         }
         // Alerts that differ only in severity share a series.
         let missing: BTreeSet<_> = missing.iter().map(|alert| values(&alert.labels)).collect();
-        let delivered = arrived.iter().filter(|it| !missing.contains(&values(&it.labels)));
+        let delivered = arrived.iter().filter(|it| {
+            !it.labels.contains_key(NOW_DOWN) && !missing.contains(&values(&it.labels))
+        });
         let (of_targets, of_checks): (Vec<&&Arc<Alert>>, Vec<_>) =
             delivered.partition(|alert| alert.labels.contains_key("target"));
         let all: Vec<_> = of_checks.into_iter().chain(of_targets).take(MAX_SERIES).collect();

@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::alert::{
-    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, SEVERITIES,
-    TARGET_DOWN,
+    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, NOW_DOWN,
+    OF_PROBE, SEVERITIES, TARGET_DOWN,
 };
 use crate::{
+    judge::service::Counts,
     model::{Outcome, clock::Timestamp},
     monitor::{
         checks::{Check, NODE_INSTANCE, discovered},
@@ -75,17 +76,11 @@ impl Template {
             check.definition.probe.probe_type().as_str(),
             check.definition.id,
         );
-        let alert = self.alert(TARGET_DOWN, check, description, now);
-        Alert { since_ms: check.slot.read_numbers().changed.unwrap_or(now).millis(), ..alert }
+        self.alert(TARGET_DOWN, check, description, now)
     }
 
-    pub(super) fn check_down(
-        &self,
-        check: &Check,
-        down: usize,
-        total: usize,
-        now: Timestamp,
-    ) -> Alert {
+    pub(super) fn check_down(&self, check: &Check, targets: Counts, now: Timestamp) -> Alert {
+        let (down, total) = (targets.failing().max(1), targets.in_service().max(1));
         let description = format!(
             "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
             check.definition.probe.probe_type().as_str(),
@@ -96,19 +91,26 @@ impl Template {
         self.alert(CHECK_DOWN, check, description, now)
     }
 
-    pub(super) fn intermittent(&self, check: &Check, percent: u8, now: Timestamp) -> Alert {
-        let description = format!(
-            "About {percent} % of the probes of {} check {} of service {} fail.",
-            check.definition.probe.probe_type().as_str(),
-            check.definition.id,
-            check.service,
+    /// A page under the name of a check that need not be critical: it has intermittent errors, or others fail.
+    pub(super) fn service_down(&self, check: &Check, counts: Counts, now: Timestamp) -> Alert {
+        let (protocol, service) = (check.definition.probe.probe_type().as_str(), &check.service);
+        let (id, down, total) = (&check.definition.id, counts.failing(), counts.in_service());
+        let description = counts.errors().map_or_else(
+            || format!("{down} of {total} instances of service {service} are critical."),
+            |it| {
+                format!(
+                    "About {it} % of the probes of {protocol} check {id} of service {service} fail."
+                )
+            },
         );
         let mut alert = self.alert(CHECK_DOWN, check, description, now);
-        // The last probe of one target is no evidence of a rate, and has probably passed.
-        let of_probe = ["address", "reason", "detail", "last_success"];
-        alert.annotations.retain(|name, _| !of_probe.contains(&name.as_str()));
-        let said = [("condition", "intermittent"), ("summary", "A service fails intermittently.")];
-        alert.annotations.extend(said.map(|(name, it)| (name.to_owned(), it.to_owned())));
+        // The last probe of one target is no evidence of that, and has probably passed.
+        alert.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
+        if counts.errors().is_some() {
+            let said =
+                [("condition", "intermittent"), ("summary", "A service fails intermittently.")];
+            alert.annotations.extend(said.map(|(name, it)| (name.to_owned(), it.to_owned())));
+        }
         alert
     }
 
@@ -188,7 +190,7 @@ impl Template {
 
     /// Whether these labels, less those that [`Self::of_report`] sets, are the configured ones.
     pub(super) fn has_configured(&self, labels: &BTreeMap<String, String>) -> bool {
-        const SET: [&str; 10] = [
+        const SET: [&str; 11] = [
             "alertname",
             "severity",
             "service_name",
@@ -199,6 +201,7 @@ impl Template {
             "protocol",
             DAEMON,
             INCIDENT,
+            NOW_DOWN,
         ];
         let is_configured = |(name, _): &(&String, &String)| !SET.contains(&name.as_str());
         let (daemon, has_daemon) = &self.daemon;

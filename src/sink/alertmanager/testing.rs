@@ -7,10 +7,10 @@ use crate::{runtime::metrics::Daemon, sink::AlertingConfig};
 /// would: what it is about, and until when it fires.
 pub(crate) async fn run_alerts(
     (observed, events): (Observed, Subscription),
-    folder: PathBuf,
+    state: (Incidents, PathBuf),
     post: impl Fn(&str, clock::Timestamp),
 ) {
-    let alerter = alerter(observed, (Incidents::default(), folder), true);
+    let alerter = alerter(observed, state);
     let send = |alerts: &[Arc<Alert>]| {
         for alert in alerts {
             let valid_for =
@@ -23,14 +23,14 @@ pub(crate) async fn run_alerts(
     Box::pin(alerter.evaluate(events, send, |_| BTreeSet::new(), &stop)).await;
 }
 
-/// The same for a daemon that is alone, until `stop`. `post` gets the JSON of each alert, and whether it fires.
-pub(crate) async fn run_alone(
+/// The same for any daemon, until `stop`. `post` gets the JSON of each alert, and whether it fires.
+pub(crate) async fn run_posting(
     (observed, events): (Observed, Subscription),
     state: (Incidents, PathBuf),
     stop: &CancellationToken,
     post: impl Fn(serde_json::Value, bool),
 ) {
-    let alerter = alerter(observed, state, false);
+    let alerter = alerter(observed, state);
     let send = |alerts: &[Arc<Alert>]| {
         // Alertmanager looks at a group only after it has taken in the whole request.
         let (ends, firing): (Vec<_>, Vec<_>) = alerts.iter().partition(|it| it.is_end());
@@ -46,12 +46,8 @@ pub(crate) async fn run_alone(
     tokio::join!(biased; Box::pin(alerter.evaluate(events, send, delivered, stop)), surveying);
 }
 
-fn alerter(
-    observed: Observed,
-    (incidents, folder): (Incidents, PathBuf),
-    is_in_cluster: bool,
-) -> Alerter {
-    let config = AlertingConfig::default();
+fn alerter(observed: Observed, (incidents, folder): (Incidents, PathBuf)) -> Alerter {
+    let (config, is_in_cluster) = (AlertingConfig::default(), observed.is_in_cluster());
     let place = Place { node_name: "any", sees_all: true, is_in_cluster, exempt: "" };
     observed.complete();
     Alerter {

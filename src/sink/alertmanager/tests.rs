@@ -1,17 +1,22 @@
 //! Which alerts are sent when, in paused time.
 
-use std::{cell::RefCell, future::pending, path::Path, sync::Mutex};
+use std::{path::Path, sync::Mutex};
 
 use axum::{Json, Router, routing::post};
 use http::{StatusCode, header};
 use serde_json::Value;
 
+use self::rig::{Folder, Rig};
 use super::{findings::Findings, *};
 use crate::{
-    judge::incident::{FailingService, FailingServices},
+    judge::{
+        incident::FailingService,
+        page::{Hold, Page},
+        service::Counts,
+    },
     model::{Certificate, Observation, Outcome, Reason},
     monitor::{
-        checks::{InstanceView, grace::Graces},
+        checks::InstanceView,
         cluster::{ClusterChecks as _, SharedCheck},
     },
     sink::{
@@ -23,105 +28,33 @@ use crate::{
 };
 
 mod evidence;
+mod rig;
 mod verdict;
 mod workloads;
 
 const ALONE: Place<'static> =
     Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };
 
-struct Rig {
-    alerter: Alerter,
-    world: World,
-    sent: RefCell<Vec<Arc<Alert>>>,
-    is_delivering: bool,
+/// The page of a service whose only instance fails its check `tcp`.
+fn open_page() -> ServicePage {
+    let targets = [("tcp".into(), Counts::failing_of(1, 1))].into();
+    ServicePage { page: Page::Open, targets, ..ServicePage::default() }
 }
 
+/// What the rules say while the service has that page.
 fn evaluate(
     rules: &Rules,
     instances: &[InstanceView],
     shared: &[SharedCheck],
     now: clock::Timestamp,
 ) -> Findings {
-    rules.evaluate(
-        Service {
-            instances,
-            shared,
-            snapshot: &Snapshot::default(),
-            doubts: &Doubts::default(),
-            graces: &Graces::default(),
-            paged: &[],
-            errors: None,
-        },
-        &[],
-        now,
-    )
-}
-
-impl Rig {
-    /// A daemon with these instances of `web.shop`, none of which has a status.
-    fn new(folder: &Path, ids: &[&str]) -> Self {
-        let rig = Self::of(folder, World::new(ids, None));
-        rig.world.observed.complete();
-        rig
-    }
-
-    fn of(folder: &Path, world: World) -> Self {
-        let alerter = Alerter {
-            rules: Rules::new(&AlertingConfig::default(), ALONE),
-            observed: Arc::clone(&world.observed),
-            incidents: Incidents::default(),
-            resend_interval: Duration::from_secs(60),
-            lease: Duration::ZERO,
-            folder: folder.to_owned(),
-            metrics: world.metrics.clone(),
-        };
-        Self { alerter, world, sent: RefCell::default(), is_delivering: false }
-    }
-
-    async fn run(&self, test: impl Future<Output = ()>) {
-        let send = |alerts: &[Arc<Alert>]| self.sent.borrow_mut().extend_from_slice(alerts);
-        let report = |ledger: &Ledger| {
-            ledger
-                .firing()
-                .filter(|_| self.is_delivering)
-                .map(|it| Arc::clone(&it.labels))
-                .collect()
-        };
-        let (events, stop) = (self.world.events.follow(0).1, CancellationToken::new());
-        tokio::select! {
-            biased;
-            () = Box::pin(self.alerter.evaluate(events, send, report, &stop)) => pending().await,
-            () = self.world.observed.survey() => {}
-            () = test => {}
-        }
-    }
-
-    fn observe(&self, id: &str, outcome: Outcome) {
-        self.world.observe(id, outcome);
-    }
-
-    fn instances(&self) -> Vec<InstanceView> {
-        self.world.observed.check_table.service("web.shop")
-    }
-
-    /// What is sent within so many milliseconds: `+` fires and `-` is resolved; `*` is the check,
-    /// and `?` says that it is unknown.
-    async fn sent_within(&self, millis: u64) -> String {
-        sleep(Duration::from_millis(millis)).await;
-        let word = |alert: &Arc<Alert>| {
-            let whole = if alert.severity() == "critical" { "*" } else { "?" };
-            let target = alert.labels.get("target").map_or(whole, String::as_str);
-            format!("{}{target}", if alert.is_end() { '-' } else { '+' })
-        };
-        let mut words: Vec<_> = self.sent.take().iter().map(word).collect();
-        words.sort();
-        words.join(" ")
-    }
+    let (snapshot, doubts, page) = (&Snapshot::default(), &Doubts::default(), &open_page());
+    rules.evaluate(Service { instances, shared, snapshot, doubts, page, standing: None }, &[], now)
 }
 
 #[tokio::test(start_paused = true)]
 async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &["a", "b", "c"]);
     rig.run(async {
         for id in ["a", "b", "c"] {
@@ -129,18 +62,19 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
         }
         assert_eq!(rig.sent_within(5_500).await, "");
         rig.observe("a", FAILS);
-        assert_eq!(rig.sent_within(5).await, "+a");
+        assert_eq!(rig.sent_within(500).await, "+a");
         rig.observe("b", FAILS);
-        assert_eq!(rig.sent_within(5).await, "+* +b");
+        assert_eq!(rig.sent_within(1000).await, "+* +b");
         assert_eq!(rig.sent_within(50_000).await, "");
         assert_eq!(rig.sent_within(5_000).await, "+* +a +b");
         rig.observe("a", Outcome::Success);
-        assert_eq!(rig.sent_within(5).await, "-a", "the page waits for its last target");
-        rig.world.remove("b");
-        assert_eq!(rig.sent_within(1_100).await, "-* -b");
-        assert_eq!(rig.sent_within(60_000).await, "-* -a -b");
+        assert_eq!(rig.sent_within(5).await, "-a");
+        rig.replace("b", &[]);
+        assert_eq!(rig.sent_within(1_100).await, "-b");
+        assert_eq!(rig.sent_within(60_000).await, "+* -a -b", "the page is closing");
+        assert_eq!(rig.sent_within(30_000).await, "-*");
         rig.observe("a", FAILS);
-        assert_eq!(rig.sent_within(5).await, "+a", "one of two is not fewer than half");
+        assert_eq!(rig.sent_within(500).await, "+a", "one of two is not fewer than half");
         assert_eq!(rig.sent_within(60_000).await, "+a -* -b");
     })
     .await;
@@ -148,22 +82,22 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_failure_of_a_start_does_not_page_for_the_whole_service() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &["a", "b", "c"]);
     rig.observe("a", FAILS);
-    rig.run(async { assert_eq!(rig.sent_within(5).await, "+a") }).await;
+    rig.run(async { assert_eq!(rig.sent_within(5000).await, "+a") }).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_resolves_what_is_over_and_only_that() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let before = Rig::new(folder.path(), &["a", "b", "c"]);
     for id in ["a", "b", "c"] {
         before.observe(id, FAILS);
     }
     before.run(async { assert_eq!(before.sent_within(3_000).await, "+* +a +b +c") }).await;
 
-    let rig = Rig::of(folder.path(), World::new(&[], None));
+    let rig = Rig::of(folder.path(), World::new(&[], None)).restarting(Some(&before));
     rig.run(async {
         assert_eq!(rig.sent_within(59_000).await, "", "they may have recovered and expired");
         sleep(Duration::from_secs(2)).await;
@@ -176,9 +110,29 @@ async fn a_restart_resolves_what_is_over_and_only_that() {
         assert_eq!(rig.sent_within(2_000).await, "-c", "the others have no status yet");
         rig.observe("a", FAILS);
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(2_000).await, "+a -* -b");
+        assert_eq!(rig.sent_within(2_000).await, "+* +a +a -b", "once more for its cause");
+        assert!(!rig.sent_within(87_000).await.contains("-*"));
+        assert_eq!(rig.sent_within(2_000).await, "-*");
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_that_was_sent_and_not_saved_goes_on_while_results_are_awaited() {
+    for (outcome, ends) in [(FAILS, false), (Outcome::Success, true)] {
+        let folder = Folder::new();
+        let before = Rig::new(folder.path(), &["a"]);
+        before.observe("a", FAILS);
+        before.run(async { assert_eq!(before.sent_within(3_000).await, "+* +a") }).await;
+        let rig = Rig::new(folder.path(), &["a"]).restarting(None);
+        rig.run(async {
+            assert_eq!(rig.sent_within(62_000).await, "+* +a");
+            rig.observe("a", outcome);
+            let sent = rig.sent_within(2_000).await;
+            assert_eq!((sent.contains("+*"), sent.contains("-*")), (!ends, ends), "{sent}");
+        })
+        .await;
+    }
 }
 
 #[test]
@@ -259,7 +213,7 @@ fn the_end_of_an_alert_is_sent_once_if_another_agent_may_have_its_target() {
 
 #[tokio::test(start_paused = true)]
 async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_moves() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let catalog = Catalog::of(&["a", "b", "c"].map(|id| (id, Status::Passing)));
     let rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
     rig.world.observed.complete();
@@ -274,9 +228,10 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
         assert_eq!(rig.sent_within(2_000).await, "+a", "one of three, though all of its own");
         set(1, Status::Critical);
         assert_eq!(rig.sent_within(2_000).await, "+*");
-        rig.world.remove("a");
+        rig.replace("a", &[]);
         assert_eq!(rig.sent_within(2_000).await, "");
         set(1, Status::Passing);
+        assert_eq!(rig.sent_within(89_000).await, "", "another daemon may end it sooner");
         assert_eq!(rig.sent_within(2_000).await, "-*");
         assert_eq!(rig.sent_within(120_000).await, "", "another daemon may have sent news since");
     })
@@ -285,26 +240,31 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
 
 #[tokio::test(start_paused = true)]
 async fn the_heir_of_a_check_ends_alerts_that_it_has_never_sent() {
-    let folder = tempfile::tempdir().unwrap();
-    let rig = Rig::new(folder.path(), &["a"]);
-    let check = rig.world.check("a");
-    check.slot.agree(Status::Passing);
-    // With this, alerts wait for an incident, and that of this outage has ended already.
-    rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
-    rig.run(async {
-        assert_eq!(rig.sent_within(2_000).await, "");
-        let observation = Observation::new(clock::now(), Duration::ZERO, Outcome::Success).into();
-        rig.world.events.push(Transition {
-            service: check.service.clone(),
-            key: check.key(),
-            from: Status::Critical,
-            to: Status::Passing,
-            at: clock::now(),
-            cause: Cause::Probe { observation, consecutive: 1 },
-        });
-        assert_eq!(rig.sent_within(5).await, "-* -a");
-    })
-    .await;
+    // The sample may show the recovery before the event does.
+    for lead in [0, 500] {
+        let (folder, catalog) = (Folder::new(), Catalog::of(&[("a", Status::Critical)]));
+        let rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
+        let check = rig.world.check("a");
+        check.slot.agree(Status::Passing);
+        rig.run(async {
+            assert_eq!(rig.sent_within(2_050).await, "");
+            catalog.set(0, Status::Passing);
+            assert_eq!(rig.sent_within(lead).await, "");
+            let observation =
+                Observation::new(clock::now(), Duration::ZERO, Outcome::Success).into();
+            rig.world.events.push(Transition {
+                service: check.service.clone(),
+                key: check.key(),
+                from: Status::Critical,
+                to: Status::Passing,
+                at: clock::now(),
+                cause: Cause::Probe { observation, consecutive: 1 },
+            });
+            assert_eq!(rig.sent_within(5).await, "-a");
+            assert_eq!(rig.sent_within(91_000).await, "-*");
+        })
+        .await;
+    }
 }
 
 #[test]
@@ -338,7 +298,8 @@ fn a_former_owner_leaves_the_new_one_time_to_find_a_failure_that_was_never_store
     let (rig, at) = (Rig::new("".as_ref(), &["a"]), clock::Timestamp::from_seconds);
     let check = rig.world.check("a");
     check.slot.agree(Status::Critical);
-    let (rules, mut ledger) = (Rules::new(&AlertingConfig::default(), ALONE), Ledger::default());
+    let rules = Rules::new(&AlertingConfig::default(), Place { sees_all: false, ..ALONE });
+    let mut ledger = Ledger::default();
     let mut shared = Catalog::of(&[("a", Status::Passing)]).of_service(&check.service);
     shared[0].since = at(0);
     let mut ends = |second, here: &[InstanceView]| {
@@ -346,9 +307,9 @@ fn a_former_owner_leaves_the_new_one_time_to_find_a_failure_that_was_never_store
         let news = ledger.update(&check.service, findings, true, at(second));
         news.iter().map(|alert| alert.is_end()).collect::<Vec<_>>()
     };
-    assert_eq!(ends(100, &rig.instances()), [false, false]);
+    assert_eq!(ends(100, &rig.instances()), [false]);
     assert_eq!([110, 169].map(|second| ends(second, &[]).len()), [0, 0]);
-    assert_eq!(ends(170, &[]), [true, true]);
+    assert_eq!(ends(170, &[]), [true]);
 }
 
 #[test]
@@ -398,7 +359,7 @@ async fn a_restarted_owner_ends_its_alert_only_when_a_current_catalog_shows_the_
 #[tokio::test(start_paused = true)]
 async fn a_failure_from_before_a_restart_is_sent_only_if_a_probe_confirms_it() {
     for (outcome, expected) in [(FAILS, "+* +a"), (Outcome::Success, "")] {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = Folder::new();
         let rig = Rig::new(folder.path(), &["a"]);
         rig.world.restore("a", FAILS);
         rig.run(async {
@@ -412,7 +373,7 @@ async fn a_failure_from_before_a_restart_is_sent_only_if_a_probe_confirms_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &["a", "b"]);
     rig.observe("a", Outcome::Inconclusive(Reason::Dns));
     rig.observe("b", FAILS);
@@ -423,11 +384,11 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
         let sent = rig.sent_within(7_000).await;
         assert!(sent.starts_with("+*") && sent.contains("+?"), "all that is known is down: {sent}");
         rig.observe("b", Outcome::Success);
-        assert_eq!(rig.sent_within(1_100).await, "-* -b");
+        assert_eq!(rig.sent_within(1_100).await, "-b");
         rig.observe("a", Outcome::Success);
         assert_eq!(rig.sent_within(1_100).await, "-?");
         rig.world.check("a").slot.grow_stale();
-        assert!(!rig.sent_within(55_000).await.contains('+'));
+        assert!(!rig.sent_within(55_000).await.contains("+?"));
         assert_eq!(rig.sent_within(15_000).await, "+?");
     })
     .await;
@@ -435,7 +396,7 @@ async fn a_check_that_stays_unknown_or_stale_alerts_and_hides_no_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn in_a_cluster_an_own_instance_counts_as_one_of_all() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let catalog = Catalog::of(&[("n2/a", Status::Passing), ("n3/a", Status::Unknown)]);
     let mut rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
     rig.alerter.rules =
@@ -490,7 +451,9 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = axum::serve(listener, Router::new().route("/api/v2/alerts", post(take)));
     let folder = tempfile::tempdir().unwrap();
-    let Rig { alerter, world, .. } = Rig::new(folder.path(), &["a", "b"]);
+    let rig = Rig::new(folder.path(), &["a", "b"]);
+    rig.publish(FailingService::default(), open_page());
+    let Rig { alerter, world, .. } = rig;
     world.observe("a", FAILS);
     world.observe("b", FAILS);
     let client = Client::for_notifications(
@@ -621,8 +584,8 @@ async fn only_a_repetition_that_is_under_way_is_given_up_and_only_without_etcd()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_waits_ninety_seconds_at_most_for_its_last_target() {
-    let (folder, _clock) = (tempfile::tempdir().unwrap(), clock::played::begin(clock::now()));
+async fn a_page_ends_ninety_seconds_after_its_verdict_although_a_target_still_fails() {
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &["a", "b"]);
     rig.observe("a", FAILS);
     rig.observe("b", FAILS);
@@ -636,22 +599,21 @@ async fn a_page_waits_ninety_seconds_at_most_for_its_last_target() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_page_rests_on_a_catalog_that_is_not_read_yet_or_frozen() {
-    let folder = tempfile::tempdir().unwrap();
-    let catalog = Catalog::of(&[]);
+async fn no_page_rests_on_a_catalog_that_is_frozen() {
+    let folder = Folder::new();
+    let catalog = Catalog::of(&["n2/a", "n3/a"].map(|id| (id, Status::Critical)));
     let set_stale = |is_stale| *catalog.is_stale.lock().unwrap() = is_stale;
-    let rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
-    set_stale(true);
+    let mut rig = Rig::of(folder.path(), World::new(&["a"], Some(&catalog)));
+    rig.alerter.rules =
+        Rules::new(&AlertingConfig::default(), Place { is_in_cluster: true, ..ALONE });
     rig.observe("a", FAILS);
     rig.run(async {
-        assert_eq!(rig.sent_within(5_000).await, "+a");
-        *catalog.statuses.lock().unwrap() =
-            ["n2/a", "n3/a"].map(|id| (id, Status::Critical)).into();
-        set_stale(false);
-        assert_eq!(rig.sent_within(2_000).await, "+*");
+        assert_eq!(rig.sent_within(2_000).await, "+* +a");
         set_stale(true);
         rig.observe("a", Outcome::Success);
         assert_eq!(rig.sent_within(60_000).await, "-a -a", "the page is left to expire");
+        set_stale(false);
+        assert_eq!(rig.sent_within(60_000).await, "-a", "the rows may yet have to catch up");
     })
     .await;
 }
@@ -702,10 +664,10 @@ fn a_valid_certificate_warns_and_then_pages_but_its_check_is_not_down() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
-    let _clock = clock::played::begin(clock::now());
     for (down_for, expected) in [(100, "+* +a"), (300, "")] {
-        let folder = tempfile::tempdir().unwrap();
-        let before = Rig { is_delivering: true, ..Rig::new(folder.path(), &["a"]) };
+        let folder = Folder::new();
+        let mut before = Rig::new(folder.path(), &["a"]);
+        before.is_delivering = true;
         before.observe("a", FAILS);
         before.run(async { drop(before.sent_within(610_000).await) }).await;
         sleep(Duration::from_secs(down_for)).await;
@@ -715,17 +677,10 @@ async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
     }
 }
 
-impl Rig {
-    fn stands(&self, standing: FailingService) {
-        let standings = FailingServices::from([("web.shop".into(), standing)]).into();
-        self.alerter.incidents.publish(IncidentState { standings, ..IncidentState::default() });
-    }
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let rig = Rig::new(folder.path(), &["a"]);
+async fn a_page_is_sent_again_when_its_cause_changes() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a"]).without_samples();
     let because = |cause: &str| FailingService {
         cause: cause.to_owned(),
         since: 1500,
@@ -733,10 +688,9 @@ async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_
     };
     rig.run(async {
         rig.observe("a", FAILS);
+        rig.publish(because("one"), open_page());
         assert_eq!(rig.sent_within(5).await, "+* +a");
-        rig.stands(because("one"));
-        assert_eq!(rig.sent_within(5).await, "+* +a");
-        rig.stands(because("two"));
+        rig.publish(because("two"), open_page());
         sleep(Duration::from_millis(5)).await;
         let said = rig.sent.borrow()[0].annotations.clone();
         assert_eq!([&said["cause"], &said["since"]], ["two", "1970-01-01T00:00:01Z"]);
@@ -747,41 +701,31 @@ async fn a_page_is_sent_again_when_its_cause_changes_and_a_warning_when_it_gets_
 
 #[tokio::test(start_paused = true)]
 async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
+    let (plain, held) =
+        (FailingService::default, Page::Held { reason: Hold::LookingAround, until: None });
     let reasons = [
-        FailingService { is_muted: true, ..FailingService::default() },
-        FailingService { follows: Some("redis".into()), ..FailingService::default() },
-        FailingService { awaited_dependencies: vec!["redis".into()], ..FailingService::default() },
+        (FailingService { is_muted: true, ..plain() }, open_page()),
+        (plain(), ServicePage { is_covered: true, ..open_page() }),
+        (
+            FailingService { awaited_dependencies: vec!["redis".into()], ..plain() },
+            ServicePage { page: held, ..ServicePage::default() },
+        ),
     ];
-    let _clock = clock::played::begin(clock::now());
-    for reason in reasons {
-        let folder = tempfile::tempdir().unwrap();
-        let rig = Rig::new(folder.path(), &["a"]);
+    for (standing, page) in reasons {
+        let folder = Folder::new();
+        let rig = Rig::new(folder.path(), &["a"]).without_samples();
         rig.run(async {
-            rig.stands(reason.clone());
+            rig.publish(standing.clone(), page.clone());
             rig.observe("a", FAILS);
-            assert_eq!(rig.sent_within(70_000).await, "", "{reason:?}");
+            assert_eq!(rig.sent_within(70_000).await, "", "{standing:?}");
             let released = clock::now().millis();
-            rig.stands(FailingService::default());
+            rig.publish(plain(), open_page());
             sleep(Duration::from_millis(5)).await;
             assert!(rig.sent.borrow().iter().all(|alert| alert.since_ms >= released));
             assert_eq!(rig.sent_within(0).await, "+* +a");
-            rig.stands(reason);
+            rig.publish(standing, page);
             assert_eq!(rig.sent_within(60_000).await, "+* +a");
         })
         .await;
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn alerts_that_may_be_muted_wait_for_the_incident_but_not_for_ever() {
-    let _clock = clock::played::begin(clock::now());
-    let folder = tempfile::tempdir().unwrap();
-    let rig = Rig::new(folder.path(), &["a"]);
-    rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
-    rig.run(async {
-        rig.observe("a", FAILS);
-        assert_eq!(rig.sent_within(11_000).await, "");
-        assert_eq!(rig.sent_within(2_500).await, "+* +a");
-    })
-    .await;
 }

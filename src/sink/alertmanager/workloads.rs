@@ -16,11 +16,11 @@ use crate::{
 pub(super) fn evaluate(
     template: &Template,
     (hub_id, reports): (&str, &[Report]),
-    Service { instances, paged, .. }: Service<'_>,
+    Service { instances, page, .. }: Service<'_>,
     now: Timestamp,
 ) -> Findings {
     let mut findings = Findings { exists: !reports.is_empty(), ..Findings::default() };
-    let mut is_paging = !paged.is_empty();
+    let mut is_paging = page.page.is_firing();
     for report in reports {
         let (page, ticket) = alerts(template, report, now);
         let view = instances.iter().find(|it| it.instance.id == report.subject.id);

@@ -1,8 +1,11 @@
 //! Which messages a receiver gets, and what is in them.
 
-use std::sync::{
-    Mutex,
-    atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use serde_json::{Value, json};

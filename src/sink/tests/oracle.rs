@@ -102,14 +102,15 @@ fn outages(script: &Script) -> Vec<Outage> {
                 all.len() - 1
             });
             let is_muted = script.windows.iter().any(|it| it.0 == service && it.1.contains(&at));
-            all[index].extend(service, at, is_muted, script.notify_after);
+            all[index].extend(service, at, is_muted, script);
         }
     }
     all
 }
 
 impl Outage {
-    fn extend(&mut self, service: &'static str, at: Ms, is_muted: bool, delay: Ms) {
+    fn extend(&mut self, service: &'static str, at: Ms, is_muted: bool, script: &Script) {
+        let delay = script.notify_after;
         if !self.services.contains(&service) {
             self.services.push(service);
         }
@@ -125,8 +126,10 @@ impl Outage {
         if at + STEP >= self.span.start + delay {
             self.may_page.get_or_insert(at);
         }
+        // The manual gives a dependent longer to recover in a cluster.
+        let grace = if script.peers == 0 { MINUTE } else { 2 * MINUTE };
         // A part of each crash passes before it is noticed.
-        let unnoticed = Ms::from(self.spells - 1) * 6 * SECOND + Ms::from(self.is_sequel) * MINUTE;
+        let unnoticed = Ms::from(self.spells - 1) * 6 * SECOND + Ms::from(self.is_sequel) * grace;
         let needed = if self.is_intermittent { ERRORS_NOTICED } else { NOTICED + unnoticed };
         if self.audible >= needed + delay {
             self.must_page.get_or_insert(at);

@@ -1,13 +1,16 @@
-//! Plays a script to a daemon without sockets, and notes what its receivers get.
+//! Plays a script to daemons without sockets, and notes what their receivers get.
+//!
+//! In a cluster, the instances are dealt out among the daemons, and the first daemon sends the messages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     num::NonZeroU32,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
+use futures_util::future::{OptionFuture, join_all};
 use serde_json::Value;
 use tokio::{
     sync::mpsc,
@@ -17,6 +20,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script};
 use crate::{
+    cluster::shared::{
+        Catalog,
+        testing::{Common, Member},
+    },
     judge::{Thresholds, Verdict},
     model::{
         Answer, Observation, Outcome, Pace, Reason, Schedule,
@@ -31,13 +38,13 @@ use crate::{
         events::Log,
         incidents::{Incidents, rechecks},
         mutes::Selector,
-        services::{Local, Services},
+        services::{Local, Services, population::Population},
     },
     probe::{Endpoint, Held, Probe, ProbeSpec, Prober, Target, http::HttpSpec},
     runtime::metrics::Daemon,
     scheduler,
     sink::{
-        alertmanager::testing::run_alone,
+        alertmanager::testing::run_posting,
         messages::{Audience, Severity, testing::run_messages},
         observed::Observed,
     },
@@ -85,6 +92,8 @@ pub(super) struct Heard {
     pub(super) probes: BTreeMap<usize, usize>,
     /// The length of the last outage by the start and the end of its alert.
     pub(super) alert_lasted: Option<Ms>,
+    /// The services of which Alertmanager has heard that they are now down, each with when.
+    pub(super) now_down: BTreeMap<String, Ms>,
     pub(super) last_verdict: Ms,
     pub(super) log: Vec<String>,
     /// The labels of the alerts that fire, by their group.
@@ -147,6 +156,9 @@ impl Heard {
         }
         if fires {
             group.insert(labels.to_string());
+            if let Some(service) = labels["now_down"].as_str() {
+                self.now_down.entry(service.to_owned()).or_insert(at);
+            }
             self.trigger(
                 page,
                 vec![service.to_owned()],
@@ -174,6 +186,7 @@ struct World {
     script: Arc<Script>,
     began: Instant,
     heard: Arc<Mutex<Heard>>,
+    cluster: Option<Arc<Common>>,
 }
 
 pub(super) fn duration(time: Ms) -> Duration {
@@ -226,9 +239,18 @@ impl Prober for World {
 
 /// What is done to a daemon, and what it outlives.
 struct Operator {
+    daemon: usize,
     acts: std::vec::IntoIter<(Ms, Act)>,
     renames: usize,
     checkpoint: Checkpoint,
+}
+
+/// The parts of a daemon that its operator works with.
+#[derive(Clone, Copy)]
+struct Running<'a> {
+    table: &'a CheckTable,
+    incidents: &'a Incidents,
+    member: Option<&'a Member>,
 }
 
 pub(super) fn play(script: &Script) -> Heard {
@@ -242,6 +264,7 @@ pub(super) fn play(script: &Script) -> Heard {
             script: Arc::new(script.clone()),
             began: Instant::now(),
             heard: Arc::default(),
+            cluster: (script.peers > 0).then(Common::new),
         };
         let registrations =
             script.instances.iter().flat_map(|it| [it.registered.start, it.registered.end]);
@@ -252,11 +275,12 @@ pub(super) fn play(script: &Script) -> Heard {
             .map(|at| (at, Act::Reload));
         let mut acts: Vec<_> = reloads.chain(script.acts.iter().copied()).collect();
         acts.sort_by_key(|(at, _)| *at);
-        let mut operator =
-            Operator { acts: acts.into_iter(), renames: 0, checkpoint: Checkpoint::default() };
-        while let Some(away) = Box::pin(world.run_daemon(&mut operator, folder.path())).await {
-            sleep(duration(away)).await;
-        }
+        let daemons = (0..=script.peers).map(|daemon| {
+            let (acts, checkpoint) = (acts.clone().into_iter(), Checkpoint::default());
+            let operator = Operator { daemon, acts, renames: 0, checkpoint };
+            world.keep_daemon(operator, folder.path().join(daemon.to_string()))
+        });
+        join_all(daemons).await;
         std::mem::take(&mut *world.heard.lock().unwrap())
     })
 }
@@ -264,6 +288,13 @@ pub(super) fn play(script: &Script) -> Heard {
 impl World {
     fn now(&self) -> Ms {
         Ms::try_from(self.began.elapsed().as_millis()).unwrap()
+    }
+
+    async fn keep_daemon(&self, mut operator: Operator, folder: PathBuf) {
+        std::fs::create_dir(&folder).unwrap();
+        while let Some(away) = Box::pin(self.run_daemon(&mut operator, &folder)).await {
+            sleep(duration(away)).await;
+        }
     }
 
     /// Runs a daemon until the world ends, or it is to restart. Returns for how long it is then away.
@@ -277,7 +308,12 @@ impl World {
         let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
         services.set_notify_after(duration(self.script.notify_after));
         incidents.load(folder).await;
-        self.configure(&table, &incidents, operator.renames).await;
+        let (name, is_sender) = (format!("d{}", operator.daemon), operator.daemon == 0);
+        let member = self.cluster.as_ref();
+        let member =
+            member.map(|it| it.join(&name, Arc::clone(&table), (events.clone(), metrics.clone())));
+        let daemon = Running { table: &table, incidents: &incidents, member: member.as_ref() };
+        self.configure(daemon, operator).await;
 
         let judging = async {
             let waking = async {
@@ -291,15 +327,15 @@ impl World {
                     services.wake();
                 }
             };
-            let sampling = services.follow(
-                Arc::new(Local::new(Arc::clone(&table))),
-                &incidents,
-                &metrics.incidents,
-            );
+            let population: Arc<dyn Population> = match &member {
+                Some(member) => Arc::new(Catalog::new(Arc::clone(&member.shared))),
+                None => Arc::new(Local::new(Arc::clone(&table))),
+            };
+            let sampling = services.follow(population, &incidents, &metrics.incidents);
             tokio::join!(biased; sampling, waking, rechecks::run(&incidents, &table));
         };
         let operating = async {
-            let away = self.operate(operator, &table, &incidents).await;
+            let away = self.operate(operator, daemon).await;
             operator.checkpoint = table.snapshot();
             stop.cancel();
             away
@@ -308,36 +344,47 @@ impl World {
         let pager =
             Audience { min_severity: Severity::Critical, is_pager: true, ..Audience::default() };
         let chat = Audience { remind_every: Some(duration(REMIND_EVERY)), ..Audience::default() };
-        let observed = (Observed::new(Arc::clone(&table), None), events.follow(u64::MAX).1);
+        let cluster = member.as_ref().map(|it| Arc::clone(&it.shared) as _);
+        let observed = (Observed::new(Arc::clone(&table), cluster), events.follow(u64::MAX).1);
+        let messaging = async {
+            tokio::join!(biased;
+                run_messages((incidents.clone(), pager), folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
+                run_messages((incidents.clone(), chat), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
+            )
+        };
         let (away, ..) = tokio::join!(biased;
             operating,
             incidents.save(folder, &stop),
+            OptionFuture::from(member.as_ref().map(|it| it.run(&stop))),
             stop.run_until_cancelled(judging),
-            run_messages((incidents.clone(), pager), folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
-            run_messages((incidents.clone(), chat), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
-            run_alone(observed, (incidents.clone(), folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
+            OptionFuture::from(is_sender.then_some(messaging)),
+            run_posting(observed, (incidents.clone(), folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
         );
         away
     }
 
-    async fn operate(
-        &self,
-        operator: &mut Operator,
-        table: &CheckTable,
-        incidents: &Incidents,
-    ) -> Option<Ms> {
-        for (at, act) in operator.acts.by_ref() {
+    async fn operate(&self, operator: &mut Operator, daemon: Running<'_>) -> Option<Ms> {
+        while let Some((at, act)) = operator.acts.next() {
             sleep_until(self.began + duration(at)).await;
             match act {
-                Act::Restart(away) => return Some(away),
+                Act::Restart(away) if self.has(operator, usize::try_from(at).unwrap()) => {
+                    return Some(away);
+                }
                 Act::RenameChecks => operator.renames += 1,
-                Act::Reload => {}
-                Act::Acknowledge(service) => self.acknowledge(incidents, service).await,
+                Act::Acknowledge(service) if operator.daemon == 0 => {
+                    self.acknowledge(daemon.incidents, service).await;
+                }
+                Act::Restart(_) | Act::Reload | Act::Acknowledge(_) => {}
             }
-            self.configure(table, incidents, operator.renames).await;
+            self.configure(daemon, operator).await;
         }
         sleep_until(self.began + duration(self.script.length)).await;
         None
+    }
+
+    /// Whether what has this number is dealt to a daemon.
+    fn has(&self, operator: &Operator, number: usize) -> bool {
+        number % (self.script.peers + 1) == operator.daemon
     }
 
     async fn acknowledge(&self, incidents: &Incidents, service: &'static str) {
@@ -353,7 +400,11 @@ impl World {
         heard.log.push(format!("{} {service} is acknowledged", self.now()));
     }
 
-    async fn configure(&self, table: &CheckTable, incidents: &Incidents, renames: usize) {
+    async fn configure(
+        &self,
+        Running { table, incidents, member }: Running<'_>,
+        operator: &Operator,
+    ) {
         let (script, now) = (&self.script, self.now());
         let open = script.windows.iter().filter(|(_, span)| span.contains(&now));
         let selector = |(name, _): &(&str, _)| Selector {
@@ -361,9 +412,12 @@ impl World {
             ..Selector::default()
         };
         incidents.mutes.set(open.map(selector).collect());
-        let definition = Arc::new(definition(&format!("http{renames}")));
-        let present =
-            script.instances.iter().enumerate().filter(|(_, it)| it.registered.contains(&now));
+        let definition = Arc::new(definition(&format!("http{}", operator.renames)));
+        let present = script
+            .instances
+            .iter()
+            .enumerate()
+            .filter(|(index, it)| it.registered.contains(&now) && self.has(operator, *index));
         let registrations = present.map(|(index, it)| {
             let declares = script.service(it.service).declares.join(",");
             let instance = Instance {
@@ -380,7 +434,11 @@ impl World {
                 CheckSpec { definition: Arc::clone(&definition), endpoint: None, consul_id: None };
             Registration { instance, checks: vec![check] }
         });
-        table.replace(registrations.collect::<Vec<_>>()).await;
+        let registrations: Vec<_> = registrations.collect();
+        match member {
+            Some(member) => member.agent.reconciler.configure(registrations).await,
+            None => table.replace(registrations).await,
+        };
     }
 }
 

@@ -40,7 +40,7 @@ fn a_brown_out_is_one_page_and_is_not_called_resolved() {
 #[test]
 fn a_dependency_that_comes_and_goes_is_the_same_page_for_both() {
     for seed in [98, 119, 126, 183, 188] {
-        let script = Script::of(seed);
+        let script = Script::of(seed, 0);
         assert!(script.story[1].starts_with("db-0 "), "{:?}", script.story);
         assert_eq!(fault_of(&script), None);
     }
@@ -76,14 +76,64 @@ fn a_page_outlasts_the_replacement_of_all_instances() {
 
 #[test]
 fn what_is_dead_at_the_first_start_pages_at_once() {
-    let mut script = Script::only("assets", 1, MINUTE);
-    script.fail(&[0, 1], 0..script.length, Fault::Refuses);
+    for peers in [0, 2] {
+        let mut script = Script { peers, ..Script::only("assets", 1, MINUTE) };
+        script.fail(&[1, 2], 0..script.length, Fault::Refuses);
+        // The daemons of a cluster do not start at the same moment.
+        for instance in script.instances.iter_mut().skip(1).take(peers) {
+            instance.registered.start = SECOND;
+        }
+        let heard = play(&script);
+        for receiver in [Receiver::Pager, Receiver::Alertmanager] {
+            let rang = first_ring(&heard, receiver, 0);
+            assert!(rang.is_some_and(|at| at < 20 * SECOND), "{:?}", heard.log);
+        }
+    }
+}
+
+/// The services that Alertmanager has had an update for, and how many updates the chat has had.
+fn updates(heard: &Heard) -> (Vec<&str>, usize) {
+    let chat = heard.chat.iter().filter(|it| it.event == "updated");
+    (heard.now_down.keys().map(String::as_str).collect(), chat.count())
+}
+
+#[test]
+fn an_outage_that_becomes_total_is_told_within_its_page() {
+    for (peers, later, told) in [(0, 100, 1), (2, 100, 1), (0, 0, 0)] {
+        let mut script = Script { peers, ..Script::only("assets", 1, 7 * MINUTE) };
+        script.fail(&[0, 1], MINUTE..4 * MINUTE, Fault::Refuses);
+        script.fail(&[2], MINUTE + later * SECOND..4 * MINUTE, Fault::Refuses);
+        let heard = play(&script);
+        assert_eq!(updates(&heard), (vec!["assets"; told], told), "{:?}", heard.log);
+        assert_eq!(oracle::check(&script, &heard), Ok(()));
+    }
+}
+
+#[test]
+fn a_dependent_that_goes_down_later_is_told_within_the_page_of_its_dependency() {
+    let mut script = Script { length: 4 * MINUTE, ..Script::quiet(&mut Dice::new(1), 1) };
+    script.outage("cache", MINUTE..script.length, false);
+    script.outage("api", 100 * SECOND..script.length, false);
     let heard = play(&script);
-    for receiver in [Receiver::Pager, Receiver::Alertmanager] {
-        assert!(
-            first_ring(&heard, receiver, 0).is_some_and(|at| at < 20 * SECOND),
-            "{:?}",
-            heard.log
-        );
+    assert_eq!(
+        (updates(&heard), heard.pages.len()),
+        ((vec!["api", "site"], 1), 2),
+        "{:?}",
+        heard.log
+    );
+}
+
+#[test]
+fn an_outage_that_creeps_from_a_dependent_to_its_dependency_rings_once() {
+    for seed in seeds(2, 20) {
+        let mut script = Script { length: 6 * MINUTE, ..Script::quiet(&mut Dice::new(seed), seed) };
+        script.outage("api", MINUTE..3 * MINUTE, false);
+        script.outage("db", 100 * SECOND..3 * MINUTE, false);
+        let heard = play(&script);
+        assert_eq!(heard.pages.len(), 2, "{:?}", heard.log);
+        for page in &heard.pages {
+            assert!(page.rang < 100 * SECOND && page.ended >= Some(270 * SECOND), "{page:?}");
+            assert!(page.services.contains_key("db"), "{page:?}");
+        }
     }
 }

@@ -88,6 +88,8 @@ pub(super) enum Act {
 pub(super) struct Script {
     pub(super) seed: u64,
     pub(super) length: Ms,
+    /// How many daemons there are besides the first.
+    pub(super) peers: usize,
     pub(super) services: Vec<Service>,
     pub(super) instances: Vec<Instance>,
     pub(super) windows: Vec<(&'static str, Span)>,
@@ -133,9 +135,15 @@ impl Script {
     }
 
     /// Something happens to each of three parts of the fleet, at the same time.
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn of(seed: u64, peers: usize) -> Self {
         let dice = &mut Dice::new(seed);
-        let mut script = Self::quiet(dice, seed);
+        let mut script = Self { peers, ..Self::quiet(dice, seed) };
+        if peers > 0 {
+            // Something passes at each node, or failures that coincide there would be one incident.
+            let service =
+                Service { name: "ssh", declares: &[], needs: None, keeps_connections: true };
+            script.add(service, Ms::try_from(peers + 1).unwrap());
+        }
         (script.notify_after, script.noise) = (dice.pick(&[0, 0, 30 * SECOND]), dice.pick(&[0, 5]));
         script.tell(format!("notify_after {}, noise {}", script.notify_after, script.noise));
         let at = dice.seconds(60..120);
@@ -156,7 +164,8 @@ impl Script {
         let at = dice.seconds(60..120);
         script.mishap_of_several(dice, "assets", at);
         let at = dice.seconds(60..120);
-        if dice.one_in(2) {
+        // The daemons of a cluster send an alert for each service of a host.
+        if dice.one_in(2) && peers == 0 {
             script.lose_host(at..at + dice.seconds(60..300));
         } else {
             script.mishap_of_one(dice, "mail", at);

@@ -34,9 +34,9 @@ impl PageExplanation {
     ) -> Option<Self> {
         let (counts, present) =
             (view.services.sampled().get(service)?.counts, view.incidents.present());
-        if view.incidents.is_partial {
+        if view.incidents.is_partial || view.services.is_partial() {
             let text = format!(
-                "This agent sees only a part of {service}, so the hub or Prometheus' rules decide whether it pages."
+                "This daemon sees only a part of {service}, so a hub or Prometheus' rules decide whether it pages."
             );
             return Some(Self { state: "quiet".to_owned(), reason: None, until: None, text });
         }

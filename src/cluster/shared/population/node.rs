@@ -75,6 +75,12 @@ impl Subject for Node<'_> {
         all.map(|row| self.rows.failure(row, NODE_INSTANCE)).reduce(Failure::with)
     }
 
+    fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
+        for row in self.rows.node_failures(self.name) {
+            look(row.run.clone(), State::Critical, row.since().millis());
+        }
+    }
+
     fn last_passed(&self) -> Option<Millis> {
         None
     }

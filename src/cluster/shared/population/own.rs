@@ -15,7 +15,7 @@ use crate::{
         incident::{Millis, sample::Failure},
         service::State,
     },
-    model::compact::Pairs,
+    model::{Status, compact::Pairs},
     monitor::{
         checks::{InstanceRef, NODE_INSTANCE, Part},
         services::{Held, population::Subject},
@@ -25,6 +25,48 @@ use crate::{
 
 /// How long after etcd's return a row may take to follow. Failures are first put to the vote.
 const CATCH_UP: Duration = Duration::from_secs(120);
+
+/// How long the catalog may lack a failure that this daemon has found.
+const MAX_LAG: Duration = Duration::from_secs(3);
+
+/// Notices that failures are not being stored. The catalog may seem current all the same, or not yet be known to be stale.
+#[derive(Debug, Default)]
+pub(super) struct Lag {
+    since: Option<Instant>,
+    is_too_long: bool,
+}
+
+impl Lag {
+    /// Compares the check table with the catalog. Returns whether that has lacked failures for too long.
+    pub(super) fn follow(&mut self, shared: &SharedChecks) -> bool {
+        let (mut visit, mut is_behind) = (shared.context.check_table.visit(), false);
+        let mut has_more = true;
+        while has_more && !is_behind {
+            let tables = shared.catalog.read();
+            has_more =
+                visit.advance(|held| is_behind |= is_unstored(held, &shared.context.name, &tables));
+        }
+        self.since = is_behind.then(|| self.since.unwrap_or_else(Instant::now));
+        self.is_too_long = self.since.is_some_and(|it| it.elapsed() >= MAX_LAG);
+        self.is_too_long
+    }
+
+    /// Whether [`Self::follow`] may say otherwise by now, although nothing has changed.
+    pub(super) fn is_due(&self) -> bool {
+        !self.is_too_long && self.since.is_some_and(|it| it.elapsed() >= MAX_LAG)
+    }
+}
+
+/// Whether an instance has a critical check, and none in the catalog.
+fn is_unstored(held: InstanceRef<'_>, daemon: &ArcStr, tables: &Tables) -> bool {
+    let fails = held.checks().iter().any(|check| check.slot.status() == Status::Critical);
+    fails.then(|| Own::new(held, daemon, tables)).flatten().is_some_and(|own| {
+        let id = if own.instance == NODE_INSTANCE { "" } else { own.instance };
+        !tables
+            .checks_of(&own.node, id)
+            .any(|row| subject::observed(tables, row) == Status::Critical)
+    })
+}
 
 /// Where the check table counts instead of the catalog. Instances are called `NODE/ID`, with the node
 /// in lower case.
@@ -135,24 +177,30 @@ struct Own<'a> {
     node: ArcStr,
     /// Its id on that node.
     instance: &'a str,
+    is_shared: bool,
     tables: &'a Tables,
 }
 
 impl<'a> Own<'a> {
     fn new(held: InstanceRef<'a>, daemon: &ArcStr, tables: &'a Tables) -> Option<Self> {
         let id = held.id().as_str();
-        // The checks of external nodes are no part of the service.
-        if held.service().as_str() == NODE_INSTANCE && id != NODE_INSTANCE {
-            return None;
-        }
-        let (node, instance) = if held.checks().iter().any(|check| check.slot.is_shared()) {
+        let is_shared = held.checks().iter().any(|check| check.slot.is_shared());
+        let (node, instance) = if is_shared {
             let found = subject::Subject::find(tables, id).map(|it| it.node().len());
             let (node, rest) = id.split_at(found.or_else(|| id.find('/'))?);
             (tables.node(node).map_or_else(|| node.into(), |row| row.name.clone()), &rest[1..])
         } else {
             (daemon.clone(), id)
         };
-        Some(Self { held: Held(held), id: name(&node, instance), node, instance, tables })
+        let instance = if instance.is_empty() { NODE_INSTANCE } else { instance };
+        Some(Self {
+            held: Held(held),
+            id: name(&node, instance),
+            node,
+            instance,
+            is_shared,
+            tables,
+        })
     }
 }
 
@@ -205,8 +253,15 @@ impl Subject for Own<'_> {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let instance = format!("{}/{}", self.node, self.instance).into();
-        Some(Failure { instance, ..self.held.failure()? })
+        let (instance, found) =
+            (format!("{}/{}", self.node, self.instance).into(), self.held.failure()?);
+        // Other daemons may have instances too, which the catalog will show in a moment.
+        let is_unconfirmed = found.is_unconfirmed || (self.is_out_of_sight() && !self.is_shared);
+        Some(Failure { instance, is_unconfirmed, ..found })
+    }
+
+    fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
+        self.held.each_check(look);
     }
 
     fn last_passed(&self) -> Option<Millis> {

@@ -1,17 +1,8 @@
 //! A page waits until the failures behind it have been probed again.
 
 use super::*;
-use crate::{
-    monitor::services::{Local, Services},
-    runtime::metrics::Daemon,
-};
 
 impl Rig {
-    fn sample(&self) {
-        let all = Local::new(Arc::clone(&self.world.observed.check_table));
-        Services::default().sample(&all, &self.alerter.incidents, false, &Daemon::new().incidents);
-    }
-
     /// What is sent within a second of a result and its sample.
     async fn sent_after(&self, id: &str, outcome: Outcome) -> String {
         let check = self.world.check(id);
@@ -44,8 +35,8 @@ impl Rig {
 
 /// Plays a script to three instances, of which `a` has failed.
 async fn after_one_failure(is_shared: bool, script: impl AsyncFnOnce(&Rig)) {
-    let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
-    let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a", "b", "c"]).without_samples();
     for id in ["a", "b", "c"] {
         rig.observe(id, Outcome::Success);
         if is_shared {
@@ -76,71 +67,21 @@ async fn a_rolling_restart_pages_only_when_an_instance_does_not_come_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_is_sent_after_five_seconds_if_no_sample_shows_its_failures() {
-    after_one_failure(false, async |rig| {
-        rig.observe("b", FAILS);
-        assert_eq!(rig.sent_within(4900).await, "+b");
-        assert_eq!(rig.sent_within(1200).await, "+*");
-    })
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_first_alerts_wait_twelve_seconds_for_a_sample_that_is_late() {
-    for is_sampled in [true, false] {
-        let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
-        let rig = Rig::new(folder.path(), &["a", "b", "c"]);
-        for id in ["a", "b", "c"] {
-            rig.observe(id, Outcome::Success);
-        }
-        rig.sample();
-        rig.run(async {
-            sleep(Duration::from_secs(1)).await;
-            rig.observe("a", FAILS);
-            assert_eq!(rig.sent_within(10_500).await, "");
-            if is_sampled {
-                rig.sample();
-            }
-            assert_eq!(rig.sent_within(if is_sampled { 1000 } else { 3000 }).await, "+a");
-        })
-        .await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_failure_from_before_a_restart_waits_for_its_sample_too() {
-    for is_muted in [true, false] {
-        let (_clock, folder) = (clock::played::begin(clock::now()), tempfile::tempdir().unwrap());
-        let rig = Rig::new(folder.path(), &["a"]);
+async fn no_alert_begins_before_a_sample_has_shown_that_no_window_mutes_it() {
+    for (is_muted, expected) in [(true, ""), (false, "+* +a")] {
+        let folder = Folder::new();
+        let rig = Rig::new(folder.path(), &["a"]).without_samples();
         rig.observe("a", FAILS);
-        sleep(Duration::from_secs(60)).await;
-        rig.alerter.incidents.load(folder.path()).await;
         if is_muted {
             rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
         }
         rig.run(async {
-            assert_eq!(rig.sent_within(11_000).await, "");
-            if is_muted {
-                rig.sample();
-            }
-            assert_eq!(rig.sent_within(2_500).await, if is_muted { "" } else { "+* +a" });
+            assert_eq!(rig.sent_within(30_000).await, "");
+            rig.sample();
+            assert_eq!(rig.sent_within(5).await, expected);
         })
         .await;
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_slow_sample_does_not_cut_a_delay_short() {
-    after_one_failure(false, async |rig| {
-        let incidents = &rig.alerter.incidents;
-        incidents.publish(IncidentState {
-            has_delay: true,
-            ..IncidentState::clone(&incidents.present())
-        });
-        rig.observe("b", FAILS);
-        assert_eq!(rig.sent_within(11_000).await, "+b");
-    })
-    .await;
 }
 
 #[test]

@@ -25,24 +25,34 @@ impl Rig {
         }
         sleep(Duration::from_secs(2)).await;
         let pages = self.sent.take().into_iter().filter(|it| it.severity() == "critical");
+        let pages = pages.filter(|it| {
+            let (check, mut begun) = (&it.labels["check"], self.paged.borrow_mut());
+            if it.is_end() { begun.remove(check) } else { begun.insert(check.clone()) }
+        });
         let sign = |alert: &Alert| if alert.is_end() { '-' } else { '+' };
         let words: Vec<_> =
             pages.map(|it| format!("{}{}", sign(&it), it.labels["check"])).collect();
         words.join(" ")
     }
+
+    async fn pages_once_closed(&self) -> String {
+        sleep(Duration::from_secs(90)).await;
+        self.pages_after(&[], FAILS).await
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn instances_that_fail_different_checks_are_one_page() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = three(folder.path());
     rig.pass_all();
     rig.run(async {
         assert_eq!(rig.pages_after(&["3:c"], FAILS).await, "");
-        assert_eq!(rig.pages_after(&["2:b"], FAILS).await, "+b");
+        assert_eq!(rig.pages_after(&["2:b"], FAILS).await, "+c");
         assert_eq!(rig.pages_after(&["1:a"], FAILS).await, "");
-        assert_eq!(rig.pages_after(&["2:b"], Outcome::Success).await, "", "two of three fail");
-        assert_eq!(rig.pages_after(&["1:a", "3:c"], Outcome::Success).await, "-b");
+        assert_eq!(rig.pages_after(&["3:c"], Outcome::Success).await, "", "two of three fail");
+        assert_eq!(rig.pages_after(&["1:a", "2:b"], Outcome::Success).await, "");
+        assert_eq!(rig.pages_once_closed().await, "-c");
         assert_eq!(rig.pages_after(&["1:a", "2:a", "1:c", "3:c"], FAILS).await, "+a +c");
     })
     .await;
@@ -50,7 +60,7 @@ async fn instances_that_fail_different_checks_are_one_page() {
 
 #[tokio::test(start_paused = true)]
 async fn a_check_that_only_one_instance_has_does_not_page() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = three(folder.path());
     rig.world.register_with("4", &["a", "disk"]);
     rig.pass_all();
@@ -59,13 +69,13 @@ async fn a_check_that_only_one_instance_has_does_not_page() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_restart_a_page_keeps_its_check_whichever_is_probed_first() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let before = three(folder.path());
     before.pass_all();
     before
         .run(async { assert_eq!(before.pages_after(&["1:a", "2:b", "3:c"], FAILS).await, "+a") })
         .await;
-    let rig = three(folder.path());
+    let rig = three(folder.path()).restarting(Some(&before));
     rig.run(async {
         assert_eq!(rig.pages_after(&["2:b", "3:c"], FAILS).await, "");
         assert_eq!(rig.pages_after(&["1:a"], FAILS).await, "+a");
@@ -75,7 +85,7 @@ async fn after_a_restart_a_page_keeps_its_check_whichever_is_probed_first() {
 
 #[tokio::test(start_paused = true)]
 async fn instances_that_are_not_probed_yet_may_serve_however_long_that_takes() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = three(folder.path());
     rig.run(async {
         assert_eq!(rig.pages_after(&["1:a"], FAILS).await, "");
@@ -85,79 +95,55 @@ async fn instances_that_are_not_probed_yet_may_serve_however_long_that_takes() {
     .await;
 }
 
-#[test]
-fn daemons_choose_the_check_that_the_catalog_shows_to_have_failed_first_at_a_live_daemon() {
-    let rig = Rig::new("".as_ref(), &[]);
-    rig.world.register_with("1", &["a", "b"]);
-    rig.pass_all();
-    rig.observe("1:a", FAILS);
-    let row = |instance: &str, check: &str, status, since| SharedCheck {
-        instance: instance.parse().unwrap(),
-        whole: None,
-        check: check.parse().ok(),
-        status,
-        is_silent: false,
-        is_own: instance == "n1/1",
-        since: clock::Timestamp::from_seconds(since),
-    };
-    let rules = Rules::new(&AlertingConfig::default(), ALONE);
-    for (own_since, has_failed, pages) in [(1, false, 1), (3, false, 0), (3, true, 1)] {
-        let catalog = [
-            row("n1/1", "a", Status::Critical, own_since),
-            row("n2/2", "a", Status::Passing, 0),
-            SharedCheck { is_silent: has_failed, ..row("n2/2", "b", Status::Critical, 2) },
-        ];
-        let firing = evaluate(&rules, &rig.instances(), &catalog, clock::now()).firing;
-        assert_eq!(firing.iter().filter(|it| it.severity() == "critical").count(), pages);
-    }
-}
-
-#[test]
-fn the_parts_of_an_instance_count_once_and_by_the_worst_that_is_in_service() {
-    use crate::judge::service::State::{Critical, Inconclusive, Maintenance, Passing};
-    let pages = |all: &[(Option<u64>, _)]| {
-        let all = all.iter().map(|(whole, state)| (*whole, (*state, false)));
-        page::Tally::of_instances(all.collect()).counts().pages()
-    };
-    assert!(pages(&[(Some(1), Passing), (Some(1), Critical), (Some(1), Passing)]));
-    assert!(!pages(&[(Some(1), Inconclusive), (Some(1), Passing), (None, Critical)]));
-    assert!(pages(&[(Some(1), Maintenance), (Some(1), Critical)]));
-    assert!(!pages(&[(Some(1), Critical), (None, Passing), (Some(1), Critical)]));
-    assert!(pages(&[(None, Critical), (Some(1), Passing), (None, Critical), (Some(1), Passing)]));
-}
-
 #[tokio::test(start_paused = true)]
-async fn alerts_that_maintenance_ends_say_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let rig = Rig::new(folder.path(), &["a"]);
+async fn a_page_that_was_withheld_begins_although_its_check_has_recovered() {
+    let folder = Folder::new();
+    let rig = three(folder.path()).without_samples();
+    rig.pass_all();
+    let standing = FailingService { counts: Counts::failing_of(2, 3), ..FailingService::default() };
+    let targets = [("c".into(), Counts::failing_of(0, 3))].into();
     rig.run(async {
-        for closed_by in [None, Some("maintenance")] {
-            rig.observe("a", FAILS);
-            assert_eq!(rig.sent_within(5).await, "+* +a");
-            match closed_by {
-                Some(_) => rig.world.begin_maintenance("a"),
-                None => rig.observe("a", Outcome::Success),
-            }
-            sleep(Duration::from_millis(5)).await;
-            for alert in rig.sent.borrow().iter() {
-                assert_eq!(alert.annotations.get("closed_by").map(String::as_str), closed_by);
-            }
-            assert_eq!(rig.sent_within(0).await, "-* -a");
-        }
+        rig.publish(standing, ServicePage { targets, ..open_page() });
+        assert_eq!(rig.pages_after(&["1:a", "2:b"], FAILS).await, "+c");
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
+async fn alerts_that_maintenance_ends_say_so() {
+    for (closed_by, within) in [(None, 91), (Some("maintenance"), 1)] {
+        let folder = Folder::new();
+        let rig = Rig::new(folder.path(), &["a"]);
+        rig.run(async {
+            rig.observe("a", FAILS);
+            assert_eq!(rig.sent_within(500).await, "+* +a");
+            match closed_by {
+                Some(_) => rig.world.begin_maintenance("a"),
+                None => rig.observe("a", Outcome::Success),
+            }
+            sleep(Duration::from_secs(within)).await;
+            for alert in rig.sent.borrow().iter() {
+                assert_eq!(alert.annotations.get("closed_by").map(String::as_str), closed_by);
+            }
+            assert!(rig.sent_within(0).await.contains("-* -a"));
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_page_of_a_renamed_check_stays_until_the_new_one_has_a_verdict() {
-    for (outcome, expected) in [(FAILS, "+new -tcp"), (Outcome::Success, "-tcp")] {
-        let folder = tempfile::tempdir().unwrap();
+    for (outcome, expected) in [(FAILS, ["+new -tcp", ""]), (Outcome::Success, ["", "-tcp"])] {
+        let folder = Folder::new();
         let rig = Rig::new(folder.path(), &["1"]);
         rig.run(async {
             assert_eq!(rig.pages_after(&["1"], FAILS).await, "+tcp");
-            rig.world.register_with("1", &["new"]);
-            assert_eq!(rig.pages_after(&[], FAILS).await, "");
-            assert_eq!(rig.pages_after(&["1:new"], outcome).await, expected);
+            rig.replace("1", &["new"]);
+            assert_eq!(rig.pages_once_closed().await, "");
+            assert_eq!(
+                [rig.pages_after(&["1:new"], outcome).await, rig.pages_once_closed().await],
+                expected
+            );
         })
         .await;
     }

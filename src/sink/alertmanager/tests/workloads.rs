@@ -29,7 +29,7 @@ impl Rig {
             is_target: false,
             depends_on: None,
         });
-        let evidence = Evidence { pods: vec!["web-1".into()], ..Evidence::default() };
+        let evidence = Evidence { pods: vec!["web-1".into()], failing: 1, ..Evidence::default() };
         let verdict = Verdict { condition, evidence, ..Verdict::default() };
         let reports =
             [("web.shop".into(), vec![Report { node, ..Report::new(subject, verdict) }])].into();
@@ -59,13 +59,15 @@ impl Rig {
                 .trim()
                 .to_owned()
         };
-        self.sent.take().iter().map(line).collect()
+        let mut lines: Vec<_> = self.sent.take().iter().map(line).collect();
+        lines.sort();
+        lines
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_page_replaces_the_ticket_of_a_workload() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &[]);
     rig.register_as(hub::SOURCE, "web", &[]);
     let ticket = "RollcallWorkloadDegraded shop web.shop warning";
@@ -76,6 +78,8 @@ async fn a_page_replaces_the_ticket_of_a_workload() {
             rig.after(Condition::Down, None).await,
             [format!("+{page}"), format!("-{ticket} page")]
         );
+        assert_eq!(rig.after(Condition::Fine, None).await, [""; 0]);
+        sleep(Duration::from_secs(90)).await;
         assert_eq!(rig.after(Condition::Fine, None).await, [format!("-{page}")]);
     })
     .await;
@@ -87,7 +91,7 @@ async fn a_lost_node_is_a_page_unless_it_was_lost_long_ago() {
         (Condition::Down, node::Condition::Lost, "critical"),
         (Condition::Degraded, node::Condition::LongLost, "warning"),
     ] {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = Folder::new();
         let rig = Rig::new(folder.path(), &[]);
         rig.register_as(hub::SOURCE, "web", &[]);
         let expected = [format!("+RollcallNodeLost web web.shop {severity}")];
@@ -97,7 +101,7 @@ async fn a_lost_node_is_a_page_unless_it_was_lost_long_ago() {
 
 #[tokio::test(start_paused = true)]
 async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let rig = Rig::new(folder.path(), &[]);
     rig.register_as("kubernetes-pods", "a", &[(discovered::LEFT_TO_HUB, "web,tcp")]);
     rig.register_as("kubernetes-pods", "b", &[(discovered::LEFT_TO_HUB, "web")]);
@@ -105,8 +109,9 @@ async fn an_agent_sends_nothing_about_the_checks_that_it_leaves_to_the_hub() {
     rig.run(async {
         rig.observe("c", FAILS);
         rig.observe("a", FAILS);
+        assert_eq!(rig.sent_within(2000).await, "");
         rig.observe("b", FAILS);
-        assert_eq!(rig.sent_within(2000).await, "+b");
+        assert_eq!(rig.sent_within(2000).await, "+* +b");
     })
     .await;
 }

@@ -34,7 +34,7 @@ use crate::{
     probe::Endpoint,
     runtime::{metrics::Daemon, tasks::Tasks},
     sink::{
-        alertmanager::testing::run_alone,
+        alertmanager::testing::run_posting,
         messages::{Audience, Severity, testing::run_messages},
         observed::Observed,
         tests::{
@@ -129,7 +129,7 @@ impl World<'_> {
             incidents.save(self.folder, &stop),
             stop.run_until_cancelled(judging),
             run_messages((incidents.clone(), pager), self.folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
-            run_alone(observed, (incidents.clone(), self.folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
+            run_posting(observed, (incidents.clone(), self.folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
         );
         saved
     }

@@ -1,7 +1,8 @@
 # Alerts for rollcall as a Kubernetes DaemonSet. They go with rollcall.rules.yml and
 # rollcall.alerts.yml, whose conventions they follow, and are silent outside Kubernetes.
 #
-# The scrape must give every agent and hub the label `node`, the name of its node.
+# The scrape must give every agent and hub the label `node`, the name of its node. Where agents report to the
+# hub, its workloads include Services, Ingresses and routes, with one pod each.
 #
 # Prometheus repeats the end of an alert for 15 minutes, unless the alert becomes pending again. All nodes
 # share a group in Alertmanager, where such a repeat would delay the page for the next node, or send it twice.
@@ -9,8 +10,339 @@
 # That term is never true in two evaluations in a row, and thus cannot fire as long as the rule has a `for`.
 
 groups:
+  # The recording rules are in this group, so that they are never an evaluation behind the hub's alerts.
   - name: rollcall-kubernetes.alerts
     rules:
+      # The hubs that are believed. One without the API server has frozen verdicts, so it counts only
+      # if no other has that.
+      - record: instance:rollcall_hub_believed:group
+        expr: |
+          group by (job, instance) (
+            rollcall_hub_ready == 1
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+            or on (job)
+            rollcall_hub_ready == 1
+          )
+
+      # A hub is ready, or was within five minutes. Older verdicts only keep alerts going.
+      - record: job:rollcall_hub_recent:group
+        expr: group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+
+      # No hub is ready, and the last verdicts stand. They do so for 24 hours, like the direct alerts, but
+      # only for five minutes if the hub was turned off: agents are scraped, and none expects it.
+      - record: job:rollcall_hub_away:group
+        expr: |
+          group by (job) (
+            job:rollcall_hub_recent:group
+            or
+            max_over_time(rollcall_hub_ready[24h]) == 1
+            unless on (job)
+            (
+              up{job="rollcall"} == 1
+              unless on (job, instance) rollcall_hub_ready
+              unless on (job) rollcall_hub_expected == 1
+            )
+          )
+          unless on (job) rollcall_hub_ready == 1
+
+      # What a hub says, with the time as its value: its verdicts, its deliveries, what it folds into another
+      # page, and that it is ready.
+      - record: service:rollcall_hub_said:timestamp
+        expr: |
+          time() * group by (job, target_namespace, target_node, service_name, condition, alert, dependency) (
+            (
+              rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds
+              or rollcall_service_follows or rollcall_hub_ready
+            )
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            or
+            last_over_time(rollcall_alert_delivered{alert=~"RollcallNodeLost|RollcallWorkloadDegraded"}[2m])
+          )
+          and on (job) instance:rollcall_hub_believed:group
+
+      # The last of that, while the hub is away. It is read from storage, so it outlasts a stop of Prometheus.
+      - record: service:rollcall_hub_last_said:group
+        expr: |
+          group without () (
+            last_over_time(service:rollcall_hub_said:timestamp{service_name!=""}[25h])
+              == on (job) group_left ()
+            last_over_time(service:rollcall_hub_said:timestamp{service_name=""}[25h])
+          )
+          and on (job) job:rollcall_hub_away:group
+
+      # The workloads that are degraded or down, and the nodes that are leaving, lost or long_lost.
+      - record: service:rollcall_hub_verdict:group
+        expr: |
+          group by (job, target_namespace, target_node, service_name, condition) (
+            (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            service:rollcall_hub_last_said:group{condition!=""}
+          )
+
+      # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
+      # fail-over or an absence, a delivery is not exported for up to 40 s and a scrape.
+      - record: service:rollcall_hub_due:group
+        expr: |
+          service:rollcall_hub_verdict:group
+          unless on (job, service_name)
+          (
+            (
+              rollcall_service_muted
+              or
+              rollcall_service_delayed
+              or
+              rollcall_service_follows
+              and on (job, dependency)
+              label_replace(service:rollcall_hub_verdict:group{condition="down"}, "dependency", "$1", "service_name", "(.+)")
+            )
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            or
+            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
+            or
+            last_over_time(service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}[2m])
+          )
+          unless
+          (
+            service:rollcall_hub_verdict:group{condition="degraded"}
+            and on (job, service_name)
+            (
+              last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+              or
+              last_over_time(service:rollcall_hub_last_said:group{alert!=""}[2m])
+            )
+          )
+          and on (job) instance:rollcall_hub_believed:group
+          or
+          service:rollcall_hub_due:group
+          and on (job) job:rollcall_hub_away:group
+          and on (job) job:rollcall_hub_recent:group
+
+      # The outages that stay with a hub that is away, because people have been told: each has an alert, or
+      # follows one that has. All else returns to the agents after five minutes, also what the hub withheld.
+      - record: service:rollcall_hub_told:group
+        expr: |
+          service:rollcall_hub_verdict:group{condition=~"down|lost|long_lost"}
+          and on (job) job:rollcall_hub_away:group
+          and on (job, service_name)
+          (
+            ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+            or
+            ALERTS{alertname="RollcallNodeLost", alertstate="firing"}
+            or
+            service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}
+            or
+            service:rollcall_hub_last_said:group{dependency!=""}
+            and on (job, dependency)
+            label_replace(service:rollcall_hub_told:group, "dependency", "$1", "service_name", "(.+)")
+          )
+
+      # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
+      - record: service:rollcall_hub_since:min
+        expr: |
+          bottomk by (job, service_name, condition) (1,
+            min by (job, service_name, condition, workload_kind, cause, pods) (
+              (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
+              and on (job, instance) instance:rollcall_hub_believed:group
+            )
+          )
+          or on (job, service_name, condition)
+          service:rollcall_hub_since:min
+          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
+
+      # The cause and link of the hub's incident are kept in the same way.
+      - record: service:rollcall_hub_incident:max
+        expr: |
+          topk by (job, service_name) (1,
+            max by (job, service_name, cause, link) (
+              rollcall_service_failing_timestamp_seconds and on (job, instance) instance:rollcall_hub_believed:group
+            )
+          )
+          or on (job, service_name)
+          service:rollcall_hub_incident:max
+          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
+
+      # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
+      # the API server is away.
+      - record: service_state:rollcall_hub_pods:max
+        expr: |
+          max by (job, service_name, state) (
+            rollcall_workload_pods
+            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
+          )
+
+      # The workloads whose failure a hub sees.
+      - record: service:rollcall_hub_failing:group
+        expr: |
+          group by (job, service_name) (
+            service:rollcall_hub_verdict:group{condition=~"degraded|down"} and on (job) job:rollcall_hub_recent:group
+            or
+            service:rollcall_hub_told:group{condition="down"}
+            or
+            service_state:rollcall_hub_pods:max{state="failing"} > 0
+          )
+
+      # What is left to the hub is so for two more minutes, since agents see a recovery later.
+      - record: node:rollcall_left_to_hub:group
+        expr: |
+          group by (job, node) (
+            label_replace(
+              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m])
+              and on (job) job:rollcall_hub_recent:group
+              or
+              service:rollcall_hub_told:group{target_node!=""},
+              "node", "$1", "target_node", "(.+)"
+            )
+          )
+
+      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
+      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
+      # at which Prometheus has last scraped a node's agent.
+      - record: target_address:rollcall_hub_agent_scraped:group
+        expr: |
+          group by (job, target, address) (
+            label_replace(label_replace(
+              topk by (job, node) (1,
+                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
+              ),
+            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
+          )
+
+      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
+      - record: job:rollcall_hub_scraped_as_probed:group
+        expr: |
+          group by (job) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      - record: instance_target:rollcall_hub_peer_outdated:group
+        expr: |
+          group by (job, instance, target) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target) target_address:rollcall_hub_agent_scraped:group
+            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
+            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      # The other probes between agents.
+      - record: path:rollcall_peer_healthy:max
+        expr: |
+          max by (job, instance, source_node, target) (
+            rollcall_target_healthy{service_name="rollcall-peers"}
+            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
+          )
+
+      # The agents that have only old addresses. They reach no peer, but need not be cut off.
+      - record: instance:rollcall_hub_peers_outdated:group
+        expr: |
+          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
+          unless on (job, instance) path:rollcall_peer_healthy:max
+
+      # A pod that kubelet has only just called unready is starting.
+      - record: service:rollcall_tickets_left_to_hub:group
+        expr: |
+          group by (job, service_name) (
+            max_over_time(service:rollcall_hub_failing:group[2m])
+            or
+            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
+          )
+          and on (job) job:rollcall_hub_recent:group
+          or
+          group by (job, service_name) (service:rollcall_hub_told:group{condition="down"})
+
+      # The hub's page. Like the direct one, it ends 90 s after the recovery.
+      - alert: RollcallCheckDown
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="down"}
+              or
+              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              and on (job, service_name)
+              ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: critical
+          check: available
+          protocol: kubernetes
+        annotations:
+          summary: A workload, Service, Ingress or route is down.
+          description: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
+            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute"
+            | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
+            it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          lasted: >-
+            {{ with printf "max(last_over_time(rollcall_service_outage_seconds{job=%q, service_name=%q}[150s]))"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeDuration | reReplaceAll " " "" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
+
+      # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
+      # evaluations then give the resolved alert its `closed_by`.
+      - alert: RollcallWorkloadDegraded
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              service:rollcall_hub_due:group{condition="degraded"}
+              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              or
+              service:rollcall_hub_verdict:group{condition=~"degraded|down"}
+              and on (job, service_name) ALERTS{alertname="RollcallWorkloadDegraded", alertstate="firing"}
+              unless on (job, service_name)
+              (
+                ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"} offset 1m
+                or
+                rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"} offset 1m
+              )
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A workload is degraded.
+          description: >-
+            Pods of workload {{ $labels.service_name }} are failing or cannot start, or its rollout or
+            job has failed.
+          closed_by: >-
+            {{ if printf "job=%q, service_name=%q, protocol='kubernetes'" $labels.job $labels.service_name
+            | printf "ALERTS{%[1]s, alertstate='firing'} or rollcall_alert_delivered{%[1]s, alert='RollcallCheckDown'}"
+            | query }}page{{ end }}
+          cause: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
+          pods: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          since: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
+            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
+          link: >-
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
+
       # It ends 90 s after the node has returned or was deleted, since the alerts that it mutes end later.
       - alert: RollcallNodeLost
         expr: |

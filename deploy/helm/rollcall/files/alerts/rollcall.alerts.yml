@@ -17,9 +17,9 @@
 # - The Prometheus Operator attaches the agent's own `namespace`, `pod` and `container`
 #   to every series. No alert keeps them, or it would be routed like one about a target.
 # - The service rollcall-peers is left to RollcallNodeUnreachable.
-# - A hub is a daemon with `rollcall_hub_ready`. Its RollcallCheckDown has the protocol "kubernetes".
-#   What is left to it keeps an alert from beginning, but ends none: that would look like a recovery.
-# - Where agents report to the hub, its workloads include Services, Ingresses and routes, with one pod each.
+# - A hub is a daemon with `rollcall_hub_ready`. That file has its alerts, and records what it says. Its
+#   RollcallCheckDown has the protocol "kubernetes". What is left to it keeps an alert here from beginning, but
+#   ends none: that would look like a recovery.
 
 groups:
   # Multi-window, multi-burn-rate alerts on a 30-day error budget. Both windows must
@@ -213,247 +213,19 @@ groups:
   # The recording rules are in this group, so that they are never an evaluation behind the alerts.
   - name: rollcall-checks.alerts
     rules:
-      # The hubs that are believed. One without the API server has frozen verdicts, so it counts only
-      # if no other has that.
-      - record: instance:rollcall_hub_believed:group
+      # The services whose pages are taken from their daemon or cluster (rollcall_service_page). For all others the
+      # following rules count instances: where agents each see a part, with `check_down: false`, for older daemons,
+      # in a daemon's first minute, while a cluster lacks etcd, and where daemons that are no cluster probe the same service.
+      - record: service:rollcall_page_exported:group
         expr: |
-          group by (job, instance) (
-            rollcall_hub_ready == 1
-            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
-            or on (job)
-            rollcall_hub_ready == 1
-          )
-
-      # A hub is ready, or was within five minutes. Older verdicts only keep alerts going.
-      - record: job:rollcall_hub_recent:group
-        expr: group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
-
-      # No hub is ready, and the last verdicts stand. They do so for 24 hours, like the direct alerts, but
-      # only for five minutes if the hub was turned off: agents are scraped, and none expects it.
-      - record: job:rollcall_hub_away:group
-        expr: |
-          group by (job) (
-            job:rollcall_hub_recent:group
-            or
-            max_over_time(rollcall_hub_ready[24h]) == 1
-            unless on (job)
-            (
-              up{job="rollcall"} == 1
-              unless on (job, instance) rollcall_hub_ready
-              unless on (job) rollcall_hub_expected == 1
-            )
-          )
-          unless on (job) rollcall_hub_ready == 1
-
-      # What a hub says, with the time as its value: its verdicts, its deliveries, what it folds into another
-      # page, and that it is ready.
-      - record: service:rollcall_hub_said:timestamp
-        expr: |
-          time() * group by (job, target_namespace, target_node, service_name, condition, alert, dependency) (
-            (
-              rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds
-              or rollcall_service_follows or rollcall_hub_ready
-            )
-            and on (job, instance) instance:rollcall_hub_believed:group
-            or
-            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
-            or
-            last_over_time(rollcall_alert_delivered{alert=~"RollcallNodeLost|RollcallWorkloadDegraded"}[2m])
-          )
-          and on (job) instance:rollcall_hub_believed:group
-
-      # The last of that, while the hub is away. It is read from storage, so it outlasts a stop of Prometheus.
-      - record: service:rollcall_hub_last_said:group
-        expr: |
-          group without () (
-            last_over_time(service:rollcall_hub_said:timestamp{service_name!=""}[25h])
-              == on (job) group_left ()
-            last_over_time(service:rollcall_hub_said:timestamp{service_name=""}[25h])
-          )
-          and on (job) job:rollcall_hub_away:group
-
-      # The workloads that are degraded or down, and the nodes that are leaving, lost or long_lost.
-      - record: service:rollcall_hub_verdict:group
-        expr: |
-          group by (job, target_namespace, target_node, service_name, condition) (
-            (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
-            and on (job, instance) instance:rollcall_hub_believed:group
-            or
-            service:rollcall_hub_last_said:group{condition!=""}
-          )
-
-      # The verdicts for which an alert may begin: no hub withholds or has delivered it. After a
-      # fail-over or an absence, a delivery is not exported for up to 40 s and a scrape.
-      - record: service:rollcall_hub_due:group
-        expr: |
-          service:rollcall_hub_verdict:group
+          group by (job, service_name) (rollcall_targets{state="passing"} or rollcall_service_page)
           unless on (job, service_name)
           (
-            (
-              rollcall_service_muted
-              or
-              rollcall_service_delayed
-              or
-              rollcall_service_follows
-              and on (job, dependency)
-              label_replace(service:rollcall_hub_verdict:group{condition="down"}, "dependency", "$1", "service_name", "(.+)")
-            )
-            and on (job, instance) instance:rollcall_hub_believed:group
+            rollcall_targets{state="passing"} unless on (job, instance) rollcall_pages_exported
             or
-            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
-            or
-            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
-            or
-            last_over_time(service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}[2m])
+            count by (job, service_name) (group by (job, instance, service_name) (rollcall_targets{state="passing"})) > 1
+            and on (job, service_name) (rollcall_targets{state="passing"} unless on (job, instance) rollcall_cluster_joined)
           )
-          unless
-          (
-            service:rollcall_hub_verdict:group{condition="degraded"}
-            and on (job, service_name)
-            (
-              last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
-              or
-              last_over_time(service:rollcall_hub_last_said:group{alert!=""}[2m])
-            )
-          )
-          and on (job) instance:rollcall_hub_believed:group
-          or
-          service:rollcall_hub_due:group
-          and on (job) job:rollcall_hub_away:group
-          and on (job) job:rollcall_hub_recent:group
-
-      # The outages that stay with a hub that is away, because people have been told: each has an alert, or
-      # follows one that has. All else returns to the agents after five minutes, also what the hub withheld.
-      - record: service:rollcall_hub_told:group
-        expr: |
-          service:rollcall_hub_verdict:group{condition=~"down|lost|long_lost"}
-          and on (job) job:rollcall_hub_away:group
-          and on (job, service_name)
-          (
-            ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
-            or
-            ALERTS{alertname="RollcallNodeLost", alertstate="firing"}
-            or
-            service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}
-            or
-            service:rollcall_hub_last_said:group{dependency!=""}
-            and on (job, dependency)
-            label_replace(service:rollcall_hub_told:group, "dependency", "$1", "service_name", "(.+)")
-          )
-
-      # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
-      - record: service:rollcall_hub_since:min
-        expr: |
-          bottomk by (job, service_name, condition) (1,
-            min by (job, service_name, condition, workload_kind, cause, pods) (
-              (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
-              and on (job, instance) instance:rollcall_hub_believed:group
-            )
-          )
-          or on (job, service_name, condition)
-          service:rollcall_hub_since:min
-          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
-
-      # The cause and link of the hub's incident are kept in the same way.
-      - record: service:rollcall_hub_incident:max
-        expr: |
-          topk by (job, service_name) (1,
-            max by (job, service_name, cause, link) (
-              rollcall_service_failing_timestamp_seconds and on (job, instance) instance:rollcall_hub_believed:group
-            )
-          )
-          or on (job, service_name)
-          service:rollcall_hub_incident:max
-          and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
-
-      # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
-      # the API server is away.
-      - record: service_state:rollcall_hub_pods:max
-        expr: |
-          max by (job, service_name, state) (
-            rollcall_workload_pods
-            unless on (job, instance) rollcall_discovery_up{source=~"kubernetes-.+"} == 0
-          )
-
-      # The workloads whose failure a hub sees.
-      - record: service:rollcall_hub_failing:group
-        expr: |
-          group by (job, service_name) (
-            service:rollcall_hub_verdict:group{condition=~"degraded|down"} and on (job) job:rollcall_hub_recent:group
-            or
-            service:rollcall_hub_told:group{condition="down"}
-            or
-            service_state:rollcall_hub_pods:max{state="failing"} > 0
-          )
-
-      # What is left to the hub is so for two more minutes, since agents see a recovery later.
-      - record: node:rollcall_left_to_hub:group
-        expr: |
-          group by (job, node) (
-            label_replace(
-              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m])
-              and on (job) job:rollcall_hub_recent:group
-              or
-              service:rollcall_hub_told:group{target_node!=""},
-              "node", "$1", "target_node", "(.+)"
-            )
-          )
-
-      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
-      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
-      # at which Prometheus has last scraped a node's agent.
-      - record: target_address:rollcall_hub_agent_scraped:group
-        expr: |
-          group by (job, target, address) (
-            label_replace(label_replace(
-              topk by (job, node) (1,
-                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
-              ),
-            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
-          )
-
-      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
-      - record: job:rollcall_hub_scraped_as_probed:group
-        expr: |
-          group by (job) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
-          )
-
-      - record: instance_target:rollcall_hub_peer_outdated:group
-        expr: |
-          group by (job, instance, target) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target) target_address:rollcall_hub_agent_scraped:group
-            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
-            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
-          )
-
-      # The other probes between agents.
-      - record: path:rollcall_peer_healthy:max
-        expr: |
-          max by (job, instance, source_node, target) (
-            rollcall_target_healthy{service_name="rollcall-peers"}
-            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
-          )
-
-      # The agents that have only old addresses. They reach no peer, but need not be cut off.
-      - record: instance:rollcall_hub_peers_outdated:group
-        expr: |
-          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
-          unless on (job, instance) path:rollcall_peer_healthy:max
-
-      # A pod that kubelet has only just called unready is starting.
-      - record: service:rollcall_tickets_left_to_hub:group
-        expr: |
-          group by (job, service_name) (
-            max_over_time(service:rollcall_hub_failing:group[2m])
-            or
-            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
-          )
-          and on (job) job:rollcall_hub_recent:group
-          or
-          group by (job, service_name) (service:rollcall_hub_told:group{condition="down"})
 
       # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
       # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
@@ -708,6 +480,8 @@ groups:
           )
           unless on (job, check, service_name) rollcall_targets{state!="unknown"} > 0
 
+      # The checks for which RollcallCheckDown holds by counting, with the share of their targets that are healthy.
+      #
       # It begins while a page is due for the service: for each check that is critical at most of
       # its targets, or else for the chosen one. While the service fails intermittently, it begins
       # only for the chosen one, and does not end.
@@ -728,9 +502,9 @@ groups:
       #
       # It ends one evaluation after the tickets that it mutes. Were they to end together,
       # Alertmanager could hear of this end first, and send the tickets.
-      - alert: RollcallCheckDown
+      - record: check:rollcall_counted_down:ratio
         expr: |
-          label_replace(
+          (
             sum by (job, target_namespace, check, service_name, protocol) (
               rollcall_targets{service_name!="rollcall-peers", state=~"passing|warning"}
             )
@@ -868,8 +642,57 @@ groups:
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state="critical"}
               ) > 0
-            ),
+            )
+          )
+          unless on (job, service_name) service:rollcall_page_exported:group
+
+      # The label `incident` for each service that may page, which is often none. An alert keeps the one that it began
+      # with. It is that of the direct alert, so that a rule which steps in does not ring again.
+      - record: service:rollcall_page_incident:group
+        expr: |
+          group by (job, service_name, incident) (
+            ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
+            or on (job, service_name)
+            rollcall_service_page unless on (job, instance) rollcall_cluster_joined
+            and on (job, service_name) count by (job, service_name) (group by (job, instance, service_name) (rollcall_service_page)) == 1
+          )
+          or on (job, service_name)
+          group by (job, service_name) (rollcall_service_page or check:rollcall_counted_down:ratio)
+
+      # It carries the page that a daemon exports. A recorded series can outlive its cause by five minutes when
+      # Prometheus restarts, so the one for all other services must be recent.
+      - alert: RollcallCheckDown
+        expr: |
+          label_replace(
+            (
+              sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state=~"passing|warning"})
+                /
+              sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state!~"maintenance|stale"} > 0)
+              or 0 * group by (job, target_namespace, check, service_name, protocol) (ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes"})
+            )
+            and on (job, service_name) service:rollcall_page_exported:group
+            and on (job, check, service_name)
+            (
+              # It begins for an open page that no daemon has delivered.
+              rollcall_service_page == 1
+              unless on (job, check, service_name) rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+              or
+              # It goes on until that closes or fires under another name, and until its tickets have ended.
+              ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+              and on (job, check, service_name)
+              (
+                rollcall_service_page
+                or ALERTS{alertname="RollcallCheckDown"} and on (job, service_name) rollcall_service_page
+                unless on (job, service_name)
+                (rollcall_service_page and on (job, check, service_name) ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+                or ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+                unless on (job, check, service_name) rollcall_targets{state="critical"} > 0
+              )
+            )
+            or check:rollcall_counted_down:ratio and last_over_time(check:rollcall_counted_down:ratio[90s]),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (incident)
+          group by (job, service_name, incident) (topk by (job, service_name) (1, timestamp(service:rollcall_page_incident:group)))
         for: 1m
         labels:
           severity: critical
@@ -903,93 +726,27 @@ groups:
             $labels.job $labels.service_name
             | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
             | query }}{{ first . | label "link" }}{{ end }}
+          lasted: >-
+            {{ with printf "max(last_over_time(rollcall_service_outage_seconds{job=%q, service_name=%q}[150s]))"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeDuration | reReplaceAll " " "" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
-      # The hub's page. Like the direct one, it ends 90 s after the recovery. It is in this file, so that
-      # nobody loads the rules that leave a workload to the hub without it.
+      # Alertmanager notifies only of new alerts. So when an outage grows, a further one joins its page, and ends with it.
       - alert: RollcallCheckDown
         expr: |
-          label_replace(
-            group by (job, target_namespace, service_name) (
-              service:rollcall_hub_due:group{condition="down"}
-              or
-              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
-              and on (job, service_name)
-              ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
-            ),
-          "namespace", "$1", "target_namespace", "(.+)")
-        for: 1m
+          group by (job, check, service_name, now_down) (
+            rollcall_service_now_down or ALERTS{alertname="RollcallCheckDown", now_down!=""}
+          )
+          * on (job, check, service_name) group_left (namespace, target_namespace, protocol, incident)
+          topk by (job, check, service_name) (1, ALERTS{alertname="RollcallCheckDown", now_down="", alertstate="firing"})
+        for: 0m
         labels:
           severity: critical
-          check: available
-          protocol: kubernetes
+          now_down: '{{ $labels.now_down }}'
         annotations:
-          summary: A workload, Service, Ingress or route is down.
-          description: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
-            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute"
-            | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
-            it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
-          cause: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
-            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
-          pods: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
-            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
-          since: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
-            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
-            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
-          link: >-
-            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
-            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          summary: An outage has grown.
+          description: 'The outage has grown: {{ $labels.now_down }} is now down.'
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
-
-      # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
-      # evaluations then give the resolved alert its `closed_by`.
-      - alert: RollcallWorkloadDegraded
-        expr: |
-          label_replace(
-            group by (job, target_namespace, service_name) (
-              service:rollcall_hub_due:group{condition="degraded"}
-              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
-              or
-              service:rollcall_hub_verdict:group{condition=~"degraded|down"}
-              and on (job, service_name) ALERTS{alertname="RollcallWorkloadDegraded", alertstate="firing"}
-              unless on (job, service_name)
-              (
-                ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"} offset 1m
-                or
-                rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"} offset 1m
-              )
-            ),
-          "namespace", "$1", "target_namespace", "(.+)")
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: A workload is degraded.
-          description: >-
-            Pods of workload {{ $labels.service_name }} are failing or cannot start, or its rollout or
-            job has failed.
-          closed_by: >-
-            {{ if printf "job=%q, service_name=%q, protocol='kubernetes'" $labels.job $labels.service_name
-            | printf "ALERTS{%[1]s, alertstate='firing'} or rollcall_alert_delivered{%[1]s, alert='RollcallCheckDown'}"
-            | query }}page{{ end }}
-          cause: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
-            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
-          pods: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
-            $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
-          since: >-
-            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
-            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
-            | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
-          link: >-
-            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
-            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
-          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
 
       # The tickets that maintenance ends. They go on for this one evaluation, whose annotations are
       # those of the resolved alert.

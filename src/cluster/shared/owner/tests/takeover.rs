@@ -1,5 +1,5 @@
-//! What Alertmanager makes of an outage whose checks change their owner. Each daemon has a real owner
-//! and real alerts.
+//! What Alertmanager makes of an outage whose checks change their owner. Each daemon has a real owner,
+//! real pages and real alerts.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -15,20 +15,18 @@ use super::{
     *,
 };
 use crate::{
-    cluster::shared::{subject::NODE, view::checks_of_service},
-    model::{
-        ServiceName,
-        clock::{self, Timestamp, played},
-        sync::Mutex,
-    },
+    cluster::shared::{Catalog, SharedChecks, subject::NODE},
+    model::clock::{self, Timestamp, played},
     monitor::{
         checks::Command,
-        cluster::{ClusterChecks, SharedCheck},
+        incidents::{Incidents, rechecks},
+        services::Services,
     },
     outbound::etcd::{self, Update},
+    runtime::metrics,
     sink::{alertmanager::testing::run_alerts, observed::Observed},
     source::{SourceId, testing::discovered},
-    store::{Store, WriteError, etcd::Failure},
+    store::{WriteError, etcd::Failure},
 };
 
 const TICKS_A_SECOND: u32 = 4;
@@ -43,6 +41,9 @@ const RECHECK: Duration = Duration::from_millis(1500);
 
 /// The second of the fault. The alerts are due to be repeated after it, when another daemon has the check.
 const FAULT: u32 = 42;
+
+/// By then the page of an outage that has ended around the fault has closed, also at a daemon that was away.
+const CLOSED: u32 = 200;
 
 /// What befalls the owner of the first target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,39 +104,9 @@ impl Alertmanager {
     }
 }
 
-/// A daemon's view of the cluster.
-#[derive(Debug)]
-struct View {
-    mirror: Arc<Store>,
-    is_stale: Mutex<bool>,
-    changed: Mutex<BTreeSet<ServiceName>>,
-}
-
-impl ClusterChecks for View {
-    fn posts(&self) -> Arc<crate::monitor::posts::Posts> {
-        Arc::default()
-    }
-
-    fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck> {
-        checks_of_service(&self.mirror.read(), "", service)
-    }
-
-    fn is_stale(&self) -> bool {
-        *self.is_stale.lock()
-    }
-
-    fn index(&self) -> u64 {
-        self.mirror.read().index()
-    }
-
-    fn take_changed(&self) -> BTreeSet<ServiceName> {
-        mem::take(&mut *self.changed.lock())
-    }
-}
-
 struct Process {
     daemon: Daemon,
-    view: Arc<View>,
+    view: Arc<SharedChecks>,
     alerts: LocalBoxFuture<'static, ()>,
     paused_until: Instant,
     rechecks: Vec<(Instant, CheckKey)>,
@@ -210,14 +181,25 @@ impl Scene {
     fn start(&mut self, name: &str) {
         self.serial += 1;
         let daemon = Daemon::start(name, &self.configured, u64::from(self.serial) << 32);
-        let (mirror, changed) = (Arc::clone(&daemon.mirror), Mutex::default());
-        let view = Arc::new(View { mirror, is_stale: Mutex::new(true), changed });
+        let view =
+            SharedChecks::without_etcd(Arc::clone(&daemon.context), Arc::clone(&daemon.mirror));
+        view.set_stale(true);
         let check_table = Arc::clone(&daemon.context.check_table);
-        let observed = Observed::new(check_table, Some(Arc::clone(&view) as _));
+        let observed = Observed::new(Arc::clone(&check_table), Some(Arc::clone(&view) as _));
         let (alertmanager, folder) = (Rc::clone(&self.alertmanager), self.folder.path().join(name));
         std::fs::create_dir_all(&folder).unwrap();
         let post = move |alert: &str, until| alertmanager.post(alert, until);
-        let alerts = run_alerts((observed, daemon.events.follow(0).1), folder, post).boxed_local();
+        let (events, population) = (daemon.events.follow(0).1, Catalog::new(Arc::clone(&view)));
+        let alerts = async move {
+            let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
+            let metrics = metrics::Daemon::new().incidents;
+            tokio::join!(biased;
+                services.follow(Arc::new(population), &incidents, &metrics),
+                rechecks::run(&incidents, &check_table),
+                run_alerts((observed, events), (incidents.clone(), folder), post),
+            );
+        };
+        let alerts = alerts.boxed_local();
         let (paused_until, phase) =
             (Instant::now(), self.serial * 13 % (INTERVAL * TICKS_A_SECOND));
         let process = Process { daemon, view, alerts, paused_until, rechecks: Vec::new(), phase };
@@ -270,7 +252,7 @@ impl Scene {
             daemon.reach(&mut self.etcd, self.serial.into());
             daemon.catch_up(&self.etcd);
         }
-        *view.is_stale.lock() = !daemon.board.is_current;
+        view.set_stale(!daemon.board.is_current);
 
         let table = Arc::clone(&daemon.context.check_table);
         let is_blind = self.script.probes == Probes::FailAtHeir
@@ -321,7 +303,7 @@ impl Scene {
                 daemon.tell(Event::Written(batch, Outcome::Failed(error)));
             }
             Request::Report(transition) => drop(daemon.events.push(transition)),
-            Request::Touch(service) => view.changed.lock().extend(service.parse::<ServiceName>()),
+            Request::Touch(service) => view.touch(&service),
             Request::Flush => {}
             Request::Release => {
                 self.etcd.leases.remove(&daemon.lease.0);
@@ -363,19 +345,20 @@ fn scripts(
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_that_the_former_owner_has_seen_end_does_not_page_again() {
-    assert_one_page(scripts(12..30, 30, 130)).await;
+    assert_one_page(scripts(12..30, 30, CLOSED)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_path_of_the_new_owner_does_not_confirm_an_ended_outage() {
-    let scripts = scripts(12..30, 30, 130).filter(|it| it.targets == 1 && it.fault == Fault::Join);
+    let scripts =
+        scripts(12..30, 30, CLOSED).filter(|it| it.targets == 1 && it.fault == Fault::Join);
     assert_one_page(scripts.map(|script| Script { probes: Probes::FailAtHeir, ..script })).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_former_owner_does_not_repeat_an_alert_that_the_new_one_has_ended() {
     let ends = [FAULT + 1, FAULT + 10, FAULT + 13, FAULT + 16];
-    assert_one_page(ends.into_iter().flat_map(|end| scripts(12..end, u32::MAX, 130))).await;
+    assert_one_page(ends.into_iter().flat_map(|end| scripts(12..end, u32::MAX, CLOSED))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -386,7 +369,12 @@ async fn an_outage_that_goes_on_stays_one_alert() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_that_the_former_owner_could_not_store_stays_one_alert() {
-    assert_one_page(scripts(12..u32::MAX, 12, 130)).await;
+    assert_one_page(scripts(12..u32::MAX, 12, CLOSED)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_that_cannot_be_stored_pages_within_six_seconds_of_its_probe() {
+    assert_one_page(scripts(12..u32::MAX, 12, 12 + INTERVAL + 6).take(1)).await;
 }
 
 #[tokio::test(start_paused = true)]

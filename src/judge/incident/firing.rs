@@ -1,0 +1,64 @@
+//! What a page keeps from its opening until it has closed. Alertmanager knows an alert by its labels, so those that are
+//! made from this must not change without a reason.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+use super::sample::Failing;
+use crate::{
+    judge::{
+        page::timing::{LOOK_AROUND, has_passed},
+        service::{Counts, State},
+    },
+    model::Millis,
+};
+
+/// Most services in [`Firing::now_down`].
+const MAX_NOW_DOWN: usize = 8;
+
+/// It is stored: a new field needs a default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Firing {
+    pub(crate) since: Millis,
+    /// The id of an incident, which it shares with the pages that are to ring as one.
+    pub(crate) group: Option<ArcStr>,
+    /// The checks that it names.
+    pub(crate) checks: BTreeSet<ArcStr>,
+    /// Whether its service has been down altogether.
+    pub(crate) was_down: bool,
+    /// The services that have gone down after people were told: its own, or those that depend on it.
+    pub(crate) now_down: BTreeSet<ArcStr>,
+}
+
+impl Firing {
+    /// Takes in that a service has just gone down. In the first moments of an outage that is no news.
+    pub(super) fn note_down(&mut self, service: &ArcStr, now: Millis) {
+        if has_passed(self.since, LOOK_AROUND, now) && self.now_down.len() < MAX_NOW_DOWN {
+            self.now_down.insert(service.clone());
+        }
+    }
+
+    /// A page names each check that fails at most of its targets. If there is none, it names the one that fails most.
+    pub(super) fn name_checks(&mut self, failing: &Failing, counts: Counts) {
+        let all = &failing.checks;
+        let majority = all.iter().filter(|(_, it)| it.counts.pages());
+        let mut names: BTreeSet<_> = majority.map(|(id, _)| id.clone()).collect();
+        // Another name would be another alert for the same outage.
+        let may_end = !names.is_empty();
+        let stays = |it: &Counts| !may_end || it.sum(&[State::Critical, State::Pending]) > 0;
+        let kept = self.checks.iter().filter(|id| all.get(*id).is_some_and(|it| stays(&it.counts)));
+        names.extend(kept.cloned());
+        if names.is_empty() {
+            let erring = failing.errors.as_ref().filter(|_| counts.errors().is_some());
+            let critical = all.iter().filter(|(_, it)| it.counts.failing() > 0);
+            let worst = critical.min_by_key(|(_, it)| (Reverse(it.counts.failing()), it.stamp));
+            names.extend(erring.map(|it| &it.check).or(worst.map(|(id, _)| id)).cloned());
+        }
+        if !names.is_empty() {
+            self.checks = names;
+        }
+    }
+}
