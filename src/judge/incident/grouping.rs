@@ -125,14 +125,19 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether a service has just failed together with a dependency that follows an outage without being down.
-    /// An outage of a few seconds is over before all instances in the middle of a chain have been probed.
+    /// An outage of a few seconds is over before all instances in the middle of a chain have been probed. In a
+    /// brown-out, the middle is down only now and then, and what has followed it goes on doing so.
     fn passes_on_outage(&self, dependency: &ArcStr, service: &ArcStr) -> bool {
         let Some((_, member)) = self.memberships.get(dependency) else { return false };
         let since = self.since(service);
-        member.dependency.is_some()
-            && (since - member.since).abs() <= TOGETHER
+        let is_together = (since - member.since).abs() <= TOGETHER
             && member.ended.is_none_or(|ended| since < ended)
-            && !self.sample.failing[service].has_lasted(self.now)
+            && !self.sample.failing[service].has_lasted(self.now);
+        let followed = self.memberships.get(service).and_then(|(_, it)| it.dependency.as_ref());
+        let is_brown_out = followed == Some(dependency)
+            && member.ended.is_none()
+            && self.sample.suspected.get(dependency).is_some_and(|it| it.is_recent);
+        member.dependency.is_some() && (is_together || is_brown_out)
     }
 
     /// Whether a service fails intermittently since its dependency does, or has not yet been seen to stop

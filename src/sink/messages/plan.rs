@@ -17,7 +17,7 @@ use crate::{
     judge::{
         incident::{Incident, Millis, Pages},
         page::{
-            Tracker,
+            Page, Tracker,
             timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
         },
     },
@@ -31,6 +31,8 @@ pub(super) struct Plan {
     told: BTreeMap<String, Told>,
     /// Since when each that is still untold has been worth a message, by its id.
     waiting: HashMap<String, Millis>,
+    /// The messages of those among them that are to ring. They do so even if the service recovers meanwhile.
+    drafts: HashMap<String, Message>,
     /// The ends that a relapse can still take back, by the incident's id.
     ended: HashMap<String, Arc<Message>>,
     /// That of the incidents that have been told, by the key of their messages.
@@ -69,11 +71,16 @@ impl Plan {
         self.ended.retain(|_, end| !has_passed(end.memory.at, RELAPSE, now));
         let (mut unmatched, waiting) =
             (std::mem::take(&mut self.told), std::mem::take(&mut self.waiting));
-        let mut due = Vec::new();
+        let (mut due, mut drafts) = (Vec::new(), std::mem::take(&mut self.drafts));
         self.attention.clear();
         for incident in present.history.incidents() {
             let mut told: Vec<_> = ids(incident).filter_map(|id| unmatched.remove(id)).collect();
-            if told.is_empty() && incident.ended.is_some() {
+            let draft = ids(incident).find_map(|id| drafts.remove(id)).filter(|it| {
+                let lead = incident.services.get(&it.memory.lead);
+                lead.is_some_and(|it| matches!(it.tracker.page(), Page::Closing { .. }))
+            });
+            if told.is_empty() && (incident.ended.is_some() || draft.is_some()) {
+                due.extend(draft);
                 continue;
             }
             let was_told = |name: &str| {
@@ -88,10 +95,7 @@ impl Plan {
             told.sort_by_key(|it| (it.last.severity, -it.last.memory.at));
             let Some(mut gravest) = told.pop() else {
                 let since = ids(incident).filter_map(|id| waiting.get(id)).min();
-                if let Some(mut message) = self.opening(&view, since.copied().unwrap_or(now)) {
-                    message.memory.is_alone = present.is_stale;
-                    due.push(message);
-                }
+                due.extend(self.opening(&view, since.copied().unwrap_or(now), present.is_stale));
                 continue;
             };
             for other in told {
@@ -140,21 +144,23 @@ impl Plan {
         }
     }
 
-    fn opening(&mut self, view: &View<'_>, since: Millis) -> Option<Message> {
+    fn opening(&mut self, view: &View<'_>, since: Millis, is_alone: bool) -> Option<Message> {
         let (severity, id) = (view.alarm()?, &view.incident.id);
-        // Alertmanager has an open page already, so a pager waits only for the probes that are under way.
-        let rings = view.audience.is_pager && severity == Severity::Critical;
-        let limit = if rings { PROBE } else { LOOK_AROUND };
-        if !view.is_settled() && !has_passed(since, limit, view.now) {
-            self.waiting.insert(id.clone(), since);
-            return None;
-        }
         let mut message = Message::new(view, id, Event::Opened, severity);
+        message.memory.is_alone = is_alone;
         if let Some(end) = ids(view.incident).find_map(|id| self.ended.get(id)) {
             message.memory.is_relapse = true;
             if end.memory.lead == message.memory.lead {
                 message.title.insert_str(0, "Again: ");
             }
+        }
+        // Alertmanager has an open page already, so a pager waits only for the probes that are under way.
+        let rings = view.audience.is_pager && severity == Severity::Critical;
+        let limit = if rings { PROBE } else { LOOK_AROUND };
+        if !view.is_settled() && !has_passed(since, limit, view.now) {
+            self.waiting.insert(id.clone(), since);
+            self.drafts.extend(rings.then(|| (id.clone(), message)));
+            return None;
         }
         Some(message)
     }

@@ -39,7 +39,7 @@ fn a_brown_out_is_one_page_and_is_not_called_resolved() {
 /// recover, and checks are renamed.
 #[test]
 fn a_dependency_that_comes_and_goes_is_the_same_page_for_both() {
-    for seed in [98, 119, 126, 183, 188] {
+    for seed in [65, 98, 119, 126, 183, 188] {
         let script = Script::of(seed, 0);
         assert!(script.story[1].starts_with("db-0 "), "{:?}", script.story);
         assert_eq!(fault_of(&script), None);
