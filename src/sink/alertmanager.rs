@@ -407,7 +407,10 @@ impl Alerter {
                     }
                     Some((_, [])) | None => self.rules.evaluate(seen, recovered, now),
                 };
-                findings.is_awaited |= !present.has_all_pages();
+                // A daemon that is alone has all the results that it waits for in its own checks.
+                let is_alone = !self.observed.is_in_cluster() && hub.is_none();
+                findings.is_awaited |=
+                    !(present.has_all_pages() || (is_alone && present.is_sampled));
                 let context = Context { name: &service, service: seen, ledger, rules: &self.rules };
                 context.apply(&mut findings, !recovered.is_empty());
                 ledger.update(&service, findings, snapshot.is_complete, now)
