@@ -27,8 +27,12 @@ use self::{
 };
 use crate::{
     judge::Verdict,
-    model::{Outcome, Reason, clock, verbatim},
-    monitor::checks::CheckTable,
+    model::{
+        Outcome, Reason,
+        clock::{self, Timestamp},
+        verbatim,
+    },
+    monitor::{checks::CheckTable, state::Stats},
     outbound::consul::Api,
     runtime::metrics::outbound::Notifications,
     source::consul::Followed,
@@ -215,9 +219,7 @@ impl Writer {
     /// What is published about a check, if it rests on a current result of its present definition.
     fn finding(&self, one: &Followed) -> Option<Finding> {
         let latest = self.check_table.check(&one.key)?.slot.read_numbers();
-        // What the egress policy forbids says nothing about the target.
-        let is_denied = latest.last_outcome == Some(Outcome::Failure(Reason::Denied));
-        if is_denied || latest.stale || latest.last_conclusive.is_none_or(|last| last < one.since) {
+        if !is_of_target(&latest, one.since) {
             return None;
         }
         let tables = self.store.read();
@@ -234,5 +236,35 @@ impl Writer {
         }
         let lasted = clock::now().since(row.since().max(one.since));
         Some(Finding { status, output: row.output().into_owned(), lasted, is_confirmed })
+    }
+}
+
+/// Whether there is a current result from after `since`. What the egress policy forbids says nothing about the target.
+fn is_of_target(latest: &Stats, since: Timestamp) -> bool {
+    // A daemon that has stalled reports a denial as inconclusive.
+    let is_denied = latest.last_outcome.and_then(Outcome::reason) == Some(Reason::Denied);
+    !is_denied && !latest.stale && latest.last_conclusive >= Some(since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_denial_is_no_finding_even_if_the_daemon_has_stalled() {
+        let at = Timestamp::from_seconds(1);
+        for (outcome, is_written) in [
+            (Outcome::Failure(Reason::Status), true),
+            (Outcome::Inconclusive(Reason::Status), true),
+            (Outcome::Failure(Reason::Denied), false),
+            (Outcome::Inconclusive(Reason::Denied), false),
+        ] {
+            let latest = Stats {
+                last_outcome: Some(outcome),
+                last_conclusive: Some(at),
+                ..Stats::default()
+            };
+            assert_eq!(is_of_target(&latest, at), is_written, "{outcome:?}");
+        }
     }
 }
