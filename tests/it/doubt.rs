@@ -62,7 +62,7 @@ fn a_daemon_without_its_anchors_abstains_and_with_them_it_does_not() {
     );
     assert!(seen["symptoms"].as_array().unwrap().contains(&"all_anchors".into()), "{seen}");
     assert_eq!(daemon.metric("rollcall_abstaining"), Some(1.0));
-    assert!(daemon.process.log().contains("Abstaining"), "{}", daemon.process.log());
+    wait_for("it says so", || daemon.process.log().contains("Abstaining"));
     assert_eq!(daemon.get("/-/ready").status, 200);
 
     anchor.release();

@@ -49,8 +49,9 @@ fn registrations_are_followed_through_a_disconnect_a_compaction_and_a_restart() 
     let daemon = start();
     wait_for("the first passes", || ports(&daemon, "web?passing") == [a]);
     assert_eq!(daemon.json("/v1/health/service/web")[0]["Service"]["Meta"]["zone"], "a");
+    wait_for("the key is named", || daemon.process.log().contains("/services/web/password"));
     let log = daemon.process.log();
-    assert!(log.contains("/services/web/password") && !log.contains("not to be logged"), "{log}");
+    assert!(!log.contains("not to be logged"), "{log}");
 
     etcd.kill(0);
     wait_for("etcd is missed", || daemon.metric(FAILURES).is_some());

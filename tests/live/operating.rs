@@ -117,7 +117,7 @@ pub(crate) fn reload_refuses_a_bad_configuration(stage: &mut Stage) {
     wait_until("the gauge is 0", SOON, || daemon.metrics().sum(RELOADED, &[]) == Some(0.0));
     assert_eq!(daemon.services(), before);
     assert_eq!(daemon.metrics().sum(when, &[]), reloaded_at);
-    assert!(daemon.process.log().contains("pathh"), "the log does not name the fault");
+    wait_until("the log names the fault", SOON, || daemon.process.log().contains("pathh"));
 
     daemon.rewrite(&all);
     daemon.process.signal(Signal::HUP);

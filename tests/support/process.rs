@@ -80,7 +80,7 @@ impl Process {
         self.child.id()
     }
 
-    /// Its output so far; empty unless that is kept.
+    /// Its output so far; empty unless that is kept. A line can arrive after the effect that it reports, so wait for it.
     pub(crate) fn log(&self) -> String {
         match &self.output {
             Output::Nowhere => String::new(),
@@ -129,13 +129,17 @@ impl Process {
         }
     }
 
-    /// Waits for the program to exit by itself.
+    /// Waits for the program to exit by itself, and for the rest of its log.
     #[track_caller]
     pub(crate) fn wait_end(&mut self, timeout: Duration) -> ExitStatus {
         let exited = || self.child.try_wait().expect("it is our child").ok_or(());
         let Ok(status) = poll(timeout, INTERVAL, exited) else {
             panic!("{}", self.failure(&format!("is still running after {timeout:?}")));
         };
+        if let Output::Memory(log) = &self.output {
+            // The reader lets go at the end of the pipe, unless a child of the program keeps that open.
+            poll(timeout, INTERVAL, || (Arc::strong_count(log) == 1).then_some(()).ok_or(())).ok();
+        }
         status
     }
 
