@@ -193,17 +193,17 @@ impl Scrape {
     /// The same scrape with the counts of services, the open incidents, the failing targets and the times of jobs.
     fn with_services(self, view: &DaemonView) -> Self {
         let targets = (self.per_target == PerTarget::Full).then_some(&self.targets);
-        let (present, is_hub) = (view.incidents.present(), self.hub.is_some());
+        // Without these series, the rules judge by the targets.
+        let (present, services) = if view.incidents.is_outdated() {
+            Default::default()
+        } else {
+            (view.incidents.present(), view.services.sampled())
+        };
+        let is_hub = self.hub.is_some();
         let failures = Failures::new(targets, &present, view.reload.links.load_full(), is_hub);
         let is_partial = view.incidents.is_partial || view.services.is_partial();
         let pages = (!is_partial).then_some(pages::Series { present, is_hub });
-        Self {
-            failures,
-            pages,
-            services: view.services.sampled(),
-            jobs: view.jobs.timings(),
-            ..self
-        }
+        Self { failures, pages, services, jobs: view.jobs.timings(), ..self }
     }
 
     /// The next chunk; `None` at the end.

@@ -47,6 +47,9 @@ pub(crate) const TICK: Duration = Duration::from_secs(1);
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
 
+/// With a sample older than this, the sampler counts as stuck.
+const MAX_SAMPLE_AGE: Duration = AT_REST.saturating_mul(4);
+
 /// Most problems of dependencies that are shown.
 const MAX_PROBLEMS: usize = 1000;
 
@@ -127,12 +130,12 @@ impl Incidents {
         Arc::clone(&self.present.borrow())
     }
 
-    /// When the last sample began.
-    pub(crate) fn sampled_at(&self) -> Option<Timestamp> {
-        *self.sampled_at.lock()
+    /// Whether the sampler is stuck, so that an outage would not show in [`Self::present`].
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.sampled_at.lock().is_some_and(|at| clock::now().since(at) >= MAX_SAMPLE_AGE)
     }
 
-    pub(super) fn set_sampled_at(&self, began: Timestamp) {
+    pub(crate) fn set_sampled_at(&self, began: Timestamp) {
         *self.sampled_at.lock() = Some(began);
     }
 

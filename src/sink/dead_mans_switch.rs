@@ -15,7 +15,6 @@ use tracing::{info, warn};
 
 use super::observed::Observed;
 use crate::{
-    model::clock,
     monitor::incidents::Incidents,
     outbound::http::{Client, Handle},
     scheduler::Pulse,
@@ -26,9 +25,6 @@ const EVERY: Duration = Duration::from_secs(60);
 /// How soon a request is made up for that was left out or has failed. The first waits as long, so that
 /// Alertmanagers have been contacted.
 const RETRY: Duration = Duration::from_secs(5);
-
-/// Services are sampled several times in this time, even if nothing changes.
-const MAX_SAMPLE_AGE: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
 pub(crate) struct DeadMansSwitch {
@@ -54,8 +50,7 @@ impl DeadMansSwitch {
 
     /// Fails with the reason for which an outage might not reach people.
     fn check(&self) -> Result<(), String> {
-        let is_sampled =
-            self.incidents.sampled_at().is_some_and(|at| clock::now().since(at) < MAX_SAMPLE_AGE);
+        let is_sampled = self.incidents.present().is_sampled && !self.incidents.is_outdated();
         if !(is_sampled && self.pulse.get().is_some_and(Pulse::is_felt)) {
             return Err("checks are not being probed and judged".to_owned());
         }

@@ -123,6 +123,20 @@ async fn each_service_has_its_instances_counted_once_and_the_node_has_not() {
 }
 
 #[tokio::test]
+async fn an_outdated_sample_leaves_the_pages_to_the_rules() {
+    let rig = Rig::new(ALL).await;
+    let exported = async || {
+        let body = rig.get("/metrics").await.body;
+        ["targets{", "service_instances{", "pages_exported 1"]
+            .map(|it| body.contains(&format!("\nrollcall_{it}")))
+    };
+    rig.sample();
+    assert_eq!(exported().await, [true, true, true]);
+    rig.view.incidents.set_sampled_at(Timestamp::from_seconds(1));
+    assert_eq!(exported().await, [true, false, false]);
+}
+
+#[tokio::test]
 async fn every_family_of_the_catalogue_is_there_and_nothing_else() {
     let rig = busy().await;
     rig.sample_without_incidents();

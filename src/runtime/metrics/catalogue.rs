@@ -172,7 +172,7 @@ families! {
     SERVICE_NOW_DOWN = "rollcall_service_now_down" Gauge Check ["service_name", "check", "now_down"]
         "1 for each service that has [gone down since](alerts.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
     PAGES_EXPORTED = "rollcall_pages_exported" Gauge Process []
-        "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, and while the catalog is stale.";
+        "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, while the catalog is stale, and if services have not been judged for two minutes.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
