@@ -92,10 +92,30 @@ impl<'a> Situation<'a> {
     /// The dependency whose outage explains the failure of a service. There is only one, so that a
     /// common dependent does not join two unrelated outages.
     fn dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
+        let (ongoing, sample) = (self.ongoing(service), self.sample);
+        let present = ongoing.and_then(|member| member.dependency.as_ref());
+        self.down_dependency_of(service).or_else(|| {
+            let passing_on =
+                self.followable(service).filter(|it| self.passes_on_outage(it, service));
+            let upstream =
+                sample.suspected.contains_key(service).then(|| sample.upstream_of(service));
+            let erring = upstream
+                .into_iter()
+                .flatten()
+                .filter(|it| self.explains_errors(it, service, present));
+            passing_on.chain(erring).min_by_key(|name| present != Some(name))
+        })
+    }
+
+    /// Its declared dependencies, unless it has gone on failing after the outage of one.
+    fn followable(&self, service: &ArcStr) -> impl Iterator<Item = &'a ArcStr> {
+        let may_follow = self.ongoing(service).is_none_or(|it| it.outlasted.is_none());
+        self.sample.declared.get(service).filter(|_| may_follow).into_iter().flatten()
+    }
+
+    /// The dependency that explains a failure by being down, or by having just been.
+    fn down_dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
         let ongoing = self.ongoing(service);
-        if ongoing.is_some_and(|member| member.outlasted.is_some()) {
-            return None;
-        }
         let (since, last_failed) = (self.since(service), self.sample.failing[service].last_failed);
         let present = ongoing.and_then(|member| member.dependency.as_ref());
         let ranked = |name: &'a ArcStr| {
@@ -108,20 +128,14 @@ impl<'a> Situation<'a> {
                 && (self.sample.suspected.contains_key(service)
                     || self.sample.counts_of(name).pages());
             let is_in_grace = |until: Millis| {
+                let until = until.max(self.sample.last_failure_of(name).unwrap_or(until));
                 (may_be_luck || since.max(last_failed.unwrap_or(since)) < until + GRACE)
                     && self.memberships.contains_key(name)
             };
             let explains = since + TOGETHER >= outage.since && outage.until.is_none_or(is_in_grace);
             explains.then_some((outage.until.is_some(), present != Some(name), outage.since, name))
         };
-        let declared = self.sample.declared.get(service)?;
-        let by_outage = declared.iter().filter_map(ranked).min().map(|(.., name)| name);
-        by_outage.or_else(|| {
-            let explaining = declared.iter().filter(|it| {
-                self.explains_errors(it, service, present) || self.passes_on_outage(it, service)
-            });
-            explaining.min_by_key(|name| present != Some(name))
-        })
+        self.followable(service).filter_map(ranked).min().map(|(.., name)| name)
     }
 
     /// Whether a service has just failed together with a dependency that follows an outage without being down.
@@ -129,15 +143,20 @@ impl<'a> Situation<'a> {
     /// brown-out, the middle is down only now and then, and what has followed it goes on doing so.
     fn passes_on_outage(&self, dependency: &ArcStr, service: &ArcStr) -> bool {
         let Some((_, member)) = self.memberships.get(dependency) else { return false };
-        let since = self.since(service);
+        let (since, failing) = (self.since(service), &self.sample.failing[service]);
         let is_together = (since - member.since).abs() <= TOGETHER
             && member.ended.is_none_or(|ended| since < ended)
-            && !self.sample.failing[service].has_lasted(self.now);
+            && ((failing.count == 0 && member.ended.is_none()) || !failing.has_lasted(self.now));
         let followed = self.memberships.get(service).and_then(|(_, it)| it.dependency.as_ref());
         let is_brown_out = followed == Some(dependency)
             && member.ended.is_none()
             && self.sample.suspected.get(dependency).is_some_and(|it| it.is_recent);
-        member.dependency.is_some() && (is_together || is_brown_out)
+        let follows = || {
+            member.dependency.is_some()
+                || (self.sample.is_failing(dependency)
+                    && self.down_dependency_of(dependency).is_some())
+        };
+        (is_together || is_brown_out) && follows()
     }
 
     /// Whether a service fails intermittently since its dependency does, or has not yet been seen to stop
@@ -157,7 +176,11 @@ impl<'a> Situation<'a> {
         if sample.counts_of(service).with_errors(0).pages() && failing.has_lasted(self.now) {
             return false;
         }
-        if let Some(errors) = sample.errors_of(dependency) {
+        let suspected = sample.suspected.get(dependency).filter(|_| {
+            sample.is_down(dependency)
+                && sample.failing.get(dependency).is_some_and(|it| !it.has_lasted(self.now))
+        });
+        if let Some(errors) = sample.errors_of(dependency).or(suspected) {
             return is_present || (own.since - errors.since).abs() <= ERRORS_TOGETHER;
         }
         let ended = |(_, it): &(usize, &Member)| it.ended.or(it.tracker.verdict_ended());

@@ -14,7 +14,7 @@ use super::{
     grouping::{self, Group, Situation},
     outages::Outages,
     pages::{self, Pages},
-    record::{Entry, Incident, PlaceEvidence, Step},
+    record::{Entry, Incident, Member, PlaceEvidence, Step},
     sample::Sample,
     standing::{self, FailingServices},
 };
@@ -246,8 +246,15 @@ impl History {
                 emptied.extend(from.map(|from| (from, *index)));
             }
         }
-        emptied.retain(|from, _| self.active[*from].services.is_empty());
+        // Dependents that have recovered go where their dependency has gone.
+        let has_followed = |it: &Member| it.ended.is_some() && it.dependency.is_some();
+        emptied.retain(|from, _| self.active[*from].services.values().all(has_followed));
         for (from, into) in emptied {
+            for name in self.active[from].services.keys().cloned().collect::<Vec<_>>() {
+                if !self.active[into].services.contains_key(&name) {
+                    self.transfer(&name, from, into);
+                }
+            }
             let Incident { id, merged, began, .. } = mem::take(&mut self.active[from]);
             self.active[into].merge(began, id);
             for id in merged {
@@ -357,6 +364,7 @@ impl History {
             member.description.facts.clear();
         }
         (member.dependency, member.delay) = (dependency.cloned(), delay);
+        member.outlasted.take_if(|_| dependency.is_some());
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
             incident.note(entry);
@@ -430,7 +438,7 @@ impl Round<'_> {
         let is_undecided =
             |name: &ArcStr| sample.suspected.contains_key(name) && sample.errors_of(name).is_none();
         let awaits_dependency = sample.suspected.contains_key(service)
-            && sample.declared.get(service).is_some_and(|all| all.iter().any(is_undecided));
+            && sample.upstream_of(service).into_iter().any(is_undecided);
         match sample.counts_of(service).errors() {
             _ if !awaits_dependency => own,
             Some(_) => own.max(MAX_GRACE),

@@ -120,7 +120,9 @@ impl Outages {
             sample.last_pass_of(service)?
         };
         // Between intermittent errors, a success shows nothing.
-        let suspected = sample.suspected.get(service).filter(|it| now - it.since < ERRORS_TOGETHER);
+        let follows = before.is_some_and(|it| it.dependency.is_some());
+        let suspected = (sample.suspected.get(service))
+            .filter(|it| now - it.since < ERRORS_TOGETHER || (follows && it.is_recent));
         let until = sample.errors_of(service).or(suspected).map_or(until, |it| until.min(it.since));
         let up = self.get(service).map_or(Some(Millis::MIN), |own| own.until)?;
         Some(Served { since: up.max(before.and_then(|it| it.ended).unwrap_or(up)), until })

@@ -147,6 +147,12 @@ impl Incident {
         })
     }
 
+    /// When a service recovered whose page has closed since.
+    fn closed_outage_of(&self, service: &str) -> Option<Millis> {
+        let Member { tracker, ended, .. } = self.services.get(service)?;
+        tracker.recovered().filter(|_| ended.is_some() && !tracker.page().is_firing())
+    }
+
     /// Whether a service fails, and gets no more than a ticket.
     fn only_warns(&self, sample: &Sample, service: &str) -> bool {
         sample.is_failing(service)
@@ -191,25 +197,32 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
             // A service that has left one incident for another has a part in both.
             let (known, tracker) = (all.entry(name.clone()).or_default(), &member.tracker);
             let failing = sample.failing.get(name);
-            if tracker.page() > known.page {
+            let root = standing::root_of(incident, sample, name, &mut roots);
+            // A page that was merged into that of a dependency ends with it, unless its service is still down.
+            let closed = (root.and_then(|it| incident.closed_outage_of(it)))
+                .filter(|_| !sample.counts_of(name).with_errors(0).pages());
+            let page = if closed.is_some() && tracker.page().is_firing() {
+                Page::Quiet
+            } else {
+                tracker.page()
+            };
+            if page > known.page {
                 let targets = |id: &ArcStr| Some(failing?.checks.get(id)?.counts);
-                (known.page, known.firing) =
-                    (tracker.page(), member.firing.clone().unwrap_or_default());
+                (known.page, known.firing) = (page, member.firing.clone().unwrap_or_default());
                 let checks = known.firing.checks.iter();
                 known.targets =
                     checks.map(|id| (id.clone(), targets(id).unwrap_or_default())).collect();
             }
             if member.ended.is_none() || failing.is_none() {
-                let root = standing::root_of(incident, sample, name, &mut roots);
                 known.is_covered = root.is_some_and(|it| !incident.only_warns(sample, it));
             }
             known.is_in_maintenance =
                 sample.counts_of(name).verdict().condition == Condition::Maintenance;
-            known.recovered = known.recovered.max(tracker.recovered());
+            known.recovered = known.recovered.max(tracker.recovered()).max(closed);
             known.is_recovery_in_doubt |= tracker.is_recovery_in_doubt();
             known.has_suspected_errors = sample.suspected.get(name).is_some_and(|it| it.is_recent);
             let is_crash_loop = tracker.is_crash_loop() && member.dependency.is_none();
-            if tracker.page().is_firing() && (member.errors.is_some() || is_crash_loop) {
+            if page.is_firing() && (member.errors.is_some() || is_crash_loop) {
                 let facts: Vec<_> = member.facts(name).map(|it| it.brief().to_owned()).collect();
                 known.intermittent = Some(FailingService {
                     incident: incident.id.clone(),

@@ -38,6 +38,9 @@ const MAX_COMPONENTS: usize = 32;
 /// Most instances at the place of a failure that are probed at a time, to see whether they fail too.
 const MAX_NEIGHBOURS: usize = 16;
 
+/// Most dependencies of a service, direct or not, whose own are looked at.
+const MAX_UPSTREAM: usize = 32;
+
 /// The host, node, zone and version of an instance, as far as it has them.
 pub(crate) type Attributes = [Option<ArcStr>; 4];
 
@@ -348,6 +351,17 @@ impl Sample {
 
     pub(super) fn delay_of(&self, service: &str) -> Millis {
         self.services.get(service).and_then(|it| it.delay).unwrap_or(self.delay)
+    }
+
+    /// The dependencies of a service and theirs, nearest first. Errors can be found at both ends of a chain minutes before
+    /// they are in its middle.
+    pub(super) fn upstream_of(&self, service: &str) -> Vec<&ArcStr> {
+        let mut all: Vec<_> = self.declared.get(service).into_iter().flatten().collect();
+        for index in 0..MAX_UPSTREAM {
+            let further = all.get(index).and_then(|name| self.declared.get(*name));
+            all.extend(further.into_iter().flatten());
+        }
+        all
     }
 
     pub(super) fn errors_of(&self, service: &str) -> Option<&Errors> {

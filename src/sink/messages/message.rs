@@ -176,7 +176,10 @@ impl Message {
         let more_services = services.len().saturating_sub(MAX_SERVICES) + incident.omitted;
         let (place, facts) = (audience.place(), incident.cause());
         let texts = facts.iter().map(|fact| fact.text.clone());
-        let short = || headline(&services, ended.is_some(), incident.is_widespread) + &place;
+        // What leads it may have recovered before its dependents.
+        let mut leading = services.iter().filter(|it| it.follows.is_none());
+        let is_past = leading.all(|it| incident.services[&it.name].ended.is_some());
+        let short = || headline(&services, is_past, incident.is_widespread) + &place;
         let (title, cause, lines): (_, Vec<_>, _) = match event {
             Event::Opened | Event::Updated | Event::Reminder => {
                 let title = wording::title(incident, &services, &place);

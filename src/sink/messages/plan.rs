@@ -232,7 +232,14 @@ impl Told {
         }
         // A warning has no page that would keep it from flapping.
         let is_flapping = is_in_doubt && self.last.severity == Severity::Warning;
-        has_passed(ended, if is_flapping { RELAPSE } else { RECOVERY }, view.now)
+        // A page does not wait for the last of the dependents.
+        let is_page = view.audience.is_pager && self.last.severity == Severity::Critical;
+        let recovered = view.trackers().filter_map(Tracker::recovered).max().filter(|_| is_page);
+        has_passed(
+            recovered.unwrap_or(ended),
+            if is_flapping { RELAPSE } else { RECOVERY },
+            view.now,
+        )
     }
 
     /// Whether a service has gone down that the receiver takes to serve in part, or to be unaffected.

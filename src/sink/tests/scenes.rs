@@ -39,7 +39,8 @@ fn a_brown_out_is_one_page_and_is_not_called_resolved() {
 /// recover, and checks are renamed.
 #[test]
 fn a_dependency_that_comes_and_goes_is_the_same_page_for_both() {
-    for seed in [65, 98, 119, 126, 183, 188] {
+    let all = [65, 98, 119, 126, 183, 188, 255, 391, 555, 628, 722, 826, 891, 894, 1088];
+    for seed in all {
         let script = Script::of(seed, 0);
         assert!(script.story[1].starts_with("db-0 "), "{:?}", script.story);
         assert_eq!(fault_of(&script), None);
