@@ -176,9 +176,7 @@ impl Message {
         let more_services = services.len().saturating_sub(MAX_SERVICES) + incident.omitted;
         let (place, facts) = (audience.place(), incident.cause());
         let texts = facts.iter().map(|fact| fact.text.clone());
-        // What leads it may have recovered before its dependents.
-        let mut leading = services.iter().filter(|it| it.follows.is_none());
-        let is_past = leading.all(|it| incident.services[&it.name].ended.is_some());
+        let is_past = have_roots_recovered(incident, &services);
         let short = || headline(&services, is_past, incident.is_widespread) + &place;
         let (title, cause, lines): (_, Vec<_>, _) = match event {
             Event::Opened | Event::Updated | Event::Reminder => {
@@ -363,6 +361,12 @@ impl Summary {
             reasons: wording::reasons(incident, &services),
         }
     }
+}
+
+/// Whether the services that follow no other have recovered. Their dependents may take longer.
+fn have_roots_recovered(incident: &Incident, services: &[Service]) -> bool {
+    let mut roots = services.iter().filter(|it| it.follows.is_none());
+    roots.all(|it| incident.services[&it.name].ended.is_some())
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.
