@@ -21,6 +21,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The stages of a phase run side by side, and the phases one after the other. No stage of the default
 # has a bound on real time. Some of the long pieces have, and their phases leave two cores room for it.
 # `drill-smoke` is among the stages that compute, because it waits for five minutes and needs little CPU.
+# `live-smoke` runs alone, because it asserts that no alert is about its daemon, which must not be short of CPU.
 table() {
     cat <<'END'
 default       1 unit            build  unit tests
@@ -30,7 +31,6 @@ default       1 dashboards      -      dashboards
 default       1 runner          -      tests/run.sh and its installer
 default       1 drill-smoke     build  a few outages, through Prometheus, Alertmanager and a chat
 default       2 control-plane   build  the chart, and an agent and a hub on a real API server
-default       2 live-smoke      build  nginx, Redis, gRPC, Prometheus, Alertmanager, blackbox_exporter
 default       2 etcd-smoke      build  etcd as the store, and a takeover
 default       2 consul-smoke    build  a real Consul, and py-consul
 default       2 browser-smoke   build  an outage in Chromium
@@ -38,6 +38,7 @@ default       2 manual-smoke    build  the README, and the examples and links of
 default       2 crash-smoke     build  ten kills, and failing and full disks
 default       2 messages        build  messages for people: the daemon's formats, and what a chat hears
 default       2 compat          build  what earlier releases offered and stored
+default       3 live-smoke      build  nginx, Redis, gRPC, Prometheus, Alertmanager, blackbox_exporter
 lint          1 format          -      cargo fmt
 lint          1 scripts         -      shellcheck, ruff, mypy, actionlint
 lint          1 mutants         -      the planted bugs still apply
