@@ -53,6 +53,8 @@ pub(crate) enum Symptom {
     Handshake,
     /// A status with which proxies say that their back end fails.
     Gateway,
+    /// The status 503. Some proxies give it for that, but more often a service says it of itself.
+    Unavailable,
     /// Any other answer. It comes from the service itself.
     Answer,
 }
@@ -77,7 +79,8 @@ impl Symptom {
             }
             (Some(Reason::TlsOther), _) => Self::Handshake,
             // Those from 520 on are Cloudflare's.
-            (Some(Reason::Status), Answer::Http(502..=504 | 520..=530)) => Self::Gateway,
+            (Some(Reason::Status), Answer::Http(502 | 504 | 520..=530)) => Self::Gateway,
+            (Some(Reason::Status), Answer::Http(503)) => Self::Unavailable,
             _ if reason.is_some_and(is_response) => Self::Answer,
             _ => Self::NoAnswer,
         }
@@ -85,7 +88,7 @@ impl Symptom {
 
     /// Whether it shows that the host is up.
     pub(super) const fn is_response(self) -> bool {
-        matches!(self, Self::Certificate | Self::Handshake | Self::Gateway | Self::Answer)
+        !matches!(self, Self::Dns | Self::Unreachable | Self::Refusal | Self::NoAnswer)
     }
 }
 
@@ -121,6 +124,7 @@ impl Place {
     pub(super) const fn threshold(&self, symptom: Symptom) -> Option<usize> {
         match (self, symptom) {
             (_, Symptom::Answer) | (Self::Host(_) | Self::Address(_), Symptom::Dns) => None,
+            (Self::Address(_), Symptom::Unavailable) => Some(MANY),
             (Self::Certificate { .. }, Symptom::Certificate)
             | (Self::Domain(_), Symptom::Dns)
             | (Self::Host(_), Symptom::Unreachable)
@@ -151,7 +155,9 @@ impl Place {
             }
             (Self::Domain(domain), _) => format!("DNS fails for names in {domain}"),
             (Self::Address(at), Some(Symptom::Refusal)) => format!("{at} refuses connections"),
-            (Self::Address(at), Some(Symptom::Gateway)) => format!("{at} answers only with errors"),
+            (Self::Address(at), Some(Symptom::Gateway | Symptom::Unavailable)) => {
+                format!("{at} answers only with errors")
+            }
             (Self::Address(at), Some(Symptom::Certificate | Symptom::Handshake)) => {
                 format!("TLS fails at {at}")
             }
