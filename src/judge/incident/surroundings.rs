@@ -152,7 +152,8 @@ impl Surroundings {
                 {
                     false
                 }
-                _ if is_probed && older_than(PROBE) >= QUORUM => true,
+                // A neighbour that has just been probed has a pause before its next probe.
+                _ if is_probed && older_than(2 * PROBE) >= QUORUM => true,
                 // An instance without a first result may yet pass.
                 None => !is_probed || older_than(SCHEDULED_PROBE) > 0,
                 Some(_) => false,
