@@ -13,7 +13,6 @@ mod play;
 mod reminders;
 mod scenes;
 mod script;
-mod together;
 
 use std::{ops::Range, thread};
 

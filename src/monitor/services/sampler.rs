@@ -18,10 +18,7 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
-        incident::{
-            History, Millis, Sample, dependencies,
-            sample::{self, Failure},
-        },
+        incident::{History, Millis, Sample, dependencies, sample::Failure},
         service::{Counts, State},
     },
     model::duration::Period,
@@ -145,17 +142,11 @@ impl Sampler {
         }
         let is_whole = !after.roster.is_empty() && !population.is_stale();
         *self = Self { is_whole, has_sampled: true, ..after };
-        if !sample.surroundings.is_empty() {
-            population
-                .each_probed(&mut |subject| surround(&mut sample, subject, subject.state(true)));
-        }
-        population.exchange(&mut sample);
         if sample.has_failures() {
             population.each(&mut |subject| {
                 let state = subject.state(true);
                 count_checks(&mut sample, subject, state);
                 compare(&mut sample, (subject, state), &mut serving);
-                surround(&mut sample, subject, state);
             });
         }
         (services, sample)
@@ -321,37 +312,28 @@ fn count_checks(sample: &mut Sample, subject: &dyn Subject, state: State) {
     });
 }
 
-/// Adds what an instance is like, if it passes. The first part of each of the wholes that are `serving` stands for it.
+/// Adds what an instance is like, if it passes or is about to be judged. The first part of each of the wholes that are
+/// `serving` stands for it. Any other that passes shows only that its host is up.
 fn compare(
     sample: &mut Sample,
     (subject, state): (&dyn Subject, State),
     serving: &mut BTreeSet<(ArcStr, u64)>,
 ) {
-    let service = subject.service();
-    if matches!(state, State::Passing | State::Warning)
-        && subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole)))
-    {
-        sample.compare(
-            &service,
-            &attributes(subject),
-            subject.last_passed().unwrap_or(Millis::MIN),
-        );
-    }
-}
-
-/// Adds what an instance says about its places, if it passes or is about to be judged.
-fn surround(Sample { surroundings, .. }: &mut Sample, subject: &dyn Subject, state: State) {
-    if surroundings.is_empty() || !matches!(state, State::Passing | State::Warning | State::Pending)
-    {
+    if !matches!(state, State::Passing | State::Warning | State::Pending) {
         return;
     }
-    let places = sample::places(&attributes(subject), subject.places());
-    let passed = subject.last_passed().filter(|_| state != State::Pending);
+    let (passed, attributes) =
+        (subject.last_passed().filter(|_| state != State::Pending), attributes(subject));
     if state != State::Pending {
-        surroundings.pass(&places, passed.unwrap_or(Millis::MIN));
+        let (service, passed) = (subject.service(), passed.unwrap_or(Millis::MIN));
+        if subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole))) {
+            sample.compare(&service, &attributes, passed);
+        } else {
+            sample.pass_at(&attributes, passed);
+        }
     }
-    if let Some(neighbour) = subject.as_neighbour() {
-        surroundings.offer(&neighbour, &places, passed.is_none());
+    if let Some(id) = subject.probed_id() {
+        sample.offer(&id, &attributes, passed.is_none());
     }
 }
 
