@@ -13,6 +13,7 @@ mod play;
 mod reminders;
 mod scenes;
 mod script;
+mod together;
 
 use std::{ops::Range, thread};
 

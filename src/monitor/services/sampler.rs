@@ -18,7 +18,10 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
-        incident::{History, Millis, Sample, dependencies, sample::Failure},
+        incident::{
+            History, Millis, Sample, dependencies,
+            sample::{self, Failure},
+        },
         service::{Counts, State},
     },
     model::duration::Period,
@@ -142,11 +145,17 @@ impl Sampler {
         }
         let is_whole = !after.roster.is_empty() && !population.is_stale();
         *self = Self { is_whole, has_sampled: true, ..after };
+        if !sample.surroundings.is_empty() {
+            population
+                .each_probed(&mut |subject| surround(&mut sample, subject, subject.state(true)));
+        }
+        population.exchange(&mut sample);
         if sample.has_failures() {
             population.each(&mut |subject| {
                 let state = subject.state(true);
                 count_checks(&mut sample, subject, state);
                 compare(&mut sample, (subject, state), &mut serving);
+                surround(&mut sample, subject, state);
             });
         }
         (services, sample)
@@ -312,28 +321,37 @@ fn count_checks(sample: &mut Sample, subject: &dyn Subject, state: State) {
     });
 }
 
-/// Adds what an instance is like, if it passes or is about to be judged. The first part of each of the wholes that are
-/// `serving` stands for it. Any other that passes shows only that its host is up.
+/// Adds what an instance is like, if it passes. The first part of each of the wholes that are `serving` stands for it.
 fn compare(
     sample: &mut Sample,
     (subject, state): (&dyn Subject, State),
     serving: &mut BTreeSet<(ArcStr, u64)>,
 ) {
-    if !matches!(state, State::Passing | State::Warning | State::Pending) {
+    let service = subject.service();
+    if matches!(state, State::Passing | State::Warning)
+        && subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole)))
+    {
+        sample.compare(
+            &service,
+            &attributes(subject),
+            subject.last_passed().unwrap_or(Millis::MIN),
+        );
+    }
+}
+
+/// Adds what an instance says about its places, if it passes or is about to be judged.
+fn surround(Sample { surroundings, .. }: &mut Sample, subject: &dyn Subject, state: State) {
+    if surroundings.is_empty() || !matches!(state, State::Passing | State::Warning | State::Pending)
+    {
         return;
     }
-    let (passed, attributes) =
-        (subject.last_passed().filter(|_| state != State::Pending), attributes(subject));
+    let places = sample::places(&attributes(subject), subject.places());
+    let passed = subject.last_passed().filter(|_| state != State::Pending);
     if state != State::Pending {
-        let (service, passed) = (subject.service(), passed.unwrap_or(Millis::MIN));
-        if subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole))) {
-            sample.compare(&service, &attributes, passed);
-        } else {
-            sample.pass_at(&attributes, passed);
-        }
+        surroundings.pass(&places, passed.unwrap_or(Millis::MIN));
     }
-    if let Some(id) = subject.probed_id() {
-        sample.offer(&id, &attributes, passed.is_none());
+    if let Some(neighbour) = subject.as_neighbour() {
+        surroundings.offer(&neighbour, &places, passed.is_none());
     }
 }
 

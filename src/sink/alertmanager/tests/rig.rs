@@ -186,7 +186,10 @@ impl Population for Instances {
         let service = "web.shop".parse().unwrap();
         let listed = self.1.cluster.as_ref().map(|it| it.of_service(&service)).unwrap_or_default();
         self.0.each(&mut |own| {
-            if !listed.iter().any(|it| own.probed_id() == Some(it.instance.shared())) {
+            if !listed
+                .iter()
+                .any(|it| own.as_neighbour().map(|it| it.id) == Some(it.instance.shared()))
+            {
                 look(own);
             }
         });
