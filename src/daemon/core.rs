@@ -215,6 +215,7 @@ impl Core {
         let config = config.self_health.clone();
         let (destinations, outbound) = (self.destinations.subscribe(), self.outbound.clone());
         let lookout = Lookout {
+            networks: crate::monitor::uplink::attached_networks,
             own: canary.own.clone(),
             prober: self.network.clone(),
             receivers: move || -> Vec<_> {

@@ -15,6 +15,8 @@ use std::{
 };
 
 use arcstr::ArcStr;
+use ipnet::IpNet;
+use nix::{ifaddrs::getifaddrs, sys::socket::SockaddrStorage};
 use tokio::{sync::Notify, time::Instant};
 
 use super::checks::Check;
@@ -75,6 +77,8 @@ pub(crate) struct Uplink {
 struct State {
     /// Whether there is a lookout to give rulings.
     is_watched: bool,
+    /// The networks of this host. An answer from there needs no uplink.
+    on_link: Vec<IpNet>,
     /// The latest first, each with a host and an address of its own.
     witnesses: VecDeque<Witness>,
     /// When a target last fell silent.
@@ -102,6 +106,16 @@ pub(crate) fn is_remote(ip: IpAddr) -> bool {
         IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
     };
     !(is_private || ip.is_loopback() || ip.is_unspecified())
+}
+
+/// The networks to which the interfaces of this host are attached.
+pub(crate) fn attached_networks() -> Vec<IpNet> {
+    let ip = |of: SockaddrStorage| -> Option<IpAddr> {
+        let v4 = of.as_sockaddr_in().map(|it| it.ip().into());
+        v4.or_else(|| of.as_sockaddr_in6().map(|it| it.ip().into()))
+    };
+    let all = getifaddrs().into_iter().flatten();
+    all.filter_map(|it| IpNet::with_netmask(ip(it.address?)?, ip(it.netmask?)?).ok()).collect()
 }
 
 impl Sign {
@@ -153,6 +167,10 @@ impl State {
         self.cleared = self.cleared.max(Some(until));
     }
 
+    fn is_on_link(&self, peer: SocketAddr) -> bool {
+        self.on_link.iter().any(|it| it.contains(&peer.ip().to_canonical()))
+    }
+
     fn has_notice(&self) -> bool {
         self.cut.is_some_and(|noticed| noticed.elapsed() >= BRIEF)
             || self.absence.as_ref().is_some_and(|it| it.end.elapsed() < NOTICE_LASTS)
@@ -160,16 +178,24 @@ impl State {
 }
 
 impl Uplink {
-    /// Says that there is a lookout from now on.
-    pub(crate) fn watch(&self) {
-        self.state.lock().is_watched = true;
+    /// Says that there is a lookout from now on, and which networks the host is in.
+    pub(crate) fn watch(&self, mut networks: Vec<IpNet>) {
+        networks.retain(|it| is_remote(it.addr()));
+        let mut state = self.state.lock();
+        (state.is_watched, state.on_link) = (true, networks);
+    }
+
+    pub(crate) fn is_on_link(&self, peer: SocketAddr) -> bool {
+        self.state.lock().is_on_link(peer)
     }
 
     /// Records the answer to a probe that has `started` then.
     pub(crate) fn answered(&self, check: &Check, peer: SocketAddr, started: Instant) {
         let Some(to) = check.target.destination() else { return };
         let mut state = self.state.lock();
-        state.clear(started);
+        if !state.is_on_link(peer) {
+            state.clear(started);
+        }
         state.witnesses.retain(|it| it.peer.ip() != peer.ip() && it.host != to.host);
         state.witnesses.truncate(MAX_WITNESSES - 1);
         state.witnesses.push_front(Witness { key: check.key(), peer, host: to.host.clone() });

@@ -8,6 +8,7 @@
 //! ```
 
 mod jobs;
+mod lookout;
 mod oracle;
 mod play;
 mod reminders;

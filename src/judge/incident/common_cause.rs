@@ -33,13 +33,9 @@ pub(super) struct CommonCause {
 
 /// The common causes of these failing services, which come with the beginnings of their failures. No service
 /// is in two.
-pub(super) fn find(
-    sample: &Sample,
-    services: &BTreeMap<&ArcStr, Millis>,
-    now: Millis,
-) -> Vec<CommonCause> {
+pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
     let mut places = lost_nodes(sample, services);
-    places.extend(lost_places(sample, services, now));
+    places.extend(lost_places(sample, services));
     places
 }
 
@@ -86,11 +82,7 @@ fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Comm
 }
 
 /// The places that probes have found lost, with the services that fail only there.
-fn lost_places(
-    sample: &Sample,
-    services: &BTreeMap<&ArcStr, Millis>,
-    now: Millis,
-) -> Vec<CommonCause> {
+fn lost_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
     let mut candidates = BTreeMap::<&Place, (usize, Vec<(Millis, &ArcStr)>)>::new();
     for (&service, &since) in services {
         for (place, threshold) in &sample.failing[service].places {
@@ -128,7 +120,7 @@ fn lost_places(
             continue;
         }
         let symptom = all.map(|it| it.symptom).reduce(|a, b| a.filter(|_| a == b)).flatten();
-        let summary = place.summary(symptom, now);
+        let summary = place.summary(symptom);
         let evidence = if place.is_cached() || place.is_everywhere() {
             format!("{instances} instances of {count} services fail; {summary}")
         } else {

@@ -71,7 +71,7 @@ impl<'a> Situation<'a> {
         let independent = failing().filter(|name| !follows.contains_key(name));
         let independent = independent.map(|name| (name, self.since(name))).collect();
         let mut groups = Vec::new();
-        for place in common_cause::find(self.sample, &independent, self.now) {
+        for place in common_cause::find(self.sample, &independent) {
             let parts = place.services.iter().filter_map(|name| by_root.remove(name));
             let services = parts.flat_map(|part| part.services).collect();
             groups.push(Group { roots: place.services.clone(), services, place: Some(place) });

@@ -247,11 +247,17 @@ impl History {
             }
         }
         let is_full = self.active.len() + new.len() > MAX_ACTIVE;
-        for (pages, group) in new {
-            known.push((
-                if is_full { self.overflow(pages, round.now) } else { self.open(round.now) },
-                group,
-            ));
+        let is_unrelated = |(pages, group): &(bool, Group)| {
+            *pages && group.roots.iter().all(|it| round.sample.fails_by_itself(it))
+        };
+        let is_flood = new.iter().filter(|it| is_unrelated(it)).count() > MAX_BURST;
+        for it in new {
+            let index = if is_full || (is_flood && is_unrelated(&it)) {
+                self.overflow(it.0, round.now)
+            } else {
+                self.open(round.now)
+            };
+            known.push((index, it.1));
         }
         let mut emptied = BTreeMap::new();
         for (index, group) in &known {
@@ -278,7 +284,7 @@ impl History {
         self.explain(&known);
     }
 
-    /// The incident that takes the pages, or the warnings, for which there is no room.
+    /// The incident that takes the pages, or the warnings, that are too many to have one each.
     fn overflow(&mut self, pages: bool, now: Millis) -> usize {
         let is_full = self.active.len() >= MAX_ACTIVE;
         let takes = |it: &Incident| {

@@ -150,7 +150,7 @@ impl Incident {
             let firing = member.firing.get_or_insert_with(|| {
                 // Others may yet fail with its certificate or domain, and a dependency may turn out to be the cause.
                 let may_grow = failing.places.iter().any(|it| it.0.is_cached())
-                    || (sample.declared.contains_key(name)
+                    || (sample.has_dependencies(name)
                         && matches!(sample.agreement, Agreement::Needless));
                 let group = (is_shared || (root.is_none() && may_grow)).then(|| group.clone());
                 Firing { since: now, group, is_tentative: true, ..Firing::default() }

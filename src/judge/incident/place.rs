@@ -23,11 +23,9 @@ pub(super) const MANY: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Place {
-    /// The certificate of its chain that expires first.
-    Certificate {
-        name: ArcStr,
-        expiry: Millis,
-    },
+    /// The certificate of its chain that expires first, by its name. That stays when it is replaced, so the others
+    /// that have had the old one are probed too.
+    Certificate(ArcStr),
     /// Its name, or a parent of that.
     Domain(ArcStr),
     Host(ArcStr),
@@ -49,6 +47,9 @@ pub(crate) enum Symptom {
     Refusal,
     /// Also if the reason is not known.
     NoAnswer,
+    /// A certificate has expired, and is not merely about to.
+    Expiry,
+    /// Any other fault of a certificate.
     Certificate,
     Handshake,
     /// A status with which proxies say that their back end fails.
@@ -100,19 +101,23 @@ impl Place {
         certificate: Option<&Certificate>,
     ) -> impl Iterator<Item = Self> {
         let domains = iter::successors(name.map(|it| it.trim_end_matches('.')), |name| {
-            name.split_once('.').map(|it| it.1).filter(|parent| parent.contains('.'))
+            name.split_once('.').map(|it| it.1).filter(|parent| !is_public_suffix(parent))
         });
         let host = peer.map(|it| match it.ip() {
             IpAddr::V4(ip) => arcstr::format!("{ip}"),
             IpAddr::V6(ip) => arcstr::format!("[{ip}]"),
         });
         let certificate = certificate.map(|it| {
-            let name = if it.chain_expiry < it.expiry {
+            Self::Certificate(if it.chain_expiry < it.expiry {
                 arcstr::format!("a certificate in the chain of {}", it.issuer)
+            } else if it.subject.is_empty() {
+                arcstr::format!(
+                    "the certificate that is valid until {}",
+                    moment(it.expiry.millis())
+                )
             } else {
-                format!("the certificate {}", it.subject).trim_end().into()
-            };
-            Self::Certificate { name, expiry: it.chain_expiry.millis() }
+                arcstr::format!("the certificate {}", it.subject)
+            })
         });
         let everywhere =
             Self::Everywhere { is_local: peer.is_some_and(|it| it.ip().is_loopback()) };
@@ -125,7 +130,7 @@ impl Place {
         match (self, symptom) {
             (_, Symptom::Answer) | (Self::Host(_) | Self::Address(_), Symptom::Dns) => None,
             (Self::Address(_), Symptom::Unavailable) => Some(MANY),
-            (Self::Certificate { .. }, Symptom::Certificate)
+            (Self::Certificate(_), Symptom::Expiry | Symptom::Certificate)
             | (Self::Domain(_), Symptom::Dns)
             | (Self::Host(_), Symptom::Unreachable)
             | (Self::Address(_), _) => Some(2),
@@ -137,7 +142,7 @@ impl Place {
     /// Whether probes pass for a while after it has failed, on a cached address or an open connection. Its symptom
     /// leaves no doubt, so those that still pass do not clear it.
     pub(super) const fn is_cached(&self) -> bool {
-        matches!(self, Self::Certificate { .. } | Self::Domain(_))
+        matches!(self, Self::Certificate(_) | Self::Domain(_))
     }
 
     pub(super) const fn is_everywhere(&self) -> bool {
@@ -145,20 +150,19 @@ impl Place {
     }
 
     /// What is wrong with it, for a title. The `symptom` is that of all its failures, if they have the same.
-    pub(super) fn summary(&self, symptom: Option<Symptom>, now: Millis) -> String {
+    pub(super) fn summary(&self, symptom: Option<Symptom>) -> String {
         match (self, symptom) {
-            (Self::Certificate { name, expiry }, _) if *expiry <= now => {
-                format!("{name} has expired")
-            }
-            (Self::Certificate { name, expiry }, _) => {
-                format!("{name}, which expires at {}, does not pass", moment(*expiry))
-            }
+            (Self::Certificate(name), Some(Symptom::Expiry)) => format!("{name} has expired"),
+            (Self::Certificate(name), _) => format!("{name} does not pass"),
             (Self::Domain(domain), _) => format!("DNS fails for names in {domain}"),
             (Self::Address(at), Some(Symptom::Refusal)) => format!("{at} refuses connections"),
             (Self::Address(at), Some(Symptom::Gateway | Symptom::Unavailable)) => {
                 format!("{at} answers only with errors")
             }
-            (Self::Address(at), Some(Symptom::Certificate | Symptom::Handshake)) => {
+            (
+                Self::Address(at),
+                Some(Symptom::Expiry | Symptom::Certificate | Symptom::Handshake),
+            ) => {
                 format!("TLS fails at {at}")
             }
             (Self::Address(at), None) => format!("nothing passes at {at}"),
@@ -168,16 +172,41 @@ impl Place {
     }
 }
 
+/// Whether the names in a domain belong to strangers, as in `org` and `co.uk`. Only the usual forms are known.
+fn is_public_suffix(domain: &str) -> bool {
+    domain.split_once('.').is_none_or(|(kind, country)| {
+        country.len() == 2
+            && matches!(kind, "ac" | "co" | "com" | "edu" | "gov" | "ne" | "net" | "or" | "org")
+    })
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Certificate { name, .. } | Self::Domain(name) => f.write_str(name),
+            Self::Certificate(name) | Self::Domain(name) => f.write_str(name),
             Self::Host(host) => write!(f, "host={host}"),
             Self::Address(address) => write!(f, "address={address}"),
             Self::Node(node) => write!(f, "node={node}"),
             Self::Zone(zone) => write!(f, "zone={zone}"),
             Self::Everywhere { is_local: true } => f.write_str("local target"),
             Self::Everywhere { is_local: false } => f.write_str("remote target"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_domains_of_a_name_end_before_its_public_suffix() {
+        for (name, last) in [
+            ("a.b.example.org.", "example.org"),
+            ("www.example.co.uk", "example.co.uk"),
+            ("db", "db"),
+        ] {
+            let domains = Place::of_probe(Some(name), None, None).filter(Place::is_cached);
+            assert_eq!(domains.last(), Some(Place::Domain(last.into())));
         }
     }
 }

@@ -353,6 +353,16 @@ impl Sample {
         (if is_fading { counts.with_errors(0) } else { counts }).pages_without(failing.recovering)
     }
 
+    pub(super) fn has_dependencies(&self, service: &str) -> bool {
+        self.declared.get(service).is_some_and(|it| !it.is_empty())
+    }
+
+    /// Whether a service answers with errors of its own, so that no probe elsewhere can explain its failure.
+    pub(super) fn fails_by_itself(&self, service: &str) -> bool {
+        let symptom = self.failing.get(service).and_then(|it| it.symptom);
+        symptom == Some(Symptom::Answer) && !self.has_dependencies(service)
+    }
+
     pub(super) fn delay_of(&self, service: &str) -> Millis {
         self.services.get(service).and_then(|it| it.delay).unwrap_or(self.delay)
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::place::{Place, Symptom};
 use crate::{
-    judge::page::timing::{EXCHANGE, PROBE, SCHEDULED_PROBE, has_passed},
+    judge::page::timing::{EXCHANGE, PROBE, SCHEDULED_PROBE, TOGETHER, has_passed},
     model::Millis,
 };
 
@@ -22,6 +22,8 @@ pub(crate) struct Surroundings {
     suspects: HashMap<Place, Suspect>,
     /// When an instance at a place has last failed in a way that shows the place to work.
     answered: HashMap<Place, Millis>,
+    /// When the daemon began to probe. Failures may be older, and their neighbours then still need their time.
+    pub(crate) started: Millis,
 }
 
 /// A place that could explain a failure.
@@ -29,9 +31,13 @@ pub(crate) struct Surroundings {
 struct Suspect {
     /// When each service began to fail there.
     failures: Vec<Millis>,
+    /// The last of these, and the one before.
+    latest: Millis,
+    previous: Millis,
     others: Others,
-    /// The instances to probe, each with at how many suspected places it is. Those at the fewest tell most.
-    neighbours: Vec<(usize, ArcStr)>,
+    /// The instances to probe, each with whether it is costly, and at how many suspected places it is. Those at the
+    /// fewest tell most.
+    neighbours: Vec<((bool, usize), ArcStr)>,
     /// The latest of the failures that all other daemons have taken in, if there are any.
     acknowledged: Option<Millis>,
     is_lost: bool,
@@ -62,6 +68,8 @@ pub(crate) struct Neighbour {
     pub(crate) id: ArcStr,
     /// Whether its checks are rare or allow no extra probes, so that it takes more than one failure elsewhere to run them.
     pub(crate) is_costly: bool,
+    /// When its last probe began, if that has said nothing.
+    pub(crate) last_inconclusive: Option<Millis>,
 }
 
 impl Surroundings {
@@ -73,7 +81,7 @@ impl Surroundings {
     pub(super) fn fail(&mut self, places: &[Place], symptom: Symptom, since: Millis, last: Millis) {
         for place in places {
             if place.threshold(symptom).is_some() {
-                self.suspects.entry(place.clone()).or_default().failures.push(since);
+                self.suspects.entry(place.clone()).or_default().fail(since);
             } else if symptom.is_response() {
                 let known = self.answered.entry(place.clone()).or_default();
                 *known = last.max(*known);
@@ -98,15 +106,19 @@ impl Surroundings {
     /// One that `is_in_doubt` is new or has just failed, and needs no further probe.
     pub(crate) fn offer(&mut self, neighbour: &Neighbour, places: &[Place], is_in_doubt: bool) {
         let count = places.iter().filter(|it| self.suspects.contains_key(it)).count();
+        let rank = (neighbour.is_costly, count);
         for place in places {
             let Some(suspect) = self.suspects.get_mut(place) else { continue };
-            if neighbour.is_costly && place.is_everywhere() && suspect.failures.len() < 2 {
+            let is_lone = suspect.previous + TOGETHER < suspect.latest;
+            if (neighbour.is_costly && place.is_everywhere() && is_lone)
+                || neighbour.last_inconclusive >= Some(suspect.latest)
+            {
                 continue;
             }
             suspect.others.is_probed = true;
-            let at = suspect.neighbours.partition_point(|it| it.0 <= count);
+            let at = suspect.neighbours.partition_point(|it| it.0 <= rank);
             if !is_in_doubt && at < MAX_NEIGHBOURS {
-                suspect.neighbours.insert(at, (count, neighbour.id.clone()));
+                suspect.neighbours.insert(at, (rank, neighbour.id.clone()));
                 suspect.neighbours.truncate(MAX_NEIGHBOURS);
             }
         }
@@ -115,11 +127,10 @@ impl Surroundings {
     /// What other daemons need to know of the places with a failure after `horizon`, those with most failures first.
     /// Further successes do not change it.
     pub(crate) fn report(&self, horizon: Millis) -> impl Iterator<Item = PlaceReport> {
-        let mut all: Vec<_> =
-            self.suspects.iter().filter(|(_, it)| it.latest() > horizon).collect();
-        all.sort_by_cached_key(|(place, it)| (Reverse((it.failures.len(), it.latest())), *place));
+        let mut all: Vec<_> = self.suspects.iter().filter(|(_, it)| it.latest > horizon).collect();
+        all.sort_by_cached_key(|(place, it)| (Reverse((it.failures.len(), it.latest)), *place));
         all.into_iter().map(|(place, it)| {
-            let (place, latest) = (place.clone(), it.latest());
+            let (place, latest) = (place.clone(), it.latest);
             let last_passed = it.others.last_passed.min(Some(latest));
             PlaceReport { place, latest, others: Others { last_passed, ..it.others } }
         })
@@ -141,10 +152,13 @@ impl Surroundings {
     pub(super) fn judge(&mut self, now: Millis) {
         for (place, suspect) in &mut self.suspects {
             let Others { last_passed, is_probed } = suspect.others;
-            let unrefuted = suspect.failures.iter().filter(|it| Some(**it) > last_passed);
-            let older_than =
-                |age| unrefuted.clone().filter(|it| has_passed(**it, age, now)).count();
-            let has_answered = self.answered.get(place).is_some_and(|at| *at >= suspect.latest());
+            // Neighbours are only probed for recent failures, so their silence says nothing about older ones.
+            let is_unrefuted =
+                |at: &Millis| Some(*at) > last_passed && !has_passed(*at, TOGETHER, now);
+            let unrefuted = suspect.failures.iter().copied().filter(is_unrefuted);
+            let waiting = unrefuted.map(|at| at.max(self.started));
+            let older_than = |age| waiting.clone().filter(|it| has_passed(*it, age, now)).count();
+            let has_answered = self.answered.get(place).is_some_and(|at| *at >= suspect.latest);
             suspect.is_lost = match last_passed {
                 _ if place.is_cached() => suspect.failures.len() > 1,
                 _ if has_answered
@@ -170,7 +184,8 @@ impl Surroundings {
         self.uncleared(place, since).is_some_and(|it| it.others.last_passed.is_some())
     }
 
-    /// While probes or other daemons are about to show more of a place: the instances that still need a probe.
+    /// While probes or other daemons are about to show more of a place: the instances that still need a probe. Costly
+    /// ones get none until the others have failed.
     pub(super) fn awaited(
         &self,
         place: &Place,
@@ -180,7 +195,8 @@ impl Surroundings {
         let suspect = self
             .uncleared(place, since)
             .filter(|it| it.others.is_probed || it.awaits_peers(since, now))?;
-        Some(suspect.neighbours.iter().map(|(_, id)| id))
+        let mut by_cost = suspect.neighbours.chunk_by(|one, next| one.0.0 == next.0.0);
+        Some(by_cost.next().into_iter().flatten().map(|(_, id)| id))
     }
 
     fn uncleared(&self, place: &Place, since: Millis) -> Option<&Suspect> {
@@ -193,7 +209,63 @@ impl Suspect {
         self.acknowledged.is_some_and(|it| it < since) && !has_passed(since, EXCHANGE, now)
     }
 
-    fn latest(&self) -> Millis {
-        self.failures.iter().copied().max().unwrap_or_default()
+    fn fail(&mut self, since: Millis) {
+        self.failures.push(since);
+        (self.previous, self.latest) =
+            (self.previous.max(self.latest.min(since)), self.latest.max(since));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Millis = 1_800_000_000_000;
+    const PLACES: [Place; 1] = [Place::Everywhere { is_local: false }];
+
+    fn failing(ages: &[Millis]) -> Surroundings {
+        let mut all = Surroundings::default();
+        for age in ages {
+            all.fail(&PLACES, Symptom::Refusal, NOW - age, NOW);
+        }
+        all
+    }
+
+    /// Returns the instances that are then to be probed.
+    fn offer(
+        all: &mut Surroundings,
+        id: &str,
+        last_inconclusive: Option<Millis>,
+    ) -> Option<String> {
+        let neighbour = Neighbour { id: id.into(), is_costly: id == "daily", last_inconclusive };
+        all.offer(&neighbour, &PLACES, false);
+        Some(all.awaited(&PLACES[0], NOW, NOW)?.map(ArcStr::as_str).collect())
+    }
+
+    #[test]
+    fn a_costly_neighbour_is_probed_last_and_only_for_two_recent_failures() {
+        assert_eq!(offer(&mut failing(&[0, 3_600_000]), "daily", None), None);
+        let all = &mut failing(&[0, 3_600_000, 5000]);
+        assert_eq!(offer(all, "daily", None).unwrap(), "daily");
+        assert_eq!(offer(all, "web", None).unwrap(), "web");
+    }
+
+    #[test]
+    fn a_neighbour_is_not_awaited_once_its_probe_has_said_nothing() {
+        assert_eq!(offer(&mut failing(&[0]), "web", Some(NOW - 1)).unwrap(), "web");
+        assert_eq!(offer(&mut failing(&[0]), "web", Some(NOW)), None);
+    }
+
+    #[test]
+    fn a_neighbour_without_a_result_counts_against_its_place_only_once_it_has_had_its_time() {
+        for (age, uptime, is_lost) in
+            [(14, 999, false), (15, 999, true), (30, 14, false), (60, 999, false)]
+        {
+            let mut all =
+                Surroundings { started: NOW - uptime * 1000, ..failing(&[age * 1000; 3]) };
+            offer(&mut all, "web", None);
+            all.judge(NOW);
+            assert_eq!(all.is_lost(&PLACES[0]), is_lost, "{age} {uptime}");
+        }
     }
 }

@@ -93,7 +93,10 @@ impl Subject for Held<'_> {
         let mut all = self.0.checks().iter().map(|it| &it.definition);
         all.clone().find(|it| it.probe.pushed().is_none())?;
         let is_costly = !all.any(|it| it.is_frequent() && it.schedule.pace.confirm_probes > 0);
-        Some(Neighbour { id: self.0.id().shared(), is_costly })
+        let results = self.0.checks().iter().map(|it| it.slot.read_numbers());
+        let void = results.filter(|it| matches!(it.last_outcome, Some(Outcome::Inconclusive(_))));
+        let last_inconclusive = void.filter_map(|it| it.last_started).max().map(Timestamp::millis);
+        Some(Neighbour { id: self.0.id().shared(), is_costly, last_inconclusive })
     }
 
     fn places(&self) -> Vec<Place> {
@@ -155,7 +158,7 @@ impl Subject for Held<'_> {
 
 /// What the last probes of a check have met.
 fn places(check: &Check) -> Vec<Place> {
-    let Endpoint { host, port } = check.target.endpoint();
+    let Some(Endpoint { host, port }) = check.target.destination() else { return Vec::new() };
     let (name, address) = match host {
         _ if check.definition.probe.pushed().is_some() => return Vec::new(),
         Host::Ip(ip) if ip.is_unspecified() => return Vec::new(),
@@ -195,7 +198,12 @@ fn failure(check: &Check) -> Option<Failure> {
     // A heartbeat has no reason but its output.
     let reason = probe.pushed().is_none().then_some(reason);
     let components = reported_components(probe.probe_type().as_str(), &detail);
-    let symptom = Symptom::of(reason, stats.answer, !components.is_empty());
+    let symptom = match Symptom::of(reason, stats.answer, !components.is_empty()) {
+        Symptom::Certificate if stats.chain_expiry.is_some_and(|at| at <= clock::now()) => {
+            Symptom::Expiry
+        }
+        other => other,
+    };
     Some(Failure {
         trace: reason.map(|_| Trace { symptom, places: places(check), since }),
         last_failed: stats.last_started.map(Timestamp::millis),

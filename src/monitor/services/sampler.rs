@@ -48,7 +48,7 @@ pub(super) struct Sampler {
     roster: Roster,
     /// Whether the roster had all instances, so that any other is new.
     is_whole: bool,
-    has_sampled: bool,
+    first_sampled: Option<Millis>,
     /// The services with a [`NOTIFY_AFTER`] that cannot be used.
     misconfigured: BTreeSet<ArcStr>,
 }
@@ -120,7 +120,7 @@ impl Sampler {
             setting,
             before: self,
             failing: setting.history.failing(),
-            is_initial: !self.has_sampled && population.is_first_run(),
+            is_initial: self.first_sampled.is_none() && population.is_first_run(),
             after: Self::default(),
             services: Sampled::default(),
             sample: Sample::default(),
@@ -144,7 +144,8 @@ impl Sampler {
             warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
         }
         let is_whole = !after.roster.is_empty() && !population.is_stale();
-        *self = Self { is_whole, has_sampled: true, ..after };
+        sample.surroundings.started = self.first_sampled.unwrap_or(setting.now).min(setting.now);
+        *self = Self { is_whole, first_sampled: Some(sample.surroundings.started), ..after };
         if !sample.surroundings.is_empty() {
             population
                 .each_probed(&mut |subject| surround(&mut sample, subject, subject.state(true)));
@@ -340,18 +341,28 @@ fn compare(
 }
 
 /// Adds what an instance says about its places, if it passes or is about to be judged.
-fn surround(Sample { surroundings, .. }: &mut Sample, subject: &dyn Subject, state: State) {
-    if surroundings.is_empty() || !matches!(state, State::Passing | State::Warning | State::Pending)
-    {
-        return;
-    }
+fn surround(sample: &mut Sample, subject: &dyn Subject, state: State) {
+    let serves = match state {
+        _ if sample.surroundings.is_empty() => return,
+        State::Passing | State::Warning => true,
+        State::Pending | State::Stale => false,
+        // It has failed since the failures were collected.
+        State::Critical
+            if !sample.is_failing(&subject.service())
+                && !sample.starting.contains_key(&subject.key()) =>
+        {
+            false
+        }
+        _ => return,
+    };
+    let surroundings = &mut sample.surroundings;
     let places = sample::places(&attributes(subject), subject.places());
-    let passed = subject.last_passed().filter(|_| state != State::Pending);
-    if state != State::Pending {
+    let passed = subject.last_passed().filter(|_| serves);
+    if serves {
         surroundings.pass(&places, passed.unwrap_or(Millis::MIN));
     }
     if let Some(neighbour) = subject.as_neighbour() {
-        surroundings.offer(&neighbour, &places, passed.is_none());
+        surroundings.offer(&neighbour, &places, passed.is_none() && state != State::Stale);
     }
 }
 

@@ -7,6 +7,7 @@
 use std::{collections::HashSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use ipnet::IpNet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
@@ -41,7 +42,7 @@ const FEWEST_HOSTS: usize = 3;
 /// Most addresses of a receiver that are tried, of each family.
 const MAX_ADDRESSES: usize = 2;
 
-/// How long a cut keeps failures from a receiver that may be reachable without the uplink.
+/// How long a cut wakes nobody who can be reached without the uplink, by a near receiver or by Prometheus.
 const MAX_HELD: Duration = Duration::from_secs(5 * 60);
 
 /// Gives the rulings of `monitor::uplink`.
@@ -53,6 +54,8 @@ pub(crate) struct Lookout<P, R> {
     pub(crate) prober: P,
     /// Gives the known addresses of each receiver, or of its proxy.
     pub(crate) receivers: R,
+    /// Gives the networks of this host.
+    pub(crate) networks: fn() -> Vec<IpNet>,
     pub(crate) anchors: Vec<Anchor>,
     pub(crate) check_table: Arc<CheckTable>,
     pub(crate) self_health: SelfHealth,
@@ -88,7 +91,7 @@ impl<P: Prober, R: Fn() -> Vec<Vec<SocketAddr>>> Lookout<P, R> {
     /// Never returns.
     pub(crate) async fn run(self) {
         let uplink = self.check_table.uplink();
-        uplink.watch();
+        uplink.watch((self.networks)());
         loop {
             uplink.suspected().await;
             if self.remote_receivers().is_empty() {
@@ -99,6 +102,7 @@ impl<P: Prober, R: Fn() -> Vec<Vec<SocketAddr>>> Lookout<P, R> {
             if !uplink.is_suspected() {
                 continue;
             }
+            uplink.watch((self.networks)());
             let began = Instant::now();
             match self.inquire().await {
                 Finding::CutOff => uplink.cut(began),
@@ -116,11 +120,12 @@ impl<P: Prober, R: Fn() -> Vec<Vec<SocketAddr>>> Lookout<P, R> {
 
     async fn await_return(&self, since: Instant) {
         let uplink = self.check_table.uplink();
-        self.self_health.set_cut_off(Some(since));
         while uplink.is_cut() {
             let (began, receivers) = (Instant::now(), (self.receivers)());
             let remote = receivers.iter().filter(|it| are_remote(it)).count();
-            if remote == 0 || (remote < receivers.len() && since.elapsed() >= MAX_HELD) {
+            let is_long = since.elapsed() >= MAX_HELD;
+            self.self_health.set_cut_off(is_long.then_some(since));
+            if remote == 0 || (remote < receivers.len() && is_long) {
                 uplink.give_up();
             } else if self.inquire().await == Finding::Answer {
                 uplink.clear(began);
@@ -158,6 +163,8 @@ impl<P: Prober, R: Fn() -> Vec<Vec<SocketAddr>>> Lookout<P, R> {
         let (mut silent_receivers, mut silent_targets) = (HashSet::new(), Vec::new());
         while let Some(result) = asked.next().await {
             match result {
+                (Party::Witness(_) | Party::Other, Sign::Answer(peer))
+                    if self.check_table.uplink().is_on_link(peer) => {}
                 (_, Sign::Answer(_)) => return Finding::Answer,
                 (Party::Receiver(index), Sign::Silence) => _ = silent_receivers.insert(index),
                 (Party::Witness(peer), Sign::Silence) => silent_targets.push(peer),

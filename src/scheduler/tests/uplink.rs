@@ -10,6 +10,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MINUTE: Duration = Duration::from_secs(60);
 const PAGER: &str = "203.0.113.1:443";
+/// The network of the daemon, which is no private one.
+const ON_LINK: &str = "198.18.0.1/24";
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);
 const NONE: [u16; 0] = [];
@@ -65,6 +67,7 @@ struct World {
     ports: Vec<u16>,
     check_table: Arc<CheckTable>,
     events: Log,
+    self_health: SelfHealth,
     _running: (Tasks, played::Played),
 }
 
@@ -91,13 +94,15 @@ impl World {
         let mut tasks = testing::run(net.clone(), monitor, commands);
         let receivers: Vec<Vec<SocketAddr>> =
             receivers.iter().map(|it| vec![it.parse().unwrap()]).collect();
+        let self_health = SelfHealth::default();
         let lookout = Lookout {
             own: net.clone(),
             prober: net.clone(),
             receivers: move || receivers.clone(),
+            networks: || vec![ON_LINK.parse().unwrap()],
             anchors: Vec::new(),
             check_table: Arc::clone(&check_table),
-            self_health: SelfHealth::default(),
+            self_health: self_health.clone(),
         };
         tasks.spawn("lookout", lookout.run());
         let (mut all, mut ports) = (Vec::new(), Vec::new());
@@ -116,7 +121,8 @@ impl World {
         }
         check_table.replace(all).await;
         sleep(Duration::from_millis(dice.between(15_000, 65_000))).await;
-        let world = Self { net, dice, ports, check_table, events, _running: (tasks, clock) };
+        let world =
+            Self { net, dice, ports, check_table, events, self_health, _running: (tasks, clock) };
         assert_eq!(world.that_are(State::Passing), world.ports);
         world
     }
@@ -281,4 +287,25 @@ async fn a_near_receiver_hears_of_the_failures_after_five_minutes() {
     assert_eq!(world.that_are(State::Critical), NONE);
     sleep(MINUTE * 2).await;
     assert_eq!(world.that_are(State::Critical), world.ports);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_long_cut_is_reported_as_abstention() {
+    let world = World::of(0, &[PAGER]).await;
+    for (uplink, minutes, abstains) in
+        [(Some(SILENT), 5, false), (Some(SILENT), 1, true), (None, 1, false)]
+    {
+        world.set().uplink = uplink;
+        sleep(MINUTE * minutes).await;
+        assert_eq!(world.self_health.report(Instant::now()).abstaining.is_some(), abstains);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_public_address_on_the_daemons_own_link_does_not_disprove_a_cut() {
+    let world = World::with(0, "198.18.0.1 198.18.0.2 a.test b.test", &[PAGER]).await;
+    world.set().uplink = Some(SILENT);
+    sleep(MINUTE * 2).await;
+    assert_eq!((world.outages(), world.that_are(State::Stale)), (0, vec![3, 4]));
+    assert!(crate::monitor::uplink::attached_networks().contains(&"127.0.0.1/8".parse().unwrap()));
 }

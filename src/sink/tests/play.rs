@@ -18,7 +18,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site};
+use super::{
+    lookout,
+    script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site},
+};
 use crate::{
     cluster::shared::{
         Catalog,
@@ -254,7 +257,7 @@ impl Prober for World {
         sleep(takes).await;
         let own = &self.script.instances[instance];
         let site = own.site.filter(|_| outcome.reason() != Some(Reason::Dns));
-        let peer = site.map(|it| format!("10.0.0.{}:{}", own.host, it.port).parse().unwrap());
+        let peer = site.map(|it| lookout::address_of(own.host, it));
         let has_expired = outcome.reason() == Some(Reason::TlsExpired);
         let certificate = site.filter(|_| has_expired || answer != Answer::None);
         let certificate = certificate.map(|it| certificate_of(it, has_expired));
@@ -342,7 +345,11 @@ impl World {
         let table = Arc::new(CheckTable::new(checkpoint, CommandSenders::probed(sender)));
         let (events, stop) = (Log::new(1000), CancellationToken::new());
         let monitor = Monitor::new(Arc::clone(&table), events.clone(), metrics.clone());
-        let _probing = scheduler::testing::run(self.clone(), monitor, commands);
+        let mut probing = scheduler::testing::run(self.clone(), monitor, commands);
+        probing.spawn(
+            "lookout",
+            lookout::run(Arc::clone(&self.script), self.began, Arc::clone(&table)),
+        );
         let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
         services.set_notify_after(duration(self.script.notify_after));
         incidents.load(folder).await;

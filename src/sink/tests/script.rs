@@ -101,6 +101,8 @@ pub(super) enum Act {
 pub(super) struct Script {
     pub(super) seed: u64,
     pub(super) length: Ms,
+    /// When the receivers accept no connection.
+    pub(super) cut_off: Span,
     /// How many daemons there are besides the first.
     pub(super) peers: usize,
     pub(super) services: Vec<Service>,

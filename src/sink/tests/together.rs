@@ -18,9 +18,9 @@ const LENGTH: Ms = RECOVERY + 170 * SECOND;
 type Shared = (fn(&mut usize, &mut Site), Fault, &'static str);
 
 const SHARED: [Shared; 7] = [
-    (|host, site| (*host, site.port) = (250, 443), Fault::Refuses, "10.0.0.250:443"),
-    (|host, site| (*host, site.port) = (250, 443), Fault::BadGateway, "10.0.0.250:443"),
-    (|host, _| *host = 250, Fault::IsSilent, "10.0.0.250"),
+    (|host, site| (*host, site.port) = (250, 443), Fault::Refuses, "198.51.100.250:443"),
+    (|host, site| (*host, site.port) = (250, 443), Fault::BadGateway, "198.51.100.250:443"),
+    (|host, _| *host = 250, Fault::IsSilent, "198.51.100.250"),
     (|_, site| site.certificate = 250, Fault::HasExpired, "CN=c250 has expired"),
     (|_, site| site.domain = 250, Fault::HasNoName, "names in d250.test"),
     (|_, site| site.zone = 250, Fault::IsSilent, "z250"),
@@ -144,6 +144,36 @@ fn sites_that_fail_behind_a_working_proxy_stay_apart() {
         let outages = [0..1, 1..2].map(|sites| Outage { sites, began: MINUTE, cause: "" });
         assert_eq!(fault_in(&(script, outages.into())), None);
     }
+}
+
+#[test]
+fn a_proxy_is_not_blamed_while_its_other_sites_await_their_first_probe() {
+    for act in [Act::RenameChecks, Act::Restart(4 * MINUTE)] {
+        let (mut script, (share, fault, _)) = (fleet(1, 3, 0), SHARED[1]);
+        for instance in &mut script.instances {
+            share(&mut instance.host, instance.site.as_mut().unwrap());
+        }
+        script.fail(&[0, 1], MINUTE..LENGTH, fault);
+        script.acts.push((110 * SECOND, act));
+        let log = play(&script).log.join("\n");
+        assert!(log.contains("rings") && !log.contains(".250"), "{act:?}\n{log}");
+    }
+}
+
+#[test]
+fn a_lost_uplink_rings_only_for_a_site_that_does_not_come_back() {
+    let faults = find(seeds(4, 40), |seed| {
+        let dice = &mut Dice::new(seed);
+        let count = dice.pick(&[3, 4, 6, 20, 60, 200]).min(crate::testing::size(20, 200));
+        let mut script = fleet(seed, count, if count >= 6 { dice.pick(&[0, 2]) } else { 0 });
+        let (began, dead) = (dice.seconds(70..100), usize::from(seed % 2 == 0));
+        script.cut_off = began..began + MINUTE;
+        script.fail(&(dead..count).collect::<Vec<_>>(), script.cut_off.clone(), Fault::IsSilent);
+        script.fail(&[0][..dead], began..RECOVERY, Fault::IsSilent);
+        let outages = (0..dead).map(|_| Outage { sites: 0..1, began: began + MINUTE, cause: "" });
+        fault_in(&(script, outages.collect()))
+    });
+    assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
 
 #[test]

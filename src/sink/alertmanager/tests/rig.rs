@@ -247,8 +247,8 @@ impl Subject for Listed {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let since = self.0.since.millis();
-        Some(Failure { instance: self.0.instance.shared(), since, ..Failure::default() })
+        let (instance, since) = (self.0.instance.shared(), self.0.since.millis());
+        Some(Failure { instance, since, stamp: since, ..Failure::default() })
     }
 
     fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
