@@ -31,17 +31,14 @@ use crate::{
         notices,
         services::Services,
     },
-    outbound::{Outbound, datacenters::Datacenters, http::Destination},
+    outbound::{Outbound, datacenters::Datacenters},
     probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
     runtime::{
         log::Streams,
         metrics,
         tasks::{Tasks, step_ahead},
     },
-    scheduler::{
-        Pulse, Scheduler,
-        canary::{Canary, Lookout},
-    },
+    scheduler::{Pulse, Scheduler, canary::Canary},
     store::{
         Store, Writer,
         etcd::Follower,
@@ -79,8 +76,6 @@ pub(super) struct Core {
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
     pub(super) receivers: Switch,
-    /// Where the receivers are.
-    pub(super) destinations: watch::Sender<Vec<Destination>>,
     /// Is set once the scheduler runs.
     pub(super) pulse: Arc<OnceLock<Pulse>>,
     pub(super) notices: watch::Sender<notices::Latest>,
@@ -143,7 +138,6 @@ impl Core {
             pulse: Arc::default(),
             notices: watch::Sender::default(),
             receivers: Switch::new(!config.kubernetes.is_hub()),
-            destinations: watch::Sender::default(),
             incidents: Incidents::new(
                 maintenance.mutes.clone(),
                 has_pods && !config.kubernetes.is_hub(),
@@ -213,25 +207,7 @@ impl Core {
             metrics: self.metrics.clone(),
         };
         let config = config.self_health.clone();
-        let (destinations, outbound) = (self.destinations.subscribe(), self.outbound.clone());
-        let lookout = Lookout {
-            networks: crate::monitor::uplink::attached_networks,
-            own: canary.own.clone(),
-            prober: self.network.clone(),
-            receivers: move || -> Vec<_> {
-                destinations.borrow().iter().map(|it| it.known_addresses(&outbound)).collect()
-            },
-            anchors: config.anchors.clone(),
-            check_table: Arc::clone(&self.check_table),
-            self_health: self.self_health.clone(),
-        };
-        let watching = move || async move {
-            tokio::select! {
-                () = Box::pin(canary.run(config, stop)) => {}
-                () = lookout.run() => {}
-            }
-        };
-        tasks.spawn_thread("vantage", watching).map_err(Fault::Thread)
+        tasks.spawn_thread("vantage", move || canary.run(config, stop)).map_err(Fault::Thread)
     }
 
     /// Starts the agent: the registry can be read.

@@ -96,10 +96,7 @@ impl IncidentState {
         {
             Duration::ZERO
         } else if self.standings.values().any(|it| it.is_delayed)
-            || self
-                .pages
-                .values()
-                .any(|it| matches!(it.page, Page::Closing { .. }) || it.firing.is_tentative)
+            || self.pages.values().any(|it| matches!(it.page, Page::Closing { .. }))
         {
             TICK
         } else if self.history.is_active() || !self.pages.is_empty() {

@@ -15,7 +15,6 @@
 
 mod anchor;
 mod headroom;
-mod lookout;
 #[cfg(test)]
 mod tests;
 
@@ -33,7 +32,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use self::anchor::{Anchor, AnchorError};
-pub(crate) use self::lookout::Lookout;
 use crate::{
     judge::self_health::{
         Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::{
     judge::self_health::SelfHealth,
-    model::{Observation, Outcome, Reason},
+    model::{Observation, Outcome},
     runtime::metrics::{Daemon, Void},
 };
 
@@ -103,15 +103,10 @@ impl Stall {
         } else {
             return found;
         };
-        annul(&mut found, reason, void, metrics);
+        metrics.doubt.void(void);
+        found.outcome = Outcome::Inconclusive(reason);
+        let detail = found.detail.as_deref().unwrap_or_default();
+        found.detail = Some(format!("{}: {detail}", void.remark()).into());
         found
     }
-}
-
-/// Turns a failure into an inconclusive result.
-pub(super) fn annul(found: &mut Observation, reason: Reason, void: Void, metrics: &Daemon) {
-    metrics.doubt.void(void);
-    found.outcome = Outcome::Inconclusive(reason);
-    let detail = found.detail.as_deref().unwrap_or_default();
-    found.detail = Some(format!("{}: {detail}", void.remark()).into());
 }

@@ -192,8 +192,7 @@ fn the_manual_has_the_waits() {
         (timing::ERRORS_TOGETHER, "Intermittent errors"),
         (timing::GRACE, "A dependent may"),
         (timing::MAX_GRACE, "It may fail"),
-        (timing::BURST_TIME, "You are rung"),
-        (timing::EXCHANGE, "In a cluster"),
+        (timing::BURST_TIME, "More than five"),
         (timing::ABSENCE, "A direct alert"),
     ] {
         assert!(manual.contains(&format!("{} s | {row}", wait / 1000)), "{row}");

@@ -15,7 +15,7 @@ use std::{
 mod check;
 mod consumers;
 mod history;
-pub(super) mod plan;
+mod plan;
 mod run;
 mod targets;
 
