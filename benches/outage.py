@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""How many messages a chat gets when all instances fail at once, and whether probing keeps up.
+"""How many messages and rings people get when all instances fail at once, and whether probing keeps up.
 
     benches/outage.py BINARY [--instances N] [--show]
 
-Takes about three minutes, and fails if a goal is missed. The instances are one service, and then
-services of ten. They have HTTP checks with the default settings, and are addresses on loopback of
+Takes about five minutes, and fails if a goal is missed. The instances are one service, and then
+services of ten. Last, a tenth of them are a service each, and hold no connection, so that they are
+found to fail over a whole interval.
+They have HTTP checks with the default settings, and are addresses on loopback of
 one nginx, which is killed and started again.
 """
 
@@ -27,6 +29,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 MOST_MESSAGES = 10
+MOST_RINGS = 3
 PATIENCE = 120
 
 # How long the outage lasts at least: its first message may take 20 s after the first verdict.
@@ -41,6 +44,7 @@ HOSTS = 100
 
 class Outcome(NamedTuple):
     titles: list[str]
+    rings: int
     seconds_to_first: float
     # By reason.
     skipped: Counter[str]
@@ -52,6 +56,7 @@ class Chat(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Post)
         self.titles: list[str] = []
+        self.pages: set[str] = set()
         self.last = 0.0
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -64,8 +69,11 @@ class Post(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         post = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        self.server.last = time.monotonic()
-        self.server.titles.append(post["text"].splitlines()[0])
+        if self.path == "/pager":
+            self.server.pages.add(post["dedup_key"])
+        else:
+            self.server.last = time.monotonic()
+            self.server.titles.append(post["text"].splitlines()[0])
         self.send_response(200)
         self.end_headers()
 
@@ -139,7 +147,7 @@ def fleet(services: int, each: int, port: int) -> list[object]:
                 {"id": f"instance-{n}", "address": address(n), "port": port}
                 for n in range(service * each, (service + 1) * each)
             ],
-            "checks": [{"http": "/"}],
+            "checks": [{"http": "/"} if each > 1 else {"http": "/", "tripwire": False}],
         }
         for service in range(services)
     ]
@@ -147,11 +155,14 @@ def fleet(services: int, each: int, port: int) -> list[object]:
 
 def play(binary: str, folder: Path, services: int, each: int) -> Outcome:
     chat, port, target = Chat(), free_port(), free_port()
+    url = f"http://127.0.0.1:{chat.server_port}"
+    (folder / "key").write_text("0" * 32)
+    pager = {"url": f"{url}/pager", "format": "pagerduty", "routing_key_file": str(folder / "key")}
     config = {
         "data_dir": str(folder / "data"),
         "listen": {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"},
         "log": {"filter": "error"},
-        "webhooks": [{"url": f"http://127.0.0.1:{chat.server_port}", "format": "slack"}],
+        "webhooks": [{"url": url, "format": "slack"}, pager],
         "services": fleet(services, each, target),
     }
     (folder / "rollcall.yml").write_text(json.dumps(config))
@@ -179,7 +190,7 @@ def play(binary: str, folder: Path, services: int, each: int) -> Outcome:
             skipped = totals(port, "rollcall_scheduler_skipped_runs_total", "reason")
             if not skipped:
                 sys.exit("the daemon does not count skipped probes")
-            return Outcome(chat.titles, delay, skipped)
+            return Outcome(chat.titles, len(chat.pages), delay, skipped)
 
 
 def main() -> int:
@@ -193,16 +204,16 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
 
     is_met = True
-    print("| services | instances of each | messages | the first after | skipped probes |")
-    print("|---|---|---|---|---|")
-    for services, each in ((1, args.instances), (args.instances // 10, 10)):
+    print("| services | instances of each | messages | rings | the first after | skipped probes |")
+    print("|---|---|---|---|---|---|")
+    for services, each in ((1, args.instances), (args.instances // 10, 10), (args.instances // 10, 1)):
         with tempfile.TemporaryDirectory() as folder:
-            titles, delay, skipped = play(args.binary, Path(folder), services, each)
+            titles, rings, delay, skipped = play(args.binary, Path(folder), services, each)
         skips = ", ".join(f"{count:,} ({reason})" for reason, count in (+skipped).items()) or 0
-        print(f"| {services:,} | {each:,} | {len(titles)} | {delay:.0f} s | {skips} |", flush=True)
+        print(f"| {services:,} | {each:,} | {len(titles)} | {rings} | {delay:.0f} s | {skips} |", flush=True)
         if args.show:
             print(*titles, sep="\n", file=sys.stderr)
-        is_met &= len(titles) <= MOST_MESSAGES and skipped.total() == 0
+        is_met &= len(titles) <= MOST_MESSAGES and 1 <= rings <= MOST_RINGS and skipped.total() == 0
     return 0 if is_met else 1
 
 

@@ -48,6 +48,7 @@ pub mod recording;
 pub(crate) mod services;
 pub mod state;
 pub(crate) mod status_page;
+pub(crate) mod uplink;
 
 /// Processes observations and maintenance, and reports changes of status.
 #[derive(Debug, Clone)]
@@ -91,6 +92,19 @@ impl Monitor {
 
     pub(crate) fn tracer(&self) -> Option<Tracer> {
         self.tracer.clone()
+    }
+
+    pub(crate) fn uplink(&self) -> &uplink::Uplink {
+        self.check_table.uplink()
+    }
+
+    /// Makes a check stale at once that the daemon is cut off from, so that this time is unknown to the public.
+    pub(crate) fn cut_off_from(&self, check: &Check, machine: &Machine) {
+        self.uplink().missed(check);
+        if machine.verdict() != Verdict::Unknown && check.slot.grow_stale() {
+            self.check_table.touch();
+            self.check_table.dirty().output_changed(&check.key());
+        }
     }
 
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says
@@ -147,7 +161,7 @@ impl Monitor {
         } else if machine.verdict() != verdict || was_wavering || machine.is_wavering() {
             self.check_table.dirty().changed(&check.key());
         } else if says_otherwise {
-            self.check_table.dirty().output_changed(&check.key());
+            self.output_changed(check);
         }
         let (Some(change), Some(at)) = (change, at) else { return };
         if change.to == Status::Critical
@@ -159,6 +173,14 @@ impl Monitor {
         let observation = Box::new(observation);
         let cause = Cause::Probe { observation, consecutive };
         self.report(transition(check, change, at, cause), recording);
+    }
+
+    fn output_changed(&self, check: &Check) {
+        self.check_table.dirty().output_changed(&check.key());
+        // The check may have been stale until now, which ends without a transition.
+        if self.uplink().has_just_returned() {
+            self.check_table.touch();
+        }
     }
 
     /// Passes a result on to the native histogram and the recorder, as far as they want it.

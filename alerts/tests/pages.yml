@@ -271,3 +271,53 @@ tests:
       - eval_time: 6m30s
         alertname: RollcallCheckDown
         exp_alerts: []
+
+  - name: an incident that the daemons of a cluster agree on is passed on
+    interval: 15s
+    input_series:
+      - series: rollcall_pages_exported{job="rollcall", instance="a"}
+        values: 1x12
+      - series: rollcall_cluster_joined{job="rollcall", instance="a"}
+        values: 1x12
+      - series: rollcall_targets{job="rollcall", instance="a", check="http", service_name="web", protocol="http", state="passing"}
+        values: 1x12
+      - series: rollcall_service_page{job="rollcall", instance="a", service_name="web", check="http", incident="x"}
+        values: 1x12
+      - series: rollcall_pages_exported{job="rollcall", instance="b"}
+        values: 1x12
+      - series: rollcall_cluster_joined{job="rollcall", instance="b"}
+        values: 1x12
+      - series: rollcall_targets{job="rollcall", instance="b", check="http", service_name="web", protocol="http", state="passing"}
+        values: 1x12
+      - series: rollcall_service_page{job="rollcall", instance="b", service_name="web", check="http", incident="x"}
+        values: 1x12
+    promql_expr_test:
+      - expr: count by (incident) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{incident="x"}', value: 1 }
+
+  - name: an incident that daemons disagree on is left out
+    interval: 15s
+    input_series:
+      - series: rollcall_pages_exported{job="rollcall", instance="a"}
+        values: 1x12
+      - series: rollcall_cluster_joined{job="rollcall", instance="a"}
+        values: 1x12
+      - series: rollcall_targets{job="rollcall", instance="a", check="http", service_name="web", protocol="http", state="passing"}
+        values: 1x12
+      - series: rollcall_service_page{job="rollcall", instance="a", service_name="web", check="http", incident="x"}
+        values: 1x12
+      - series: rollcall_pages_exported{job="rollcall", instance="b"}
+        values: 1x12
+      - series: rollcall_cluster_joined{job="rollcall", instance="b"}
+        values: 1x12
+      - series: rollcall_targets{job="rollcall", instance="b", check="http", service_name="web", protocol="http", state="passing"}
+        values: 1x12
+      - series: rollcall_service_page{job="rollcall", instance="b", service_name="web", check="http", incident="y"}
+        values: 1x12
+    promql_expr_test:
+      - expr: count by (incident) (ALERTS{alertname="RollcallCheckDown", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{}', value: 1 }

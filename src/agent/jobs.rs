@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use tokio::{
     sync::{Mutex, watch},
-    time::sleep,
+    time::{Instant, sleep},
 };
 use tracing::warn;
 
@@ -247,17 +247,23 @@ impl Jobs {
         self.excuse(self.absence).await;
         let mut changes = self.table.subscribe();
         let (mut last, mut stored) = (Reading::now(), None::<Timestamp>);
+        let (uplink, mut excused_until) = (self.agent.local.check_table.uplink(), Instant::now());
         loop {
             let is_reloaded = changes.has_changed().unwrap_or(false);
             let (table, reading) = (Arc::clone(&changes.borrow_and_update()), Reading::now());
-            let (now, gap) = (reading.wall, reading.gap_since(last));
+            let (now, mut gap, is_cut) = (reading.wall, reading.gap_since(last), uplink.is_cut());
+            if let Some(cut) = uplink.absence().filter(|it| gap.is_none() && excused_until < it.end)
+            {
+                gap = Some(Gap::Absence(awaited::before(now, cut.start.elapsed())));
+                excused_until = cut.end;
+            }
             if let Some(Gap::Absence(since)) = gap {
                 self.excuse(now.since(since)).await;
             }
             let is_recent = |stored: Timestamp| stored <= now && now.since(stored) < STORE_EVERY;
             let mut is_due = is_reloaded || !stored.is_some_and(is_recent);
             for watched in table.values() {
-                let run = self.look(watched, (gap, is_reloaded), now).await;
+                let run = self.look(watched, (gap, is_reloaded), is_cut, now).await;
                 // After a kill it must be known that the daemon has seen a part of this run's time.
                 is_due |= stored < run && run <= Some(now);
             }
@@ -271,7 +277,7 @@ impl Jobs {
             if table.is_empty() {
                 // The sender is our own.
                 drop(changes.changed().await);
-                stored = None;
+                (stored, excused_until) = (None, Instant::now());
             }
             last = Reading::now();
             sleep(EVERY).await;
@@ -303,6 +309,7 @@ impl Jobs {
         &self,
         watched: &Watched,
         (gap, is_reloaded): (Option<Gap>, bool),
+        is_cut_off: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let (name, (timetable, awaited)) = (&watched.job.name, watched.scheduled()?);
@@ -315,7 +322,7 @@ impl Jobs {
         if is_reloaded {
             awaited.adapt(timetable, now);
         }
-        if awaited.is_overdue(timetable, now) {
+        if !is_cut_off && awaited.is_overdue(timetable, now) {
             let output = awaited.missing(timetable, self.timing(name).started());
             // Its check may not exist yet; the next round tries again.
             let missed = self.agent.heartbeats.miss(&watched.job.check_id(), &output).await;

@@ -316,9 +316,25 @@ impl Engine {
             warn!("The daemon was stalled; TTL checks get more time");
             self.arm(key, now);
             self.forgive();
+        } else if let Some(until) = self.excuse_for_cut(key, now) {
+            self.arm(key, until);
         } else {
             self.expire(key);
         }
+    }
+
+    /// Until when a job is waited for because the daemon is or was cut off.
+    fn excuse_for_cut(&mut self, key: &CheckKey, now: Instant) -> Option<Instant> {
+        let entry = self.entries.get_mut(key).filter(|it| it.check.definition.is_job())?;
+        let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return None };
+        let uplink = self.monitor.uplink();
+        let until = if uplink.is_cut() {
+            now + GRACE
+        } else {
+            uplink.absence()?.end + ttl.min(ttl_clock::SHORT)
+        };
+        entry.was_away |= now < until;
+        (now < until).then_some(until)
     }
 
     /// Restarts the time to live of all running checks after heartbeats may have been missed. A job only

@@ -31,14 +31,17 @@ use crate::{
         notices,
         services::Services,
     },
-    outbound::{Outbound, datacenters::Datacenters},
+    outbound::{Outbound, datacenters::Datacenters, http::Destination},
     probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
     runtime::{
         log::Streams,
         metrics,
         tasks::{Tasks, step_ahead},
     },
-    scheduler::{Pulse, Scheduler, canary::Canary},
+    scheduler::{
+        Pulse, Scheduler,
+        canary::{Canary, Lookout},
+    },
     store::{
         Store, Writer,
         etcd::Follower,
@@ -76,6 +79,8 @@ pub(super) struct Core {
     pub(super) events: events::Log,
     pub(super) incidents: Incidents,
     pub(super) receivers: Switch,
+    /// Where the receivers are.
+    pub(super) destinations: watch::Sender<Vec<Destination>>,
     /// Is set once the scheduler runs.
     pub(super) pulse: Arc<OnceLock<Pulse>>,
     pub(super) notices: watch::Sender<notices::Latest>,
@@ -138,6 +143,7 @@ impl Core {
             pulse: Arc::default(),
             notices: watch::Sender::default(),
             receivers: Switch::new(!config.kubernetes.is_hub()),
+            destinations: watch::Sender::default(),
             incidents: Incidents::new(
                 maintenance.mutes.clone(),
                 has_pods && !config.kubernetes.is_hub(),
@@ -207,7 +213,25 @@ impl Core {
             metrics: self.metrics.clone(),
         };
         let config = config.self_health.clone();
-        tasks.spawn_thread("vantage", move || canary.run(config, stop)).map_err(Fault::Thread)
+        let (destinations, outbound) = (self.destinations.subscribe(), self.outbound.clone());
+        let lookout = Lookout {
+            networks: crate::monitor::uplink::attached_networks,
+            own: canary.own.clone(),
+            prober: self.network.clone(),
+            receivers: move || -> Vec<_> {
+                destinations.borrow().iter().map(|it| it.known_addresses(&outbound)).collect()
+            },
+            anchors: config.anchors.clone(),
+            check_table: Arc::clone(&self.check_table),
+            self_health: self.self_health.clone(),
+        };
+        let watching = move || async move {
+            tokio::select! {
+                () = Box::pin(canary.run(config, stop)) => {}
+                () = lookout.run() => {}
+            }
+        };
+        tasks.spawn_thread("vantage", watching).map_err(Fault::Thread)
     }
 
     /// Starts the agent: the registry can be read.

@@ -158,6 +158,7 @@ pub(super) struct Receivers {
     switch: Switch,
     /// The clients of each task that sends notifications.
     clients: watch::Sender<Vec<Vec<Handle>>>,
+    destinations: watch::Sender<Vec<Destination>>,
     pulse: Arc<OnceLock<Pulse>>,
     observed: Arc<Observed>,
     incidents: Incidents,
@@ -197,6 +198,7 @@ impl Receivers {
             configured: Vec::new(),
             switch: core.receivers.clone(),
             clients: watch::Sender::default(),
+            destinations: core.destinations.clone(),
             pulse: Arc::clone(&core.pulse),
             observed,
             incidents: core.incidents.clone(),
@@ -336,6 +338,7 @@ impl Receivers {
             }
             Receiver::Lookups(all) => {
                 let hosts = all.iter().map(|it| it.first_hop(&self.outbound.proxies)).collect();
+                self.destinations.send_replace(all);
                 let names = self.outbound.names.clone();
                 Box::pin(async move { _ = stop.run_until_cancelled(names.learn(&hosts)).await })
             }

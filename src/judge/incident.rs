@@ -4,7 +4,9 @@
 //! [`Incident`]s, and [`Incident::cause`] words the evidence.
 
 mod acknowledgement;
+mod bursts;
 mod cause;
+mod common_cause;
 pub(crate) mod dependencies;
 mod firing;
 mod grouping;
@@ -16,6 +18,7 @@ mod place;
 mod record;
 pub(crate) mod sample;
 mod standing;
+mod surroundings;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -25,10 +28,13 @@ pub(crate) mod why;
 pub(crate) use self::{
     acknowledgement::Acknowledgement,
     cause::{Fact, Kind as FactKind, list},
+    firing::Agreement,
     history::History,
     pages::{Pages, ServicePage},
+    place::{Place, Symptom, Trace},
     record::{Entry, Incident, Member, Step},
     sample::Sample,
     standing::{FailingService, FailingServices},
+    surroundings::{Neighbour, PlaceReport},
 };
 pub(crate) use crate::model::Millis;

@@ -173,6 +173,8 @@ struct State {
     anchors: Vec<Seen>,
     /// Since when most anchors, but not all, have been failing.
     partly_cut_off: Option<Instant>,
+    /// Since when the uplink has been lost.
+    cut_off: Option<Instant>,
 }
 
 impl Default for Assessment {
@@ -189,6 +191,7 @@ impl Default for Assessment {
                 canary: Seen::default(),
                 anchors: Vec::new(),
                 partly_cut_off: None,
+                cut_off: None,
             }),
         }
     }
@@ -248,6 +251,12 @@ impl SelfHealth {
         self.shared.evidence.take_unanswered()
     }
 
+    /// Records since when the uplink has been lost. Reports show that as abstention, though failures that
+    /// it does not explain still count.
+    pub(crate) fn set_cut_off(&self, since: Option<Instant>) {
+        self.shared.state.lock().cut_off = since;
+    }
+
     /// Records the remaining resources for the next review.
     pub fn has(&self, room: Headroom) {
         self.shared.state.lock().room = room;
@@ -290,7 +299,10 @@ impl SelfHealth {
         Report {
             score: state.score.get(),
             abstain_at: state.score.abstain_at(),
-            abstaining: state.since.map(|since| now.saturating_duration_since(since)),
+            abstaining: state
+                .since
+                .or(state.cut_off)
+                .map(|since| now.saturating_duration_since(since)),
             confidence: self.confidence(),
             symptoms: state.score.symptoms(),
             room: state.room,

@@ -38,7 +38,7 @@ use crate::{
     },
     monitor::{
         checks::checkpoint::log::Recent, hub::Hub, latency::Latencies, recording::Recorder,
-        state::ClassState,
+        state::ClassState, uplink::Uplink,
     },
     probe::{Endpoint, Probe, ProbeSpec},
 };
@@ -243,6 +243,7 @@ pub struct CheckTable {
     dirty: DirtySet,
     recent: Recent,
     graces: Graces,
+    uplink: Uplink,
     hub: Mutex<Option<Arc<Hub>>>,
     outbox: Outbox,
     latencies: Latencies,
@@ -262,6 +263,7 @@ impl CheckTable {
             dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
+            uplink: Uplink::default(),
             hub: Mutex::default(),
             outbox: Outbox::new(commands),
             latencies: Latencies::default(),
@@ -433,6 +435,11 @@ impl CheckTable {
     /// The checks whose failures do not count yet.
     pub(crate) const fn graces(&self) -> &Graces {
         &self.graces
+    }
+
+    /// Whether the daemon is cut off from its remote targets.
+    pub(crate) const fn uplink(&self) -> &Uplink {
+        &self.uplink
     }
 
     /// The verdicts on workloads and nodes, if this daemon is a hub.

@@ -96,7 +96,10 @@ impl IncidentState {
         {
             Duration::ZERO
         } else if self.standings.values().any(|it| it.is_delayed)
-            || self.pages.values().any(|it| matches!(it.page, Page::Closing { .. }))
+            || self
+                .pages
+                .values()
+                .any(|it| matches!(it.page, Page::Closing { .. }) || it.firing.is_tentative)
         {
             TICK
         } else if self.history.is_active() || !self.pages.is_empty() {

@@ -21,6 +21,9 @@ pub(crate) const ANNOTATION: &str = "rollcall.dev/notices";
 #[cfg(feature = "kubernetes")]
 pub(crate) const MAX_SIZE: usize = 6 << 10;
 
+/// The reason in [`Topic::NoResult`] if the daemon is cut off.
+pub(crate) const CUT_OFF: &str = "cut_off";
+
 /// `None` until all checks are known.
 pub(crate) type Latest = Option<Arc<Notices>>;
 
@@ -32,6 +35,12 @@ pub(crate) enum Topic {
     Certificate(Millis),
     /// With the name of the `Reason` of their probes, or with none if there are no probes.
     NoResult(ArcStr),
+}
+
+impl Topic {
+    pub(crate) fn is_cut_off(&self) -> bool {
+        matches!(self, Self::NoResult(reason) if reason == CUT_OFF)
+    }
 }
 
 /// Agents and hubs of different releases read each other's: a new field needs a default.

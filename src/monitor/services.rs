@@ -216,6 +216,7 @@ impl Services {
         self.sampled.store(Arc::new(sampled));
         incidents.update(failures, is_starting, is_stale, metrics);
         incidents.set_sampled_at(began);
+        population.publish(&incidents.present().pages);
     }
 
     /// Adds the last sample to the availability and to the status page. Blocks.

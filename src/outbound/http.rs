@@ -6,6 +6,7 @@
 
 use std::{
     error::Error as StdError,
+    net::SocketAddr,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
@@ -175,6 +176,16 @@ impl Destination {
     pub(crate) fn first_hop(&self, proxies: &Proxies) -> String {
         let uri = proxies.choose(&self.uri()).map_or_else(|| self.uri(), |proxy| proxy.uri);
         uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned()
+    }
+
+    /// The last known addresses of its [first hop](Self::first_hop).
+    pub(crate) fn known_addresses(&self, outbound: &Outbound) -> Vec<SocketAddr> {
+        let port = match outbound.proxies.choose(&self.uri()) {
+            Some(proxy) => proxy.uri.port_u16(),
+            None => self.url.port_or_known_default(),
+        };
+        let known = outbound.names.known(&self.first_hop(&outbound.proxies));
+        known.iter().map(|it| SocketAddr::new(it.ip(), port.unwrap_or(80))).collect()
     }
 
     fn pool(&self, resolver: &Resolver) -> Pool {

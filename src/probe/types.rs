@@ -234,6 +234,11 @@ impl ProbeType {
         matches!(self.traits().transport, Transport::Datagrams)
     }
 
+    /// Whether a probe can succeed without an answer.
+    pub(crate) const fn may_pass_unanswered(self) -> bool {
+        matches!(self, Self::Udp)
+    }
+
     pub(crate) const fn uses_network(self) -> bool {
         self.is_probed() && !self.runs_program()
     }

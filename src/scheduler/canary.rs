@@ -15,6 +15,7 @@
 
 mod anchor;
 mod headroom;
+mod lookout;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use self::anchor::{Anchor, AnchorError};
+pub(crate) use self::lookout::Lookout;
 use crate::{
     judge::self_health::{
         Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,

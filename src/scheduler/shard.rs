@@ -24,12 +24,13 @@ use tracing::{debug, error};
 use crate::{
     judge::{Machine, self_health::SelfHealth},
     model::{
-        Extra, Schedule,
+        Extra, Observation, Outcome, Schedule,
         clock::{Anchor, Timestamp},
     },
     monitor::{
         Monitor,
         checks::{Check, Command, Start},
+        uplink::Sign,
     },
     probe::{Endpoint, Host, Prober},
     runtime::metrics::{Daemon, Skip},
@@ -49,9 +50,11 @@ use super::{
 
 mod extra;
 mod flights;
+mod silence;
 mod traced;
 
 use flights::{Flight, Flights, Landing};
+use silence::Silences;
 
 /// A run that is later than this, or than half its interval, is skipped: see
 /// [`Shard::lateness_bound`].
@@ -108,6 +111,7 @@ pub(super) struct Shard<P> {
     next_return: Micros,
     wires: Wires,
     stall: Stall,
+    silences: Silences,
 }
 
 impl<P: Prober> Shard<P> {
@@ -129,6 +133,7 @@ impl<P: Prober> Shard<P> {
             extras: BinaryHeap::new(),
             next_return: 0,
             stall: Stall::new(),
+            silences: Silences::default(),
         }
     }
 
@@ -162,6 +167,7 @@ impl<P: Prober> Shard<P> {
                 },
             }
             self.land_all();
+            self.review_silences();
             self.fire();
         }
         self.drain(cut).await;
@@ -206,8 +212,8 @@ impl<P: Prober> Shard<P> {
         let extra = self.extras.peek().map_or(round, |Reverse((due, _))| *due);
         let opening = self.wires.next_opening().unwrap_or(round);
         let turn = self.slots.next_turn(!self.flights.is_empty()).unwrap_or(round);
-        let next = due.min(round).min(extra).min(opening).min(turn).max(0);
-        let next = self.anchor.instant() + Duration::from_micros(next.unsigned_abs());
+        let review = self.silences.next_review().unwrap_or(round);
+        let next = self.instant(due.min(round).min(extra).min(opening).min(turn).min(review));
         self.flights.next_deadline().map_or(next, |deadline| deadline.min(next))
     }
 
@@ -487,7 +493,7 @@ impl<P: Prober> Shard<P> {
     }
 
     fn land(&mut self, (flight, observation): Landing, now: Micros) {
-        let Flight { row, id, check, started, departure, .. } = flight;
+        let Flight { row, id, ref check, started, departure, .. } = flight;
         self.partners.metrics.probes_in_flight(check.target.probe_type()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()
             && let Some(count) = self.hosts.get_mut(host)
@@ -503,15 +509,41 @@ impl<P: Prober> Shard<P> {
                                         of the target");
         }
         // If the check has been stopped, has a new target or a later result, nobody waits for this.
-        let Some(row) = self.waiting(row, id, &check) else { return };
-        self.rows.wake(row).landed(observation.as_ref().map(|found| found.outcome));
-        if let Some(observation) = observation {
-            let Partners { self_health, metrics, .. } = &self.partners;
-            let observation = self.stall.weigh(departure, observation, self_health, metrics);
+        let Some(row) = self.waiting(row, id, check) else { return };
+        let Some(observation) = observation else { return self.finish(row, started, now, None) };
+        let Partners { self_health, metrics, monitor, .. } = &self.partners;
+        let (outcome, sign) = (observation.outcome, Sign::of(&check.target, &observation));
+        let observation = self.stall.weigh(departure, observation, self_health, metrics);
+        match sign {
+            Sign::Silence => {
+                return self.meet_silence(Flight { row, ..flight }, outcome, observation, now);
+            }
+            Sign::Answer(peer) => monitor.uplink().answered(check, peer, self.instant(started)),
+            Sign::Nothing => {}
+        }
+        self.finish(row, started, now, Some((outcome, observation)));
+    }
+
+    /// Ends a row's wait for a probe. The result has the probe's own outcome, and what counts of it.
+    #[inline]
+    fn finish(
+        &mut self,
+        row: u32,
+        started: Micros,
+        now: Micros,
+        result: Option<(Outcome, Observation)>,
+    ) {
+        self.rows.wake(row).landed(result.as_ref().map(|(outcome, _)| *outcome));
+        if let Some((_, observation)) = result {
             self.judge(row, started, now, observation);
         }
         self.wake_extra(row);
         self.rows.rest(row, started);
+    }
+
+    /// Converts a time of the plan to one of the monotonic clock.
+    fn instant(&self, at: Micros) -> Instant {
+        self.anchor.instant() + Duration::from_micros(at.max(0).unsigned_abs())
     }
 
     /// Converts a time of the plan to wall-clock time.

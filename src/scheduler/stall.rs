@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::{
     judge::self_health::SelfHealth,
-    model::{Observation, Outcome},
+    model::{Observation, Outcome, Reason},
     runtime::metrics::{Daemon, Void},
 };
 
@@ -103,10 +103,15 @@ impl Stall {
         } else {
             return found;
         };
-        metrics.doubt.void(void);
-        found.outcome = Outcome::Inconclusive(reason);
-        let detail = found.detail.as_deref().unwrap_or_default();
-        found.detail = Some(format!("{}: {detail}", void.remark()).into());
+        annul(&mut found, reason, void, metrics);
         found
     }
+}
+
+/// Turns a failure into an inconclusive result.
+pub(super) fn annul(found: &mut Observation, reason: Reason, void: Void, metrics: &Daemon) {
+    metrics.doubt.void(void);
+    found.outcome = Outcome::Inconclusive(reason);
+    let detail = found.detail.as_deref().unwrap_or_default();
+    found.detail = Some(format!("{}: {detail}", void.remark()).into());
 }

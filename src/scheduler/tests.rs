@@ -45,6 +45,7 @@ mod rows;
 mod slots;
 mod stall;
 mod ticks;
+mod uplink;
 mod world;
 
 /// What the probe of a port does the n-th time.

@@ -127,6 +127,7 @@ impl Observed {
             let (mut survey, before) = (Survey::new(), std::mem::take(&mut without_result));
             let (mut found, is_complete) = (Notices::default(), *self.is_complete.borrow());
             let (mut stopwatch, now) = (Stopwatch::start(), clock::now());
+            let cut_off = self.check_table.uplink().unchecked();
             for part in self.check_table.walk() {
                 for check in part {
                     let stats = check.slot.read_numbers();
@@ -137,7 +138,9 @@ impl Observed {
                         without_result.insert(key, since);
                         is_overdue = Some(since.elapsed() >= max_silence);
                     }
-                    notices::add(&mut found, (&check, &stats), is_overdue, now);
+                    let needs_notice =
+                        is_overdue.map(|it| it && !cut_off.contains(check.service.as_str()));
+                    notices::add(&mut found, (&check, &stats), needs_notice, now);
                     let is_overdue = is_overdue == Some(true);
                     if is_overdue || !matches!(stats.status, Status::Passing | Status::Unknown) {
                         survey.insert(check.key(), (check.service.clone(), is_overdue));
@@ -146,6 +149,7 @@ impl Observed {
                 stopwatch.rest(SHARE).await;
                 stopwatch = Stopwatch::start();
             }
+            notices::add_cut(&mut found, cut_off);
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));
             }

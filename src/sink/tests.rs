@@ -8,11 +8,13 @@
 //! ```
 
 mod jobs;
+mod lookout;
 mod oracle;
 mod play;
 mod reminders;
 mod scenes;
 mod script;
+mod together;
 
 use std::{ops::Range, thread};
 

@@ -151,7 +151,7 @@ impl Awaited {
     }
 }
 
-fn before(moment: Timestamp, time: Duration) -> Timestamp {
+pub(super) fn before(moment: Timestamp, time: Duration) -> Timestamp {
     let millis = i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
     Timestamp::from_millis(moment.millis().saturating_sub(millis))
 }

@@ -84,6 +84,14 @@ impl Watch {
         Self::over(store, job).await
     }
 
+    /// The daemon is without its uplink for so many minutes.
+    async fn cut_off_for(&self, minutes: f64) {
+        let (uplink, now) = (self.rig.check_table.uplink(), tokio::time::Instant::now);
+        uplink.cut(now());
+        wait(minutes * MINUTE).await;
+        uplink.clear(now());
+    }
+
     async fn report(&self) {
         self.end(Outcome::Success).await;
     }
@@ -341,4 +349,25 @@ async fn a_clock_that_is_set_neither_misses_runs_nor_postpones_them() {
     played::jump(-10 * 3_600_000);
     assert_eq!(watch.at(1, 9.9).await, WELL);
     assert_eq!(watch.at(1, 10.1).await, missed("01:00"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_is_excused_only_if_the_daemon_was_cut_off_for_all_its_time() {
+    let (watch, _clock) = Watch::new().await;
+    until(0, 55.0).await;
+    watch.cut_off_for(20.0).await;
+    assert_eq!(watch.at(2, 5.0).await, WELL);
+    watch.cut_off_for(10.0).await;
+    assert_eq!(watch.at(2, 15.9).await, WELL, "it may repeat its report");
+    assert_eq!(watch.at(2, 16.1).await, perhaps_lost("02:00"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_to_live_lasts_five_minutes_beyond_a_cut() {
+    let (watch, _clock) = Watch::of(within_an_hour()).await;
+    until(1, 0.0).await;
+    watch.cut_off_for(10.0).await;
+    assert_eq!(watch.at(1, 14.9).await, WELL);
+    let said = watch.at(1, 15.1).await;
+    assert!(said.starts_with("critical") && said.contains(MAY_BE_LOST), "{said}");
 }

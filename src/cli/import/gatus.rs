@@ -28,6 +28,7 @@ use serde_json::{Map, Value};
 
 use self::{
     alerting::{Alert, Alerting},
+    connectivity::Connectivity,
     external::External,
     maintenance::{Maintenance, Windows},
     status_page::{Page, Ui},
@@ -38,6 +39,7 @@ use super::{Entry, Import};
 
 mod alerting;
 mod condition;
+mod connectivity;
 mod endpoint;
 mod external;
 mod maintenance;
@@ -71,6 +73,7 @@ struct File {
     alerting: Option<Settings>,
     maintenance: Option<Maintenance>,
     ui: Option<Ui>,
+    connectivity: Option<Connectivity>,
     #[serde(flatten)]
     others: Others,
 }
@@ -243,6 +246,7 @@ fn convert(files: &[File]) -> (Import, Page) {
     }
     alerting.finish(&mut import);
     windows.finish(&mut import);
+    connectivity::convert(files.iter().filter_map(|file| file.connectivity.as_ref()), &mut import);
     (import, page)
 }
 
@@ -320,7 +324,6 @@ fn top_level(key: &str) -> Option<String> {
         "web" => "see `listen`",
         "security" => "see `auth`",
         "announcements" => "post them with `rollcall status-page post`",
-        "connectivity" => "see `self_health.anchors`",
         _ => "it has no equivalent; anchors in it have been applied",
     };
     Some(format!("`{key}`: {why}"))

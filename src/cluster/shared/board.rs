@@ -12,7 +12,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::slots::{Assignment, Holder, SLOTS, Slot};
 use crate::{
-    judge::{error_rate::Errors, quorum::Vote},
+    judge::{
+        error_rate::Errors,
+        incident::{PlaceReport, Trace},
+        quorum::Vote,
+    },
     outbound::etcd::{Update, pb},
 };
 
@@ -59,6 +63,10 @@ impl Keys {
 
     pub(super) fn errors(&self, daemon: &str) -> String {
         format!("{}errors/{daemon}", self.0)
+    }
+
+    pub(super) fn report(&self, daemon: &str) -> String {
+        format!("{}reports/{daemon}", self.0)
     }
 
     pub(super) fn candidate(&self, election: &str, daemon: &str) -> String {
@@ -159,6 +167,18 @@ pub(super) struct Found {
     pub(super) errors: Vec<Errors>,
 }
 
+/// What a daemon knows of present outages besides that which the catalog has.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Report {
+    /// Its recent failures, by the keys of their instances.
+    pub(super) traces: Vec<(u64, Trace)>,
+    /// Its other instances at the places of anybody's failures.
+    pub(super) places: Vec<PlaceReport>,
+    /// The services that page, by their group, which is empty if they have none.
+    pub(super) pages: BTreeMap<ArcStr, Vec<ArcStr>>,
+}
+
 /// A daemon in an election.
 #[derive(Debug)]
 pub(super) struct Candidate {
@@ -208,9 +228,10 @@ pub(super) struct Board {
     pub(super) assignment: Assignment,
     /// By `ELECTION/DAEMON`.
     pub(super) candidates: BTreeMap<ArcStr, Candidate>,
-    /// By daemon, and the version at which they last changed.
+    /// Both by daemon, and the version at which either last changed.
+    pub(super) reports: BTreeMap<ArcStr, Report>,
     pub(super) errors: BTreeMap<ArcStr, Found>,
-    pub(super) errors_changed: u64,
+    pub(super) findings_changed: u64,
     slots: Vec<Entry>,
 }
 
@@ -225,8 +246,9 @@ impl Default for Board {
             daemons: BTreeMap::new(),
             assignment: Assignment::default(),
             candidates: BTreeMap::new(),
+            reports: BTreeMap::new(),
             errors: BTreeMap::new(),
-            errors_changed: 0,
+            findings_changed: 0,
             slots: (0..SLOTS).map(|_| Entry::default()).collect(),
         }
     }
@@ -268,7 +290,7 @@ impl Board {
                 *self = Self {
                     version,
                     daemons_changed: version,
-                    errors_changed: version,
+                    findings_changed: version,
                     ..Self::default()
                 };
                 (self.is_listed, self.is_current, self.revision) = (true, true, listing.revision);
@@ -315,8 +337,13 @@ impl Board {
             return Some(());
         }
         if kind == "errors" {
-            self.errors_changed = self.version;
+            self.findings_changed = self.version;
             put(&mut self.errors, rest, exists.then(|| decode(kv)));
+            return Some(());
+        }
+        if kind == "reports" {
+            self.findings_changed = self.version;
+            put(&mut self.reports, rest, exists.then(|| decode(kv)));
             return Some(());
         }
         let (slot, daemon) = rest.split_once('/').unwrap_or((rest, ""));

@@ -5,7 +5,8 @@
 //!
 //! - A daemon knows the reasons and times of probes only for its own instances, and the reasons for
 //!   shared checks. So a dependent gets the full 2 minutes to recover.
-//! - Each daemon tests its own probes for intermittent errors, and puts what it finds on the board.
+//! - Each daemon tests its own probes for intermittent errors, and puts what it finds on the board. So it does
+//!   with what may show a common cause; see [`exchange`].
 //! - The checks of nodes are the service `_node`. Those of a daemon's node also count for each instance there.
 //! - The instances of a failed daemon keep their last statuses, but the public is not told that they serve.
 //! - An incident that opens while etcd is away goes on when it is back. A daemon that starts
@@ -24,12 +25,14 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+mod exchange;
 mod node;
 mod own;
 #[cfg(test)]
 mod tests;
 
 use self::{
+    exchange::{Exchange, Traces},
     node::Node,
     own::{Lag, Overlay, Pass},
 };
@@ -44,7 +47,7 @@ use crate::{
     judge::{
         self,
         error_rate::Errors,
-        incident::{Millis, sample::Failure},
+        incident::{Millis, Pages, Sample, sample::Failure},
         service::State,
     },
     model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex},
@@ -80,10 +83,11 @@ pub(crate) struct Catalog {
     seen: AtomicU64,
     /// Those of the check table since then.
     changes: Mutex<Changes>,
-    /// The version of the board's errors at the last look.
-    errors_seen: AtomicU64,
+    /// The version of the board's errors and reports at the last look.
+    findings_seen: AtomicU64,
     overlay: Mutex<Overlay>,
     lag: Mutex<Lag>,
+    exchange: Mutex<Exchange>,
     started: Instant,
 }
 
@@ -96,9 +100,10 @@ impl Catalog {
             changes: Mutex::new(shared.context.check_table.changes()),
             shared,
             seen: AtomicU64::new(u64::MAX),
-            errors_seen: AtomicU64::new(0),
+            findings_seen: AtomicU64::new(0),
             overlay: Mutex::default(),
             lag: Mutex::default(),
+            exchange: Mutex::default(),
             started: Instant::now(),
         }
     }
@@ -134,6 +139,20 @@ impl Population for Catalog {
             self.seen.store(self.shared.catalog.read().index(), Relaxed);
             self.changes.lock().look();
         }
+        self.findings_seen.store(self.shared.board.borrow().findings_changed, Relaxed);
+        self.exchange.lock().begin(&self.shared);
+    }
+
+    fn each_probed(&self, look: &mut dyn FnMut(&dyn Subject)) {
+        own::each(&self.shared, |_| true, look);
+    }
+
+    fn exchange(&self, sample: &mut Sample) {
+        self.exchange.lock().share(&self.shared, sample, self.is_stale());
+    }
+
+    fn publish(&self, pages: &Pages) {
+        self.exchange.lock().publish(&self.shared, pages);
     }
 
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
@@ -149,12 +168,13 @@ impl Population for Catalog {
         let mut pass = Pass::begin(shared, &mut overlay, look);
         let names: Vec<_> = store.read().service_names().cloned().collect();
         let (now, reasons) = (clock::now().millis(), self.reasons());
+        let (reasons, traces) = (&reasons, &self.exchange.lock().traces);
         for name in names {
             // The mirror waits for one service at most.
             let tables = store.read();
             for instance in tables.checked_service(&name) {
                 let rows =
-                    Rows { shared, tables: &tables, reasons: &reasons, now, is_stale, is_initial };
+                    Rows { shared, tables: &tables, reasons, traces, now, is_stale, is_initial };
                 let (listed, row) = (Listed { rows, instance }, &instance.row);
                 let is_own = row.origin.is_local() && row.node == shared.context.name;
                 if listed.is_observed() && !pass.replaces((&row.node, &row.id), is_own, &listed) {
@@ -163,7 +183,7 @@ impl Population for Catalog {
             }
         }
         let tables = store.read();
-        let rows = Rows { shared, tables: &tables, reasons: &reasons, now, is_stale, is_initial };
+        let rows = Rows { shared, tables: &tables, reasons, traces, now, is_stale, is_initial };
         for node in tables.nodes().filter_map(|it| Node::new(rows, &it.name)) {
             if !pass.replaces((node.name, NODE_INSTANCE), *node.name == shared.context.name, &node)
             {
@@ -177,7 +197,7 @@ impl Population for Catalog {
         self.shared.index() != self.seen.load(Relaxed)
             || self.changes.lock().are_there()
             || self.lag.lock().is_due()
-            || self.shared.board.borrow().errors_changed != self.errors_seen.load(Relaxed)
+            || self.shared.board.borrow().findings_changed != self.findings_seen.load(Relaxed)
     }
 
     fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
@@ -193,7 +213,6 @@ impl Population for Catalog {
         let own = Some(Found { errors: steady.collect() }).filter(|it| !it.errors.is_empty());
         self.shared.announcer.set(context.keys.errors(&context.name), own.as_ref().map(encode));
         let board = self.shared.board.borrow();
-        self.errors_seen.store(board.errors_changed, Relaxed);
         let others = board.errors.iter().filter(|(daemon, _)| **daemon != context.name);
         all.extend(others.flat_map(|(_, found)| found.errors.iter().cloned()));
         all
@@ -232,6 +251,7 @@ struct Rows<'a> {
     shared: &'a SharedChecks,
     tables: &'a Tables,
     reasons: &'a Reasons,
+    traces: &'a Traces,
     now: Millis,
     is_stale: bool,
     /// See [`Catalog::is_new_cluster`].
@@ -380,6 +400,7 @@ impl Subject for Listed<'_> {
         let critical = self.checks().filter(|(_, status)| *status == Status::Critical);
         let failure = |row| self.rows.failure(row, &self.instance.row.id);
         let own = critical.map(|(row, _)| failure(row)).reduce(Failure::with);
+        let own = own.map(|it| Failure { trace: self.rows.traces.get(&self.key()).cloned(), ..it });
         own.or_else(|| self.node_failure().map(failure))
     }
 

@@ -43,7 +43,9 @@ impl Common {
         let local = LocalNode { node: name.into(), store, check_table, metrics, events };
         let context = Context::new(&Config::default().into(), &local, &Setup::default());
         // Its keys have gone with its last lease.
-        self.keys.lock().remove(context.keys.errors(name).as_bytes());
+        for key in [context.keys.errors(name), context.keys.report(name)] {
+            self.keys.lock().remove(key.as_bytes());
+        }
         let shared = SharedChecks::without_etcd(context.into(), Arc::clone(&self.catalog));
         Member { agent: Agent::of(local, Setup::default()).0, shared, common: Arc::clone(self) }
     }

@@ -9,6 +9,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    common_cause::CommonCause,
     record::{Description, Incident, Member},
     sample::{Failing, KEYS},
     why::{Why, in_words},
@@ -29,7 +30,7 @@ closed_set! {
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     pub(crate) Kind {
-        /// A host, node or zone where several services fail and nothing passes.
+        /// What several failing services share, such as a host or a certificate.
         Place = "place",
         /// Many services that have failed together.
         Widespread = "widespread",
@@ -63,6 +64,11 @@ impl Fact {
 }
 
 impl Member {
+    /// What it shares with other failing services, in words that name none of them.
+    pub(super) fn place(&self) -> Option<Fact> {
+        self.common_cause.as_ref().map(|it| Fact { kind: Kind::Place, text: it.0.to_string() })
+    }
+
     /// The evidence about this service alone.
     pub(super) fn facts(&self, name: &str) -> impl Iterator<Item = Fact> + use<'_> {
         let outlasted = self.outlasted.as_ref().map(|dependency| Fact {
@@ -243,11 +249,18 @@ pub(crate) fn list(names: &[ArcStr], most: usize) -> String {
 impl Incident {
     /// The evidence, with what explains most first.
     pub(crate) fn cause(&self) -> Vec<Fact> {
-        let (independent, dependent): (Vec<_>, Vec<_>) =
+        let (mut independent, dependent): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|(_, member)| member.dependency.is_none());
+        if self.is_widespread {
+            independent.sort_by_key(|(_, it)| (!it.description.is_node, it.since));
+        }
         let has_nodes = self.lost_nodes().len() > 1;
         let is_wide = has_nodes || (self.is_widespread && independent.len() > 1);
         let overall = self.place().or_else(|| is_wide.then(|| self.extent()));
+        let overall = overall.or_else(|| {
+            let (cause, _) = self.common_cause()?;
+            Some(Fact { kind: Kind::Place, text: cause.to_string() })
+        });
         // While it goes on, a service that has recovered explains only those that follow it.
         let followed: HashSet<_> =
             dependent.iter().filter_map(|(_, it)| it.dependency.as_ref()).collect();
@@ -278,7 +291,11 @@ impl Incident {
         let count = self.services.len() + self.omitted;
         let nodes = self.lost_nodes();
         let text = match nodes.len() {
-            ..2 => format!("{count} services fail; no common cause is known"),
+            ..2 => {
+                let first = self.first_failure().map(|name| format!("{name} failed first"));
+                let known: Vec<_> = self.known_cause().into_iter().chain(first).collect();
+                format!("{count} services fail; {}", known.join("; "))
+            }
             lost => format!("{lost} nodes are lost: {}", list(&nodes, MAX_NAMED)),
         };
         Fact { kind: Kind::Widespread, text }
@@ -298,10 +315,50 @@ impl Incident {
         both.map(|it| in_words(it.brief())).chain(followers).collect::<Vec<_>>().join(". ")
     }
 
-    /// The host, node or zone at which all its services have stopped responding, such as `host 10.0.0.7`.
-    pub(crate) fn silent_place(&self) -> Option<String> {
-        let (_, place) = self.place.as_ref()?.text.split_once(" services fail at ")?;
-        Some(place.rsplit_once("; ")?.0.replacen('=', " ", 1))
+    /// While a place recovers, a smaller one may still be lost. The widest cause stays.
+    pub(super) fn note_common_cause(&mut self, found: &CommonCause) {
+        for name in &found.services {
+            if let Some((member, summary)) = self.services.get_mut(name).zip(found.summary.as_ref())
+                && member.common_cause.as_ref().is_none_or(|it| it.1 < found.instances)
+            {
+                member.common_cause = Some((summary.clone(), found.instances));
+            }
+        }
+    }
+
+    /// The services that fail and follow no dependency, or all such once it is over.
+    fn failing_roots(&self) -> impl Iterator<Item = (&ArcStr, &Member)> {
+        let is_over = self.last_end().is_some();
+        self.services
+            .iter()
+            .filter(move |(_, it)| it.dependency.is_none() && (is_over || it.ended.is_none()))
+    }
+
+    pub(crate) fn first_failure(&self) -> Option<&ArcStr> {
+        self.failing_roots().min_by_key(|(_, it)| it.since).map(|it| it.0)
+    }
+
+    /// The cause that most of these share, and how many do. It does not explain the only one that has not recovered.
+    pub(crate) fn common_cause(&self) -> Option<(&ArcStr, usize)> {
+        let mut counts = BTreeMap::<&ArcStr, usize>::new();
+        for (cause, _) in self.failing_roots().filter_map(|(_, it)| it.common_cause.as_ref()) {
+            *counts.entry(cause).or_default() += 1;
+        }
+        let (cause, count) = counts.into_iter().max_by_key(|it| it.1)?;
+        let ever = self.services.values().filter_map(|it| it.common_cause.as_ref());
+        (count > 1 || ever.filter(|it| it.0 == *cause).count() == 1).then_some((cause, count))
+    }
+
+    /// What explains the largest part of a burst: a common cause, or a dependency.
+    pub(crate) fn known_cause(&self) -> Option<String> {
+        let place = self
+            .common_cause()
+            .map(|(cause, count)| (count, format!("{cause}, which affects {count}")));
+        let dependency = self.dependents().max_by_key(|it| it.1.len()).map(|(name, dependents)| {
+            let count = dependents.len();
+            (count + 1, format!("{name} {}, which affects {count} more", self.fault_of(name)))
+        });
+        place.max(dependency).map(|it| it.1)
     }
 
     pub(super) fn place(&self) -> Option<Fact> {

@@ -1,7 +1,11 @@
 //! What a page keeps from its opening until it has closed. Alertmanager knows an alert by its labels, so those that are
 //! made from this must not change without a reason.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeSet, HashMap},
+    mem,
+};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -9,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::sample::Failing;
 use crate::{
     judge::{
-        page::timing::{LOOK_AROUND, has_passed},
+        page::timing::{LOOK_AROUND, PROBE, has_passed},
         service::{Counts, State},
     },
     model::Millis,
@@ -25,6 +29,9 @@ pub(crate) struct Firing {
     pub(crate) since: Millis,
     /// The id of an incident, which it shares with the pages that are to ring as one.
     pub(crate) group: Option<ArcStr>,
+    /// Whether another daemon may yet decide on another group. No alert begins meanwhile.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_tentative: bool,
     /// The checks that it names.
     pub(crate) checks: BTreeSet<ArcStr>,
     /// Whether its service has been down altogether.
@@ -33,7 +40,43 @@ pub(crate) struct Firing {
     pub(crate) now_down: BTreeSet<ArcStr>,
 }
 
+/// How the daemons that send the same page come to the same [`Firing::group`].
+#[derive(Debug, Default)]
+pub(crate) enum Agreement {
+    /// There is only this daemon.
+    #[default]
+    Needless,
+    /// Each takes the `groups` that others have given to the pages of services. The one that `leads` decides first.
+    Needed { groups: HashMap<ArcStr, Option<ArcStr>>, leads: bool },
+    /// They cannot hear each other, so new pages get no group.
+    Impossible,
+}
+
 impl Firing {
+    /// Settles a tentative group. If the outage `is_lone`, no other daemon has a reason to give it one.
+    pub(super) fn agree(
+        &mut self,
+        service: &str,
+        agreement: &Agreement,
+        is_lone: bool,
+        now: Millis,
+    ) {
+        if !mem::take(&mut self.is_tentative) {
+            return;
+        }
+        match agreement {
+            Agreement::Needless => {}
+            Agreement::Needed { groups, .. } if groups.contains_key(service) => {
+                self.group.clone_from(&groups[service]);
+            }
+            Agreement::Needed { leads, .. } => {
+                let is_plain = is_lone && self.group.is_none();
+                self.is_tentative = !(*leads || is_plain || has_passed(self.since, PROBE, now));
+            }
+            Agreement::Impossible => self.group = None,
+        }
+    }
+
     /// Takes in that a service has just gone down. In the first moments of an outage that is no news.
     pub(super) fn note_down(&mut self, service: &ArcStr, now: Millis) {
         if has_passed(self.since, LOOK_AROUND, now) && self.now_down.len() < MAX_NOW_DOWN {

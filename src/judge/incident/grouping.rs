@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use arcstr::ArcStr;
 
 use super::{
+    common_cause::{self, CommonCause},
     outages::Outages,
-    place::{self, Place},
     record::{Incident, Member},
     sample::Sample,
 };
@@ -43,7 +43,7 @@ pub(super) struct Group {
     pub(super) roots: Vec<ArcStr>,
     /// Each with the dependency that it follows.
     pub(super) services: Vec<(ArcStr, Option<ArcStr>)>,
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<CommonCause>,
 }
 
 /// What groups are made from.
@@ -71,7 +71,7 @@ impl<'a> Situation<'a> {
         let independent = failing().filter(|name| !follows.contains_key(name));
         let independent = independent.map(|name| (name, self.since(name))).collect();
         let mut groups = Vec::new();
-        for place in place::find(self.sample, &independent) {
+        for place in common_cause::find(self.sample, &independent) {
             let parts = place.services.iter().filter_map(|name| by_root.remove(name));
             let services = parts.flat_map(|part| part.services).collect();
             groups.push(Group { roots: place.services.clone(), services, place: Some(place) });

@@ -10,6 +10,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    bursts::{self, MAX_BURST, Ring, Rings},
     dependencies::Problem,
     grouping::{self, Group, Situation},
     outages::Outages,
@@ -21,13 +22,10 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
-        page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE, SCHEDULED_PROBE},
+        page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE},
     },
     model::{Millis, hash},
 };
-
-/// Most incidents that open within [`BURST_TIME`] and go on. Further failures share one.
-const MAX_BURST: usize = 5;
 
 /// Most incidents that are not closed. Further failures share one.
 const MAX_ACTIVE: usize = 500;
@@ -59,6 +57,8 @@ pub(crate) struct History {
     /// The dependencies and dependents that are suspected of errors, with since when.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     suspected: BTreeMap<ArcStr, Millis>,
+    #[serde(default, skip_serializing_if = "Rings::is_empty")]
+    rings: Rings,
 }
 
 /// What a sample has shown besides the incidents.
@@ -130,6 +130,7 @@ impl History {
         is_starting: bool,
     ) -> Findings {
         let problems = sample.vet_dependencies();
+        sample.surroundings.judge(now);
         self.rewind(now);
         self.close(now);
         self.note_starting(&sample, is_starting);
@@ -146,10 +147,12 @@ impl History {
         });
         let round = Round { sample: &sample, now, positions: positions.collect() };
         let before = self.active.len();
+        let told: Vec<_> =
+            self.active.iter().filter(|it| it.is_firing()).map(|it| it.id.clone()).collect();
         self.assign(groups, &round);
         self.active.retain(|incident| !incident.services.is_empty());
+        self.follow_pages(&sample, &told, now, is_starting);
         for incident in &mut self.active {
-            incident.follow_pages(&sample, now, is_starting);
             let ended = incident.last_end();
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
@@ -158,6 +161,28 @@ impl History {
         let standings = standing::all(&self.active, &sample, now, is_starting);
         let pages = pages::all(&self.active, &sample);
         Findings { opened: self.active.len().saturating_sub(before), problems, standings, pages }
+    }
+
+    /// Opens and closes pages, and merges the incidents of a burst. Those with the ids `told` had a page before.
+    fn follow_pages(&mut self, sample: &Sample, told: &[String], now: Millis, is_starting: bool) {
+        let all = self.active.iter_mut().enumerate();
+        let due = all.filter_map(|(index, it)| {
+            let ring = it.follow_pages(sample, now, is_starting);
+            // Services that bring their pages from another incident ring anew, unless that has ended with it.
+            let is_new = it.is_firing() && !told.iter().any(|id| it.is_known_as(id));
+            Some((index, if is_new { Ring::First } else { ring? }))
+        });
+        let due = due.collect();
+        let together = self.rings.limit(&mut self.active, due, now);
+        let burst = together.first().map(|index| self.active[*index].group(now));
+        let is_lone = self.active.iter().filter(|it| now < it.opened + BURST_TIME).count() <= 1;
+        for (index, incident) in self.active.iter_mut().enumerate() {
+            let burst = burst.as_ref().filter(|_| together.contains(&index));
+            incident.follow_open_pages(sample, burst, is_lone, now);
+            incident.takes_warnings &= !incident.is_firing();
+        }
+        bursts::limit_warnings(&mut self.active, sample, now);
+        self.active.retain(|incident| !incident.services.is_empty());
     }
 
     /// Just after a start of the daemon, the sample may lack some.
@@ -210,26 +235,29 @@ impl History {
     /// Puts each group into the incident of its roots, or into a new one.
     fn assign(&mut self, groups: Vec<Group>, round: &Round<'_>) {
         let (mut known, mut new) = (Vec::new(), Vec::new());
+        let told: Vec<_> = self.active.iter().map(Incident::is_firing).collect();
         for group in groups {
+            let pages = group.roots.iter().any(|root| round.sample.pages(root));
             let incidents = group.roots.iter().filter_map(|root| round.incident_of(root));
-            match incidents.min_by_key(|index| (self.active[*index].began, *index)) {
+            let incidents =
+                incidents.filter(|index| !(pages && self.active[*index].takes_warnings));
+            match incidents.min_by_key(|index| (!told[*index], self.active[*index].began, *index)) {
                 Some(index) => known.push((index, group)),
-                None => new.push(group),
+                None => new.push((pages, group)),
             }
         }
-        if self.is_burst(&new, round) {
-            let services = new.into_iter().flat_map(|group| group.services).collect();
-            let widespread = self.widespread(round.now);
-            for (index, group) in &mut known {
-                // The single services that have failed just before were only seen first.
-                let is_unexplained = matches!(group.services[..], [(_, None)]);
-                if is_unexplained && round.now < self.active[*index].opened + SCHEDULED_PROBE {
-                    *index = widespread;
-                }
-            }
-            known.push((widespread, Group { services, ..Group::default() }));
-        } else {
-            known.extend(new.into_iter().map(|group| (self.open(round.now, false), group)));
+        let is_full = self.active.len() + new.len() > MAX_ACTIVE;
+        let is_unrelated = |(pages, group): &(bool, Group)| {
+            *pages && group.roots.iter().all(|it| round.sample.fails_by_itself(it))
+        };
+        let is_flood = new.iter().filter(|it| is_unrelated(it)).count() > MAX_BURST;
+        for it in new {
+            let index = if is_full || (is_flood && is_unrelated(&it)) {
+                self.overflow(it.0, round.now)
+            } else {
+                self.open(round.now)
+            };
+            known.push((index, it.1));
         }
         let mut emptied = BTreeMap::new();
         for (index, group) in &known {
@@ -250,46 +278,27 @@ impl History {
         let has_followed = |it: &Member| it.ended.is_some() && it.dependency.is_some();
         emptied.retain(|from, _| self.active[*from].services.values().all(has_followed));
         for (from, into) in emptied {
-            for name in self.active[from].services.keys().cloned().collect::<Vec<_>>() {
-                if !self.active[into].services.contains_key(&name) {
-                    self.transfer(&name, from, into);
-                }
-            }
-            let Incident { id, merged, began, .. } = mem::take(&mut self.active[from]);
-            self.active[into].merge(began, id);
-            for id in merged {
-                self.active[into].merge(Millis::MAX, id);
-            }
+            let other = mem::take(&mut self.active[from]);
+            self.active[into].absorb(other, told[from]);
         }
         self.explain(&known);
     }
 
-    /// Whether these groups would be too many new incidents.
-    fn is_burst(&self, new: &[Group], round: &Round<'_>) -> bool {
-        // The incidents of dependents that failed first are about to be merged.
-        let services = new.iter().flat_map(|group| &group.services);
-        let positions = services.filter_map(|(name, _)| round.positions.get(name));
-        let merging: HashSet<_> =
-            positions.filter(|it| it.is_failing).map(|it| it.incident).collect();
-        let recent = self.active.iter().enumerate().filter(|(index, incident)| {
-            incident.ended.is_none()
-                && round.now < incident.opened + BURST_TIME
-                && !merging.contains(index)
-        });
-        !new.is_empty()
-            && (recent.count() + new.len() > MAX_BURST
-                || self.active.len() + new.len() > MAX_ACTIVE)
-    }
-
-    /// The incident that takes a burst.
-    fn widespread(&mut self, now: Millis) -> usize {
+    /// The incident that takes the pages, or the warnings, that are too many to have one each.
+    fn overflow(&mut self, pages: bool, now: Millis) -> usize {
         let is_full = self.active.len() >= MAX_ACTIVE;
-        let takes = |it: &Incident| it.is_widespread && (is_full || now < it.opened + BURST_TIME);
-        self.active.iter().rposition(takes).unwrap_or_else(|| self.open(now, true))
+        let takes = |it: &Incident| {
+            it.is_widespread
+                && it.takes_warnings != pages
+                && (is_full || now < it.opened + BURST_TIME)
+        };
+        let index = self.active.iter().rposition(takes).unwrap_or_else(|| self.open(now));
+        (self.active[index].is_widespread, self.active[index].takes_warnings) = (true, !pages);
+        index
     }
 
-    fn open(&mut self, now: Millis, is_widespread: bool) -> usize {
-        self.active.push(Incident { opened: now, is_widespread, ..Incident::default() });
+    fn open(&mut self, now: Millis) -> usize {
+        self.active.push(Incident { opened: now, ..Incident::default() });
         self.active.len() - 1
     }
 
@@ -304,6 +313,8 @@ impl History {
             let since = match round.positions.get(name).filter(|it| it.is_failing) {
                 None => since,
                 Some(it) if it.is_dependent && dependency.is_none() => round.now,
+                // It leaves a burst of warnings.
+                Some(_) if self.active[index].id.is_empty() && dependency.is_none() => since,
                 Some(_) => return None,
             };
             Some((since, id(name, stamp), name, stamp))
@@ -317,7 +328,7 @@ impl History {
             stamp += 1;
             first = id(name, stamp);
         }
-        self.active[index].merge(since, first);
+        self.active[index].merge(since, first, false);
     }
 
     /// Puts a failing service into an incident. Returns the incident that it was taken out of.
@@ -364,6 +375,7 @@ impl History {
             member.description.facts.clear();
         }
         (member.dependency, member.delay) = (dependency.cloned(), delay);
+        member.common_cause.take_if(|_| begins || dependency.is_some());
         member.outlasted.take_if(|_| dependency.is_some());
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
@@ -383,7 +395,7 @@ impl History {
         }
     }
 
-    /// Gives each incident the evidence of a place that has all its independent services.
+    /// Gives services their common cause, and each incident the evidence of a place that has all its independent services.
     fn explain(&mut self, groups: &[(usize, Group)]) {
         let mut independent = HashMap::new();
         for (index, group) in groups {
@@ -391,6 +403,9 @@ impl History {
             let count = *independent.entry(*index).or_insert_with(|| {
                 incident.services.values().filter(|member| member.dependency.is_none()).count()
             });
+            if let Some(place) = &group.place {
+                incident.note_common_cause(place);
+            }
             // A relapse needs evidence of its own.
             let is_relapse = incident.ended.is_some();
             incident.place.take_if(|known| known.services < count || is_relapse);

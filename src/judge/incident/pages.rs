@@ -8,8 +8,9 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{
+    bursts::Ring,
     cause::Kind as FactKind,
-    firing::Firing,
+    firing::{Agreement, Firing},
     record::{Incident, Member},
     sample::Sample,
     standing::{self, FailingService},
@@ -51,29 +52,39 @@ pub(crate) struct ServicePage {
 }
 
 impl Incident {
-    /// Call it once the incident has its services and its place.
-    pub(super) fn follow_pages(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
-        let (awaits_place, mut known) = (self.awaits_place(), HashMap::new());
+    /// The services, each with the root of the dependencies that it follows. Those without one come first, so that a
+    /// page opens in the same sample as that of its dependency.
+    fn with_roots(&self, sample: &Sample) -> Vec<(ArcStr, Option<ArcStr>)> {
+        let mut known = HashMap::new();
         let root = |name| standing::root_of(self, sample, name, &mut known).cloned();
-        let roots: Vec<_> = self.services.keys().map(root).collect();
-        let mut all: Vec<_> = self.services.keys().cloned().zip(roots).collect();
-        // A page opens in the same sample as that of the dependency which it follows.
+        let mut all: Vec<_> =
+            self.services.keys().cloned().zip(self.services.keys().map(root)).collect();
         all.sort_by_key(|(_, root)| root.is_some());
-        for (name, root) in &all {
+        all
+    }
+
+    /// Call it once the incident has its services and its place. Returns whether somebody is woken.
+    pub(super) fn follow_pages(
+        &mut self,
+        sample: &Sample,
+        now: Millis,
+        is_starting: bool,
+    ) -> Option<Ring> {
+        let (mut has_rung, mut has_new_root) = (false, false);
+        for (name, root) in &self.with_roots(sample) {
             let awaits_dependency =
                 root.as_ref().is_some_and(|it| self.has_yet_to_page(sample, it));
             let Some(member) = self.services.get_mut(name) else { continue };
             let counts = sample.counts_of(name);
             member.follow_closing(name, sample, now);
+            let was_firing = member.tracker.page().is_firing();
+            has_rung |= was_firing;
             let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
                 continue;
             };
-            // Errors take minutes to be found over, and must not begin a page meanwhile.
-            let is_fading = failing.errors.as_ref().is_some_and(|it| !it.is_recent);
-            let current = if is_fading { counts.with_errors(0) } else { counts };
             let inputs = Inputs {
                 counts,
-                is_current: current.pages_without(failing.recovering),
+                is_current: sample.pages(name),
                 tipped_at: (failing.count > member.failing)
                     .then(|| failing.latest.max(member.since)),
                 oldest_evidence: failing.oldest_evidence,
@@ -81,8 +92,7 @@ impl Incident {
                 is_muted: failing.is_muted(),
                 is_unconfirmed: is_starting && failing.is_unconfirmed(),
                 awaits_cause: !standing::awaited_dependencies(sample, name, member, now).is_empty()
-                    || standing::awaited_instances(sample, (member, failing), awaits_place, now)
-                        .is_some(),
+                    || standing::awaits_place(sample, name, member, now),
                 awaits_dependency,
             };
             if inputs.is_current {
@@ -90,22 +100,47 @@ impl Incident {
             }
             member.tracker.step(&inputs, now);
             member.update(name, failing, counts);
+            has_new_root |= root.is_none() && !was_firing && member.tracker.page().is_firing();
         }
-        self.follow_open_pages(&all, sample, now);
+        if has_rung {
+            (has_new_root && self.recent_group(now).is_none()).then_some(Ring::Further)
+        } else {
+            self.is_firing().then_some(Ring::First)
+        }
     }
 
-    /// Takes the services, each with the root of the dependencies that it follows.
-    fn follow_open_pages(
+    /// The group of its latest page. An outage long after that rings again.
+    fn recent_group(&self, now: Millis) -> Option<&ArcStr> {
+        let all = self.services.values().filter_map(|it| it.firing.as_ref());
+        let recent = all.filter(|it| now < it.since + RELAPSE);
+        recent.filter_map(|it| Some((it.since, it.group.as_ref()?))).max().map(|it| it.1)
+    }
+
+    /// The group for its pages that open now.
+    pub(super) fn group(&self, now: Millis) -> ArcStr {
+        let mut all = self.services.values().filter_map(|it| it.firing.as_ref());
+        match self.recent_group(now) {
+            Some(group) => group.clone(),
+            None if all.any(|it| it.group.is_some()) => {
+                arcstr::format!("{}-{}", self.id, now / 1000)
+            }
+            None => self.id.as_str().into(),
+        }
+    }
+
+    /// Call it after [`Self::follow_pages`]. New pages get the group of a `burst`, if it has one. It `is_lone` if
+    /// there is no other recent incident.
+    pub(super) fn follow_open_pages(
         &mut self,
-        all: &[(ArcStr, Option<ArcStr>)],
         sample: &Sample,
+        burst: Option<&ArcStr>,
+        is_lone: bool,
         now: Millis,
     ) {
-        let earlier = self.services.values().find_map(|it| it.firing.as_ref()?.group.clone());
-        let is_shared = earlier.is_some() || self.has_several_roots();
-        let group = (now < self.opened + RELAPSE)
-            .then(|| earlier.unwrap_or_else(|| self.id.as_str().into()));
-        for (name, root) in all {
+        let roots = self.services.values().filter(|it| it.dependency.is_none()).count();
+        let is_shared = burst.is_some() || roots > 1 || self.recent_group(now).is_some();
+        let group = burst.cloned().unwrap_or_else(|| self.group(now));
+        for (name, root) in &self.with_roots(sample) {
             let Some((member, failing)) = self.paging_member(name).zip(sample.failing.get(name))
             else {
                 continue;
@@ -113,14 +148,14 @@ impl Incident {
             let counts = sample.counts_of(name);
             let is_down = member.is_down(counts);
             let firing = member.firing.get_or_insert_with(|| {
-                // A dependency may yet turn out to be the cause.
-                let may_share = is_shared || (root.is_none() && sample.declared.contains_key(name));
-                Firing {
-                    since: now,
-                    group: group.clone().filter(|_| may_share),
-                    ..Firing::default()
-                }
+                // Others may yet fail with its certificate or domain, and a dependency may turn out to be the cause.
+                let may_grow = failing.places.iter().any(|it| it.0.is_cached())
+                    || (sample.has_dependencies(name)
+                        && matches!(sample.agreement, Agreement::Needless));
+                let group = (is_shared || (root.is_none() && may_grow)).then(|| group.clone());
+                Firing { since: now, group, is_tentative: true, ..Firing::default() }
             });
+            firing.agree(name, &sample.agreement, is_lone, now);
             firing.name_checks(failing, counts);
             if !is_down || mem::replace(&mut firing.was_down, true) {
                 continue;
@@ -174,6 +209,9 @@ impl Member {
         let is_out = is_deleted || counts.verdict().condition == Condition::Maintenance;
         self.tracker.expire(is_out, now);
         self.firing.take_if(|_| !self.tracker.page().is_firing());
+        if let Some(firing) = &mut self.firing {
+            firing.agree(name, &sample.agreement, false, now);
+        }
     }
 
     /// Whether none of it serves, and not merely for a moment of its intermittent errors.

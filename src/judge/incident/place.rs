@@ -1,114 +1,212 @@
-//! Finds the hosts, nodes and zones at which several services have failed together.
+//! What instances can share, and which of their failures each such thing explains.
+//!
+//! The daemons of a cluster exchange these types: a new field needs a default.
 
 use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashSet},
+    fmt, iter,
+    net::{IpAddr, SocketAddr},
 };
 
 use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
 
-use super::{
-    cause::{MAX_NAMED, list},
-    sample::{KEYS, PLACES, Sample},
+use super::why::moment;
+use crate::{
+    judge::reason::is_response,
+    model::{Answer, Certificate, Millis, Reason},
 };
-use crate::{judge::page::timing::TOGETHER, model::Millis};
 
-/// How many failing instances point to their place even if their services run nowhere else.
-const MANY: usize = 3;
+/// So many failures are no coincidence, even if they do not point to their place by themselves.
+pub(super) const MANY: usize = 3;
 
-/// A place where nothing passes.
-#[derive(Debug)]
-pub(super) struct Place {
-    /// Those that fail only there, sorted.
-    pub(super) services: Vec<ArcStr>,
-    pub(super) instances: usize,
-    /// How many lost nodes it consists of.
-    pub(super) lost_nodes: usize,
-    /// `None` until an instance elsewhere has passed a probe, since everything may be about to fail; and for several
-    /// nodes, which their incident names.
-    pub(super) evidence: Option<String>,
+/// Something that an instance needs in order to pass. Of two that explain a failure equally well, the first is named.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Place {
+    /// The certificate of its chain that expires first, by its name. That stays when it is replaced, so the others
+    /// that have had the old one are probed too.
+    Certificate(ArcStr),
+    /// Its name, or a parent of that.
+    Domain(ArcStr),
+    Host(ArcStr),
+    Address(SocketAddr),
+    Node(ArcStr),
+    Zone(ArcStr),
+    /// All targets on the daemon's own host, or all others.
+    Everywhere {
+        is_local: bool,
+    },
 }
 
-/// The places of these failing services, which come with the beginnings of their failures. No service
-/// is in two.
-pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
-    let mut places = lost_nodes(sample, services);
-    places.extend(silent_places(sample, services));
-    places
+/// How a probe has failed, as far as that hints at what is to blame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Symptom {
+    Dns,
+    Unreachable,
+    Refusal,
+    /// Also if the reason is not known.
+    NoAnswer,
+    /// A certificate has expired, and is not merely about to.
+    Expiry,
+    /// Any other fault of a certificate.
+    Certificate,
+    Handshake,
+    /// A status with which proxies say that their back end fails.
+    Gateway,
+    /// The status 503. Some proxies give it for that, but more often a service says it of itself.
+    Unavailable,
+    /// Any other answer. It comes from the service itself.
+    Answer,
 }
 
-/// The nodes that a hub has found lost, with the workloads that they have taken down. Nodes that follow each other
-/// closely are one place: Kubernetes notices the loss of a rack or a zone node by node.
-fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
-    let mut nodes = BTreeMap::<&ArcStr, (Option<(&ArcStr, Millis)>, Vec<_>)>::new();
-    for (&service, &since) in services {
-        let Some((evidence, is_node)) = &sample.failing[service].judged else { continue };
-        match evidence.node.as_ref().map(|node| nodes.entry(node).or_default()) {
-            Some((own, _)) if *is_node => *own = Some((service, since)),
-            Some((_, workloads)) => workloads.push((service, since)),
-            None => {}
+/// What only the daemon that probes a failing instance knows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trace {
+    pub(crate) symptom: Symptom,
+    pub(crate) places: Vec<Place>,
+    pub(crate) since: Millis,
+}
+
+impl Symptom {
+    pub(crate) fn of(reason: Option<Reason>, answer: Answer, has_components: bool) -> Self {
+        match (reason, answer) {
+            _ if has_components => Self::Answer,
+            (Some(Reason::Dns), _) => Self::Dns,
+            (Some(Reason::TimeoutConnect | Reason::Unreachable), _) => Self::Unreachable,
+            (Some(Reason::ConnectionRefused), _) => Self::Refusal,
+            (Some(Reason::TlsExpired | Reason::TlsUntrusted | Reason::TlsName), _) => {
+                Self::Certificate
+            }
+            (Some(Reason::TlsOther), _) => Self::Handshake,
+            // Those from 520 on are Cloudflare's.
+            (Some(Reason::Status), Answer::Http(502 | 504 | 520..=530)) => Self::Gateway,
+            (Some(Reason::Status), Answer::Http(503)) => Self::Unavailable,
+            _ if reason.is_some_and(is_response) => Self::Answer,
+            _ => Self::NoAnswer,
         }
     }
-    let lost = nodes.into_iter().filter_map(|(node, (own, workloads))| {
-        let (own, lost) = own?;
-        let taken = workloads.into_iter().filter(|(_, since)| since + TOGETHER >= lost);
-        Some((lost, node, own, taken.map(|(name, _)| name.clone()).collect::<Vec<_>>()))
-    });
-    let mut lost: Vec<_> = lost.collect();
-    lost.sort_unstable();
-    let places = lost.chunk_by(|one, next| one.0 + TOGETHER >= next.0).filter_map(|together| {
-        let evidence = match together {
-            [(.., taken)] if taken.is_empty() => return None,
-            [(_, node, _, taken)] => {
-                Some(format!("node {node} is lost, and with it pods of {}", list(taken, MAX_NAMED)))
-            }
-            _ => None,
-        };
-        let each = together.iter().flat_map(|(.., own, taken)| taken.iter().chain([*own]));
-        let mut services: Vec<_> = each.cloned().collect();
-        services.sort_unstable();
-        let instances = services.iter().map(|name| sample.failing[name].count).sum();
-        Some(Place { services, instances, lost_nodes: together.len(), evidence })
-    });
-    places.collect()
+
+    /// Whether it shows that the host is up.
+    pub(super) const fn is_response(self) -> bool {
+        !matches!(self, Self::Dns | Self::Unreachable | Self::Refusal | Self::NoAnswer)
+    }
 }
 
-/// The places where probes get no response.
-fn silent_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Place> {
-    let mut candidates = BTreeMap::<(usize, &ArcStr), Vec<(&ArcStr, Millis)>>::new();
-    for (&service, &since) in services {
-        let Some(failing) = sample.failing.get(service).filter(|it| !it.has_responded) else {
-            continue;
-        };
-        for (key, value) in failing.common.iter().enumerate().take(PLACES) {
-            let is_dead = |value: &&ArcStr| sample.passes_at[key].get(*value) == Some(&None);
-            if let Some(value) = value.as_ref().filter(is_dead) {
-                candidates.entry((key, value)).or_default().push((service, since));
-            }
-        }
-    }
-    // Of those that explain equally many, the smallest kind of place comes first.
-    let mut candidates: Vec<_> = candidates.into_iter().collect();
-    candidates.sort_by_key(|(_, there)| Reverse(there.len()));
-    let (mut taken, mut places) = (HashSet::new(), Vec::new());
-    for ((key, value), mut there) in candidates {
-        let latest = there.iter().map(|(_, since)| *since).max().unwrap_or_default();
-        there.retain(|(name, since)| !taken.contains(*name) && since + TOGETHER >= latest);
-        let services: Vec<_> = there.into_iter().map(|(name, _)| name.clone()).collect();
-        let instances = services.iter().map(|name| sample.failing[name].count).sum();
-        let pass_elsewhere = services.iter().all(|name| sample.counts_of(name).serving() > 0);
-        let Some(last_passed) = sample.last_passed[key] else { continue };
-        if services.len() < 2 || (instances < MANY && !pass_elsewhere) {
-            continue;
-        }
-        let evidence = (last_passed >= latest).then(|| {
-            let (count, key) = (services.len(), KEYS[key]);
-            format!(
-                "{instances} instances of {count} services fail at {key}={value}; none passes there"
-            )
+impl Place {
+    /// Those of a probe that has asked for a `name`, if not for an address, and has got as far as a `peer`.
+    pub(crate) fn of_probe(
+        name: Option<&str>,
+        peer: Option<SocketAddr>,
+        certificate: Option<&Certificate>,
+    ) -> impl Iterator<Item = Self> {
+        let domains = iter::successors(name.map(|it| it.trim_end_matches('.')), |name| {
+            name.split_once('.').map(|it| it.1).filter(|parent| !is_public_suffix(parent))
         });
-        taken.extend(services.iter().cloned());
-        places.push(Place { services, instances, lost_nodes: 0, evidence });
+        let host = peer.map(|it| match it.ip() {
+            IpAddr::V4(ip) => arcstr::format!("{ip}"),
+            IpAddr::V6(ip) => arcstr::format!("[{ip}]"),
+        });
+        let certificate = certificate.map(|it| {
+            Self::Certificate(if it.chain_expiry < it.expiry {
+                arcstr::format!("a certificate in the chain of {}", it.issuer)
+            } else if it.subject.is_empty() {
+                arcstr::format!(
+                    "the certificate that is valid until {}",
+                    moment(it.expiry.millis())
+                )
+            } else {
+                arcstr::format!("the certificate {}", it.subject)
+            })
+        });
+        let everywhere =
+            Self::Everywhere { is_local: peer.is_some_and(|it| it.ip().is_loopback()) };
+        let others = [certificate, host.map(Self::Host), peer.map(Self::Address), Some(everywhere)];
+        domains.map(|it| Self::Domain(it.into())).chain(others.into_iter().flatten())
     }
-    places
+
+    /// How many instances have to fail in this way before it is blamed; `None` if it cannot explain that.
+    pub(super) const fn threshold(&self, symptom: Symptom) -> Option<usize> {
+        match (self, symptom) {
+            (_, Symptom::Answer) | (Self::Host(_) | Self::Address(_), Symptom::Dns) => None,
+            (Self::Address(_), Symptom::Unavailable) => Some(MANY),
+            (Self::Certificate(_), Symptom::Expiry | Symptom::Certificate)
+            | (Self::Domain(_), Symptom::Dns)
+            | (Self::Host(_), Symptom::Unreachable)
+            | (Self::Address(_), _) => Some(2),
+            _ if symptom.is_response() || self.is_cached() => None,
+            _ => Some(MANY),
+        }
+    }
+
+    /// Whether probes pass for a while after it has failed, on a cached address or an open connection. Its symptom
+    /// leaves no doubt, so those that still pass do not clear it.
+    pub(super) const fn is_cached(&self) -> bool {
+        matches!(self, Self::Certificate(_) | Self::Domain(_))
+    }
+
+    pub(super) const fn is_everywhere(&self) -> bool {
+        matches!(self, Self::Everywhere { .. })
+    }
+
+    /// What is wrong with it, for a title. The `symptom` is that of all its failures, if they have the same.
+    pub(super) fn summary(&self, symptom: Option<Symptom>) -> String {
+        match (self, symptom) {
+            (Self::Certificate(name), Some(Symptom::Expiry)) => format!("{name} has expired"),
+            (Self::Certificate(name), _) => format!("{name} does not pass"),
+            (Self::Domain(domain), _) => format!("DNS fails for names in {domain}"),
+            (Self::Address(at), Some(Symptom::Refusal)) => format!("{at} refuses connections"),
+            (Self::Address(at), Some(Symptom::Gateway | Symptom::Unavailable)) => {
+                format!("{at} answers only with errors")
+            }
+            (
+                Self::Address(at),
+                Some(Symptom::Expiry | Symptom::Certificate | Symptom::Handshake),
+            ) => {
+                format!("TLS fails at {at}")
+            }
+            (Self::Address(at), None) => format!("nothing passes at {at}"),
+            (Self::Everywhere { .. }, _) => format!("no {self} answers"),
+            _ => format!("nothing answers at {}", self.to_string().replacen('=', " ", 1)),
+        }
+    }
+}
+
+/// Whether the names in a domain belong to strangers, as in `org` and `co.uk`. Only the usual forms are known.
+fn is_public_suffix(domain: &str) -> bool {
+    domain.split_once('.').is_none_or(|(kind, country)| {
+        country.len() == 2
+            && matches!(kind, "ac" | "co" | "com" | "edu" | "gov" | "ne" | "net" | "or" | "org")
+    })
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Certificate(name) | Self::Domain(name) => f.write_str(name),
+            Self::Host(host) => write!(f, "host={host}"),
+            Self::Address(address) => write!(f, "address={address}"),
+            Self::Node(node) => write!(f, "node={node}"),
+            Self::Zone(zone) => write!(f, "zone={zone}"),
+            Self::Everywhere { is_local: true } => f.write_str("local target"),
+            Self::Everywhere { is_local: false } => f.write_str("remote target"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_domains_of_a_name_end_before_its_public_suffix() {
+        for (name, last) in [
+            ("a.b.example.org.", "example.org"),
+            ("www.example.co.uk", "example.co.uk"),
+            ("db", "db"),
+        ] {
+            let domains = Place::of_probe(Some(name), None, None).filter(Place::is_cached);
+            assert_eq!(domains.last(), Some(Place::Domain(last.into())));
+        }
+    }
 }

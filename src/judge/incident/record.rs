@@ -39,10 +39,13 @@ pub(crate) struct Incident {
     pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
     pub(crate) is_widespread: bool,
+    /// Whether these are only warnings. A service that begins to page leaves it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) takes_warnings: bool,
     pub(super) place: Option<PlaceEvidence>,
 }
 
-/// The statement about a host, node or zone, and how much it is about.
+/// The statement about a place, and how much it is about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PlaceEvidence {
     pub(super) text: String,
@@ -65,6 +68,9 @@ pub(crate) struct Member {
     pub(crate) dependency: Option<ArcStr>,
     /// The dependency that has recovered without it.
     pub(super) outlasted: Option<ArcStr>,
+    /// What is wrong at the place with which it has failed, and with how many instances that was found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) common_cause: Option<(ArcStr, usize)>,
     pub(crate) description: Description,
     #[serde(flatten)]
     pub(crate) tracker: Tracker,
@@ -194,14 +200,37 @@ impl Incident {
         !self.id.is_empty() && (self.began, self.id.as_str()) <= (began, id)
     }
 
-    /// Makes it one with an incident of this beginning and id. The earlier one gives both.
-    pub(super) fn merge(&mut self, began: Millis, mut id: String) {
-        if !self.precedes(began, &id) {
+    pub(super) fn is_firing(&self) -> bool {
+        self.services.values().any(|it| it.tracker.page().is_firing())
+    }
+
+    /// Makes it one with an incident of this beginning and id. The earlier one gives both. If there are too many former
+    /// ids, its own is kept, and one that `is_told` to a pager.
+    pub(super) fn merge(&mut self, began: Millis, mut id: String, is_told: bool) {
+        let is_earlier = !self.precedes(began, &id);
+        if is_earlier {
             self.began = began;
             std::mem::swap(&mut self.id, &mut id);
         }
-        if !id.is_empty() && self.merged.len() < MAX_MERGED {
-            self.merged.push(id);
+        if !id.is_empty() {
+            self.merged.insert(if is_earlier || is_told { 0 } else { self.merged.len() }, id);
+            self.merged.truncate(MAX_MERGED);
         }
+    }
+
+    /// Takes over the services, the past and the ids of another incident.
+    pub(super) fn absorb(&mut self, other: Self, is_told: bool) {
+        for (name, member) in other.services {
+            if member.ended.is_none() || !self.services.contains_key(&name) {
+                self.services.insert(name, member);
+            }
+        }
+        for entry in other.timeline {
+            self.note(entry);
+        }
+        for id in other.merged.into_iter().rev() {
+            self.merge(Millis::MAX, id, is_told);
+        }
+        self.merge(other.began, other.id, is_told);
     }
 }

@@ -9,22 +9,23 @@ use arcstr::ArcStr;
 
 use super::{
     dependencies::{self, Declared},
+    firing::Agreement,
+    place::{Place, Symptom, Trace},
     record::Step,
+    surroundings::Surroundings,
 };
 use crate::{
     judge::{
         error_rate::Errors,
         page::timing::TOGETHER,
-        reason::is_response,
         service::{Condition, Counts, State},
         workload::{self, Evidence},
     },
-    model::{Millis, Reason},
+    model::{Answer, Millis, Reason},
 };
 
-/// The names of [`Attributes`]. The first [`PLACES`] say where an instance runs.
+/// The names of [`Attributes`].
 pub(super) const KEYS: [&str; 4] = ["host", "node", "zone", "version"];
-pub(super) const PLACES: usize = 3;
 
 /// Most failing instances of a service that are named.
 const MAX_INSTANCES: usize = 10;
@@ -35,14 +36,22 @@ const MAX_TEXT: usize = 256;
 /// Most different components of a service that are counted.
 const MAX_COMPONENTS: usize = 32;
 
-/// Most instances at the place of a failure that are probed at a time, to see whether they fail too.
-const MAX_NEIGHBOURS: usize = 16;
-
 /// Most dependencies of a service, direct or not, whose own are looked at.
 const MAX_UPSTREAM: usize = 32;
 
 /// The host, node, zone and version of an instance, as far as it has them.
 pub(crate) type Attributes = [Option<ArcStr>; 4];
+
+/// The places of an instance: those that its attributes name, and those that its probes have `met`.
+pub(crate) fn places(attributes: &Attributes, mut met: Vec<Place>) -> Vec<Place> {
+    let kinds = [Place::Host, Place::Node, Place::Zone].into_iter().zip(attributes);
+    met.extend(
+        kinds.filter_map(|(kind, value)| value.clone().filter(|it| it.len() <= MAX_TEXT).map(kind)),
+    );
+    met.sort_unstable();
+    met.dedup();
+    met
+}
 
 /// A critical instance.
 #[derive(Debug, Clone, Default)]
@@ -73,6 +82,7 @@ pub(crate) struct Failure {
     /// The failing components that it reports: each name, and the whole report of it.
     pub(crate) components: Vec<(String, String)>,
     pub(crate) attributes: Attributes,
+    pub(crate) trace: Option<Trace>,
     /// If it consists of parts, such as the ports of a host, the names of those that fail.
     pub(crate) parts: Vec<ArcStr>,
 }
@@ -83,16 +93,8 @@ pub(crate) struct Sample {
     pub(super) services: HashMap<ArcStr, Service>,
     pub(super) failing: BTreeMap<ArcStr, Failing>,
     pub(super) declared: Declared,
-    /// The latest success of a passing instance at each place where one fails, by the index of its key
-    /// and its value.
-    pub(super) passes_at: [HashMap<ArcStr, Option<Millis>>; PLACES],
-    /// For each kind of place, the latest success of an instance that has one.
-    pub(super) last_passed: [Option<Millis>; PLACES],
-    /// The instances at these places that can be probed at once. Those that are being probed anyway are left out,
-    /// but give their place an entry.
-    pub(super) neighbours: [HashMap<ArcStr, Vec<ArcStr>>; PLACES],
-    /// For each kind of place, such an instance at a place where nothing fails.
-    pub(super) elsewhere: [Option<ArcStr>; PLACES],
+    pub(crate) surroundings: Surroundings,
+    pub(crate) agreement: Agreement,
     /// The services whose probes fail now and then, with the first of their errors.
     pub(super) suspected: HashMap<ArcStr, Errors>,
     /// For each service that serves, a check whose test for errors wants further results.
@@ -133,15 +135,20 @@ pub(super) struct Failing {
     pub(super) last_failed: Option<Millis>,
     pub(super) last_passed: Option<Millis>,
     pub(super) is_undescribed: bool,
-    /// Whether any has responded, which shows that its host is up.
-    pub(super) has_responded: bool,
+    /// The places that could explain all their failures, each with its [`Place::threshold`].
+    pub(super) places: Vec<(Place, usize)>,
+    /// A probe that passes at one of these from then on clears it.
+    pub(super) suspects_since: Millis,
+    /// Whether it is not known when one began to fail, until another daemon has sent its [`Trace`].
+    pub(super) lacks_trace: bool,
     pub(super) instances: Vec<ArcStr>,
     /// See [`Failure::parts`]. It is empty if several instances fail.
     pub(super) parts: Vec<ArcStr>,
     /// Those of the first.
     pub(super) detail: String,
     pub(super) last_report: Option<Millis>,
-    /// The reason and the attributes that all have.
+    /// The symptom, the reason and the attributes that all have.
+    pub(super) symptom: Option<Symptom>,
     pub(super) reason: Option<Reason>,
     pub(super) common: Attributes,
     /// By name: how many report it, and the report of the first.
@@ -209,13 +216,25 @@ impl Sample {
         dependencies::declare(&mut self.declared, service, list);
     }
 
-    pub(crate) fn fail(&mut self, service: &ArcStr, failure: Failure) {
+    pub(crate) fn fail(&mut self, service: &ArcStr, mut failure: Failure) {
         let failing = self.failing.entry(service.clone()).or_default();
+        failing.lacks_trace |= failure.trace.is_none() && failure.since > failure.stamp;
+        let trace = failure.trace.take().unwrap_or_else(|| Trace {
+            symptom: Symptom::of(failure.reason, Answer::None, !failure.components.is_empty()),
+            places: Vec::new(),
+            since: failure.stamp,
+        });
+        let (symptom, since) = (trace.symptom, trace.since.max(failure.stamp));
+        let own = places(&failure.attributes, trace.places);
         if failing.count == 0 {
-            for (places, value) in self.passes_at.iter_mut().zip(&failure.attributes) {
-                places.extend(value.clone().map(|value| (value, None)));
-            }
+            self.surroundings.fail(&own, symptom, since, failure.last_failed.unwrap_or(since));
+            failing.places =
+                own.iter().filter_map(|it| Some((it.clone(), it.threshold(symptom)?))).collect();
+            (failing.symptom, failing.suspects_since) = (Some(symptom), since);
         }
+        failing.places.retain(|(it, _)| own.contains(it) && it.threshold(symptom).is_some());
+        failing.symptom.take_if(|it| *it != symptom);
+        failing.suspects_since = failing.suspects_since.min(since);
         failing.add(failure);
     }
 
@@ -240,7 +259,6 @@ impl Sample {
                 first: (since, since),
                 latest: since,
                 last_failed: (!verdict.is_recovering).then_some(now),
-                has_responded: true,
                 instances: verdict.evidence.pods.clone(),
                 judged: Some((verdict.evidence.clone(), is_node)),
                 ..Failing::default()
@@ -277,7 +295,7 @@ impl Sample {
         let first = (errors.since, errors.since);
         failing.first = if failing.count == 0 { first } else { failing.first.min(first) };
         failing.last_failed = failing.last_failed.max(Some(errors.last_failed));
-        (failing.has_responded, failing.has_audible_errors) = (true, !is_muted);
+        (failing.places, failing.has_audible_errors) = (Vec::new(), !is_muted);
         Some(failing.errors.insert(errors).percent)
     }
 
@@ -305,20 +323,8 @@ impl Sample {
         }
     }
 
-    /// Adds that a probe has passed at a place. Call it after all instances have been counted.
-    pub(crate) fn pass_at(&mut self, attributes: &Attributes, passed: Millis) {
-        for (key, value) in attributes.iter().enumerate().take(PLACES) {
-            let Some(value) = value else { continue };
-            self.last_passed[key] = self.last_passed[key].max(Some(passed));
-            if let Some(passes) = self.passes_at[key].get_mut(value) {
-                *passes = (*passes).max(Some(passed));
-            }
-        }
-    }
-
-    /// The same for an instance that serves, which is also compared with the failing ones of its service.
+    /// Compares an instance that serves with the failing ones of its service. Call it after all instances have been counted.
     pub(crate) fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
-        self.pass_at(attributes, passed);
         if let Some(known) = self.services.get_mut(service) {
             known.last_passed = known.last_passed.max(Some(passed));
         }
@@ -333,20 +339,28 @@ impl Sample {
         }
     }
 
-    /// Adds an instance that can be probed at once. One that `is_in_doubt` is new or has just failed, and needs no
-    /// further probe.
-    pub(crate) fn offer(&mut self, instance: &ArcStr, attributes: &Attributes, is_in_doubt: bool) {
-        for (key, value) in attributes.iter().enumerate().take(PLACES) {
-            let Some(value) = value else { continue };
-            if self.passes_at[key].contains_key(value) {
-                let there = self.neighbours[key].entry(value.clone()).or_default();
-                there.extend(
-                    (!is_in_doubt && there.len() < MAX_NEIGHBOURS).then(|| instance.clone()),
-                );
-            } else if !is_in_doubt {
-                self.elsewhere[key].get_or_insert_with(|| instance.clone());
-            }
-        }
+    pub(crate) fn has_several_services(&self) -> bool {
+        self.services.len() > 1
+    }
+
+    /// Whether the verdict on a service pages, even without the failures that are fading.
+    pub(super) fn pages(&self, service: &str) -> bool {
+        let (Some(failing), counts) = (self.failing.get(service), self.counts_of(service)) else {
+            return false;
+        };
+        // Errors take minutes to be found over, and must not begin a page meanwhile.
+        let is_fading = failing.errors.as_ref().is_some_and(|it| !it.is_recent);
+        (if is_fading { counts.with_errors(0) } else { counts }).pages_without(failing.recovering)
+    }
+
+    pub(super) fn has_dependencies(&self, service: &str) -> bool {
+        self.declared.get(service).is_some_and(|it| !it.is_empty())
+    }
+
+    /// Whether a service answers with errors of its own, so that no probe elsewhere can explain its failure.
+    pub(super) fn fails_by_itself(&self, service: &str) -> bool {
+        let symptom = self.failing.get(service).and_then(|it| it.symptom);
+        symptom == Some(Symptom::Answer) && !self.has_dependencies(service)
     }
 
     pub(super) fn delay_of(&self, service: &str) -> Millis {
@@ -439,7 +453,6 @@ impl Failing {
         self.last_failed = self.last_failed.max(failure.last_failed);
         self.last_passed = self.last_passed.max(failure.last_passed);
         self.is_undescribed |= failure.is_undescribed;
-        self.has_responded |= !components.is_empty() || reason.is_some_and(is_response);
         self.reason = self.reason.filter(|_| self.reason == reason);
         if self.instances.len() < MAX_INSTANCES {
             self.instances.push(instance);

@@ -6,14 +6,15 @@ use arcstr::ArcStr;
 
 use super::{
     cause::Fact,
+    place::Place,
     record::{Incident, Member},
-    sample::{Failing, PLACES, Sample},
+    sample::{Failing, Sample},
 };
 use crate::{
     judge::{
         page::{
             Hold, Page,
-            timing::{LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
+            timing::{EXCHANGE, LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
         },
         service::Counts,
     },
@@ -61,7 +62,7 @@ pub(crate) struct FailingService {
     pub(crate) awaited_dependencies: Vec<ArcStr>,
     /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
     pub(crate) awaited_dependents: Vec<ArcStr>,
-    /// While probes are about to show whether its host, node or zone has failed: the instances that still need one.
+    /// While probes are about to show whether one of its places has failed: the instances that still need one.
     pub(crate) awaited_instances: Option<Vec<ArcStr>>,
     /// Whether these, or instances of the same service or place, have yet to show whether they fail.
     pub(crate) is_unsettled: bool,
@@ -77,11 +78,10 @@ pub(super) fn all(
     for incident in incidents.iter().filter(|incident| incident.ended.is_none()) {
         let (place, mut roots) = (incident.place(), HashMap::new());
         let mut dependents: HashMap<_, _> = incident.dependencies().collect();
-        let awaits_place = incident.awaits_place();
         for (name, member) in incident.services.iter().filter(|(_, it)| it.ended.is_none()) {
             let Some(failing) = sample.failing.get(name) else { continue };
             let dependency = incident.dependency_of(name).or_else(|| dependents.remove(name));
-            let facts = place.clone().into_iter().chain(dependency);
+            let facts = place.clone().or_else(|| member.place()).into_iter().chain(dependency);
             let facts: Vec<_> = facts.chain(member.facts(name)).take(MAX_FACTS).collect();
             let joined =
                 |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
@@ -92,7 +92,7 @@ pub(super) fn all(
             let exposed = exposed.into_iter().flatten().copied();
             let unprobed = exposed.filter(|it| sample.last_pass_of(it) < Some(failing.latest));
             let awaited_dependents: Vec<_> = unprobed.take(MAX_DEPENDENTS).cloned().collect();
-            let awaited_instances = awaited_instances(sample, (member, failing), awaits_place, now);
+            let awaited_instances = awaited_instances(sample, name, member, now);
             let (awaits_failing, has_unprobed) = (
                 member.tracker.awaits_probes_since(),
                 failing.others.confirmed < failing.others.count,
@@ -119,14 +119,14 @@ pub(super) fn all(
                 awaited_dependencies: awaited_dependencies(sample, name, member, now),
                 is_unsettled: awaits_failing.is_some()
                     || awaits_passing
+                    || awaits_trace(failing, member, now)
                     || awaited_instances.is_some()
                     || awaits_pods(member, failing, counts, now)
                     || (is_recent
-                        && (awaits_place
-                            || counts.without_result() > 0
+                        && (counts.without_result() > 0
                             || !awaited_dependents.is_empty()
                             || (has_unprobed && !counts.pages())
-                            || unprobed_places(sample, failing).next().is_some())),
+                            || has_unprobed_place(sample, failing))),
                 awaited_dependents,
                 awaited_instances,
             };
@@ -134,18 +134,6 @@ pub(super) fn all(
         }
     }
     all
-}
-
-impl Incident {
-    pub(super) fn has_several_roots(&self) -> bool {
-        self.services.values().filter(|it| it.dependency.is_none()).count() > 1
-    }
-
-    /// Whether several services fail by themselves, and nothing explains that yet.
-    pub(super) fn awaits_place(&self) -> bool {
-        let is_explained = self.place.is_some() || self.lost_nodes().len() > 1;
-        self.has_several_roots() && !is_explained && !self.is_widespread
-    }
 }
 
 /// For each failing service, those that depend on it and have an instance that passes.
@@ -226,39 +214,48 @@ pub(super) fn awaited_dependencies(
     declared.into_iter().flatten().filter(is_suspect).cloned().collect()
 }
 
-/// The places of a silent failure where instances may pass, but none has since. Each comes with its key's index.
-fn unprobed_places<'a>(
-    sample: &'a Sample,
-    failing: &'a Failing,
-) -> impl Iterator<Item = (usize, &'a ArcStr)> {
-    let places = failing.common.iter().enumerate().take(PLACES).filter(|_| !failing.has_responded);
-    places.filter_map(|(key, value)| {
-        let value = value.as_ref()?;
-        let is_unprobed = match sample.passes_at[key].get(value)? {
-            Some(passed) => *passed < failing.first.0,
-            None => sample.neighbours[key].contains_key(value),
-        };
-        is_unprobed.then_some((key, value))
-    })
+const fn awaits_trace(failing: &Failing, member: &Member, now: Millis) -> bool {
+    failing.lacks_trace && is_within(member, EXCHANGE, now)
 }
 
-/// Those at the same place, or else, if all there have failed and the incident `awaits_place`, one elsewhere.
-pub(super) fn awaited_instances(
+fn has_unprobed_place(sample: &Sample, failing: &Failing) -> bool {
+    let mut places = failing.places.iter().filter(|(it, _)| !it.is_everywhere());
+    places.any(|(it, _)| sample.surroundings.is_unprobed(it, failing.suspects_since))
+}
+
+/// The places of a recent failure of which more is about to be known, each with the instances to probe there.
+fn awaited_places<'a>(
+    sample: &'a Sample,
+    service: &str,
+    member: &Member,
+    now: Millis,
+) -> Vec<(&'a Place, Vec<ArcStr>)> {
+    let (failing, pages) = (&sample.failing[service], sample.counts_of(service).pages());
+    // A check that is renamed begins to fail anew, and so do those of its neighbours.
+    if [member.since, failing.suspects_since].iter().all(|it| has_passed(*it, SCHEDULED_PROBE, now))
+    {
+        return Vec::new();
+    }
+    let places = failing.places.iter().filter(|(it, _)| pages || !it.is_everywhere());
+    let awaited = |place| sample.surroundings.awaited(place, failing.suspects_since, now);
+    places.filter_map(|(it, _)| Some((it, awaited(it)?.cloned().collect()))).collect()
+}
+
+/// Whether a failing service may be about to get a common cause, or a wider one.
+pub(super) fn awaits_place(sample: &Sample, service: &str, member: &Member, now: Millis) -> bool {
+    awaits_trace(&sample.failing[service], member, now)
+        || awaited_places(sample, service, member, now)
+            .iter()
+            .any(|it| !sample.surroundings.is_lost(it.0))
+}
+
+/// Probes go on at a place that is lost, so that the rest of its services join the same page.
+fn awaited_instances(
     sample: &Sample,
-    (member, failing): (&Member, &Failing),
-    awaits_place: bool,
+    service: &str,
+    member: &Member,
     now: Millis,
 ) -> Option<Vec<ArcStr>> {
-    // A check that is renamed begins to fail anew, and so do those of its neighbours.
-    if [member.since, failing.first.0].iter().all(|it| has_passed(*it, SCHEDULED_PROBE, now)) {
-        return None;
-    }
-    let places = unprobed_places(sample, failing);
-    let there: Vec<_> =
-        places.filter_map(|(key, value)| sample.neighbours[key].get(value)).collect();
-    if !there.is_empty() {
-        return Some(there.into_iter().flatten().cloned().collect());
-    }
-    let elsewhere = sample.elsewhere.iter().flatten().filter(|_| awaits_place);
-    Some(elsewhere.cloned().collect::<Vec<_>>()).filter(|it| !it.is_empty())
+    let places = awaited_places(sample, service, member, now);
+    (!places.is_empty()).then(|| places.into_iter().flat_map(|it| it.1).collect())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     FailingServices, History, Millis, Pages, Sample,
     dependencies::Problem,
-    sample::{Attributes, Failure},
+    sample::{Attributes, Failure, places},
 };
 use crate::{
     judge::{error_rate::Errors, service::State, workload::Verdict},
@@ -175,6 +175,7 @@ impl World {
             sample.add_errors(errors, false, self.now);
         }
         for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
+            sample.surroundings.pass(&places(&passing.attributes, Vec::new()), probed);
             sample.compare(&passing.service, &passing.attributes, probed);
         }
         sample

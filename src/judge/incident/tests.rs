@@ -209,9 +209,9 @@ fn unrelated_outages_stay_two() {
     assert_eq!(world.shown(), ["db web", "redis"]);
     assert_eq!(world.heal("db").wait(5).shown(), ["(db web)", "redis web"]);
 
-    // One host for everything says nothing, and neither does the same name of a component.
+    // Services that answer share no cause by their host, nor by the same name of a component.
     let mut world = World::of(&["a-1 host=h", "a-2 host=h", "b-1 host=h", "b-2 host=h"]);
-    assert_eq!(world.fail("a b").wait(5).shown(), ["a", "b"]);
+    assert_eq!(world.clone().fail("a b").wait(5).shown(), ["a b"], "these do not answer");
     assert_eq!(world.report("a b", "redis").wait(5).shown(), ["a", "b"]);
     assert_eq!(world.cause(1)[0], "all 2 failing instances of b report redis: DOWN (refused)");
 }
@@ -254,10 +254,8 @@ fn a_place_where_nothing_passes_joins_its_services() {
     let lines =
         ["a-1 host=h zone=z", "a-2 host=i zone=z", "b-1 host=h zone=z", "b-2 host=i zone=z"];
     let mut world = World::of(&lines);
-    world.fail("a-1").wait(3).probed = Some(world.now - 1);
+    world.fail("a-1").wait(3);
     assert_eq!(world.fail("b-1").wait(1).shown(), ["a b"]);
-    assert!(!world.cause(0)[0].contains("host"), "nothing else has passed since");
-    world.probed = None;
     let expected = "2 instances of 2 services fail at host=h; none passes there";
     assert_eq!(world.wait(1).cause(0)[0], expected);
     assert!(world.incidents()[0].services.values().all(|it| it.dependency.is_none()));
@@ -288,10 +286,61 @@ fn ten_thousand_failures_are_one_incident() {
     let sizes =
         |world: &World| world.incidents().iter().map(|it| it.services.len()).collect::<Vec<_>>();
     assert_eq!(sizes(&world), [10_000]);
-    assert_eq!(world.cause(0)[0], "10000 services fail; no common cause is known");
+    assert_eq!(world.cause(0)[0], "10000 services fail; s0000 failed first");
     world.heal("s").wait(1).skip(300_000);
     assert_eq!((sizes(&world)[0], world.incidents()[0].omitted), (100, 9900));
     assert!(serde_json::to_vec(&world.history).unwrap().len() < 100_000);
+}
+
+#[test]
+fn the_third_page_in_two_minutes_takes_the_rest() {
+    let mut world = World::of(&["a-1", "b-1", "c-1", "d-1", "e-1", "f-1", "g-1"]);
+    for service in ["a", "b", "c", "d", "e"] {
+        world.fail(service).wait(26);
+    }
+    assert_eq!(world.shown(), ["a", "b", "c d e"]);
+    let group = |name: &str| world.pages[name].firing.group.clone();
+    assert!(group("b").is_none() && group("c").is_some() && group("e") == group("c"));
+    world.history = serde_json::from_slice(&serde_json::to_vec(&world.history).unwrap()).unwrap();
+    assert_eq!(world.fail("f").wait(1).fail("g").wait(1).shown()[3..], ["f g"], "b and c count");
+}
+
+#[test]
+fn the_dependency_of_a_service_in_the_third_page_rings_no_fourth_time() {
+    let mut world = World::of(&["a-1", "b-1", "c-1", "web-1 needs=db", "db-1"]);
+    for service in ["a", "b", "c", "web", "db"] {
+        world.fail(service).wait(5);
+    }
+    assert_eq!(world.shown(), ["a", "b", "c db web"]);
+}
+
+#[test]
+fn warnings_have_a_burst_of_their_own_which_pages_leave() {
+    let lines: Vec<_> = (0..60).map(|n| format!("s{:02}-{}", n / 3, n % 3)).collect();
+    let mut world = World::of(&lines);
+    for n in 0..20 {
+        world.fail(&format!("s{n:02}-0")).wait(1);
+    }
+    assert_eq!(world.incidents().len(), 1);
+    world.fail("s07-1 s07-2 s08-1 s08-2").wait(5);
+    assert_eq!(world.shown()[1..], ["s07", "s08"]);
+}
+
+#[test]
+fn a_burst_leads_with_what_is_known_and_with_what_failed_first() {
+    let lines = ["a-1", "b-1", "c-1", "x-1 host=h", "y-1 host=h"];
+    let mut world = World::of(&lines);
+    world.fail("a b").wait(1).fail("c").wait(1).fail("x y").wait(1);
+    let known = "nothing answers at host h";
+    assert_eq!(
+        world.cause(2)[0],
+        format!("3 services fail; {known}, which affects 2; c failed first")
+    );
+    assert!(standing(&world, "x").cause.starts_with(known));
+    let first_for =
+        |shown: &str| cause(&world.incidents()[2].restricted(|it| it == shown).unwrap()).remove(0);
+    assert_eq!(first_for("x"), known, "whoever hears only of x is told the cause too");
+    assert_eq!(first_for("c"), "the only instance of c fails with timeout_connect");
 }
 
 #[test]

@@ -192,7 +192,8 @@ fn the_manual_has_the_waits() {
         (timing::ERRORS_TOGETHER, "Intermittent errors"),
         (timing::GRACE, "A dependent may"),
         (timing::MAX_GRACE, "It may fail"),
-        (timing::BURST_TIME, "More than five"),
+        (timing::BURST_TIME, "You are rung"),
+        (timing::EXCHANGE, "In a cluster"),
         (timing::ABSENCE, "A direct alert"),
     ] {
         assert!(manual.contains(&format!("{} s | {row}", wait / 1000)), "{row}");

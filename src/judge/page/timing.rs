@@ -14,6 +14,9 @@ pub(crate) const PROBE: Millis = 3000;
 /// The same if no instance serves. One that is back answers sooner, and silent ones must not delay the page.
 pub(crate) const PROBE_IF_DOWN: Millis = 1000;
 
+/// How long the other daemons of a cluster have to say that they probe instances at the place of a failure.
+pub(crate) const EXCHANGE: Millis = 2000;
+
 /// The longest wait for a scheduled probe: a default interval and its confirmation.
 pub(crate) const SCHEDULED_PROBE: Millis = 15_000;
 

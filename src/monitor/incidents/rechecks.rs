@@ -45,7 +45,8 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let mut recovered = HashMap::<ArcStr, Instant>::new();
     let mut undecided = HashMap::<ArcStr, Instant>::new();
     loop {
-        let pause = if undecided.is_empty() { duration(PROBE) } else { TICK };
+        let pause =
+            if undecided.is_empty() && neighbours.is_empty() { duration(PROBE) } else { TICK };
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}

@@ -1,6 +1,6 @@
 //! The instances of the check table, as a population.
 
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use arcstr::ArcStr;
 use tokio_util::task::TaskTracker;
@@ -9,7 +9,7 @@ use super::population::{Population, Subject};
 use crate::{
     judge::{
         error_rate::Errors,
-        incident::{Millis, sample::Failure},
+        incident::{Millis, Neighbour, Place, Symptom, Trace, sample::Failure},
         service::State,
     },
     model::{
@@ -20,7 +20,7 @@ use crate::{
         sync::Mutex,
     },
     monitor::checks::{Changes, Check, CheckTable, InstanceRef, discovered},
-    probe::http::reported_components,
+    probe::{Endpoint, Host, http::reported_components},
 };
 
 /// The instances that this daemon checks.
@@ -89,9 +89,18 @@ impl Subject for Held<'_> {
         Some(self.0.checks().iter().all(|it| it.slot.read_numbers().last_success.is_some()))
     }
 
-    fn probed_id(&self) -> Option<ArcStr> {
-        let is_probed = self.0.checks().iter().any(|it| it.definition.probe.pushed().is_none());
-        is_probed.then(|| self.0.id().shared())
+    fn as_neighbour(&self) -> Option<Neighbour> {
+        let mut all = self.0.checks().iter().map(|it| &it.definition);
+        all.clone().find(|it| it.probe.pushed().is_none())?;
+        let is_costly = !all.any(|it| it.is_frequent() && it.schedule.pace.confirm_probes > 0);
+        let results = self.0.checks().iter().map(|it| it.slot.read_numbers());
+        let void = results.filter(|it| matches!(it.last_outcome, Some(Outcome::Inconclusive(_))));
+        let last_inconclusive = void.filter_map(|it| it.last_started).max().map(Timestamp::millis);
+        Some(Neighbour { id: self.0.id().shared(), is_costly, last_inconclusive })
+    }
+
+    fn places(&self) -> Vec<Place> {
+        self.0.checks().iter().flat_map(|it| places(it)).collect()
     }
 
     fn meta(&self) -> &Pairs {
@@ -113,7 +122,7 @@ impl Subject for Held<'_> {
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
         let host = self.0.to_instance().endpoint.host;
         // Where a scheduled job runs is not known.
-        let is_known = !matches!(host, crate::probe::Host::Ip(ip) if ip.is_unspecified());
+        let is_known = !matches!(host, Host::Ip(ip) if ip.is_unspecified());
         (is_known.then(|| host.to_string().into()), None)
     }
 
@@ -147,6 +156,22 @@ impl Subject for Held<'_> {
     }
 }
 
+/// What the last probes of a check have met.
+fn places(check: &Check) -> Vec<Place> {
+    let Some(Endpoint { host, port }) = check.target.destination() else { return Vec::new() };
+    let (name, address) = match host {
+        _ if check.definition.probe.pushed().is_some() => return Vec::new(),
+        Host::Ip(ip) if ip.is_unspecified() => return Vec::new(),
+        Host::Ip(ip) => (None, Some(SocketAddr::new(*ip, *port))),
+        Host::Name(name) => (Some(name.as_str()), None),
+    };
+    let may_say_more = name.is_some() || check.slot.read_numbers().chain_expiry.is_some();
+    let attempts = if may_say_more { check.slot.attempts() } else { Vec::new() };
+    let peer = address.or_else(|| attempts.iter().rev().find_map(|it| it.peer));
+    let certificate = attempts.iter().rev().find_map(|it| it.certificate.as_deref());
+    Place::of_probe(name, peer, certificate).collect()
+}
+
 fn failure(check: &Check) -> Option<Failure> {
     let stats = Some(check.slot.read()).filter(|stats| stats.status == Status::Critical)?;
     let since = stats.changed.unwrap_or_else(clock::now).millis();
@@ -170,12 +195,21 @@ fn failure(check: &Check) -> Option<Failure> {
     };
     let detail = stats.detail.map(String::from).unwrap_or_default();
     let probe = &check.definition.probe;
+    // A heartbeat has no reason but its output.
+    let reason = probe.pushed().is_none().then_some(reason);
+    let components = reported_components(probe.probe_type().as_str(), &detail);
+    let symptom = match Symptom::of(reason, stats.answer, !components.is_empty()) {
+        Symptom::Certificate if stats.chain_expiry.is_some_and(|at| at <= clock::now()) => {
+            Symptom::Expiry
+        }
+        other => other,
+    };
     Some(Failure {
+        trace: reason.map(|_| Trace { symptom, places: places(check), since }),
         last_failed: stats.last_started.map(Timestamp::millis),
         last_report: last_passed.filter(|_| stats.streak.failures() == 1),
-        // A heartbeat has no reason but its output.
-        reason: probe.pushed().is_none().then_some(reason),
-        components: reported_components(probe.probe_type().as_str(), &detail),
+        reason,
+        components,
         detail,
         ..failure
     })

@@ -5,7 +5,7 @@ use arcstr::ArcStr;
 use crate::{
     judge::{
         error_rate::Errors,
-        incident::{Millis, sample::Failure},
+        incident::{Millis, Neighbour, Pages, Place, Sample, sample::Failure},
         service::State,
     },
     model::compact::Pairs,
@@ -25,6 +25,15 @@ pub(crate) trait Population: Send + Sync {
 
     /// The same for those that are not counted, because they have a verdict or will get one.
     fn each_verdict(&self, _look: &mut dyn FnMut(&dyn Subject, Option<&Report>)) {}
+
+    /// The same for those that this daemon probes, if [`Self::each`] does not show their probes.
+    fn each_probed(&self, _look: &mut dyn FnMut(&dyn Subject)) {}
+
+    /// Takes what these have added to a sample's surroundings, and adds what other daemons have found.
+    fn exchange(&self, _sample: &mut Sample) {}
+
+    /// Tells other daemons of the last sample, and of the pages that have come of it.
+    fn publish(&self, _pages: &Pages) {}
 
     /// Whether a status may have changed since the last sample began.
     fn has_changed(&self) -> bool;
@@ -72,9 +81,14 @@ pub(crate) trait Subject {
         false
     }
 
-    /// Its id in the check table, if it can be probed from there.
-    fn probed_id(&self) -> Option<ArcStr> {
+    /// `None` unless it can be probed from the check table.
+    fn as_neighbour(&self) -> Option<Neighbour> {
         None
+    }
+
+    /// What its last probes have met, if that is known.
+    fn places(&self) -> Vec<Place> {
+        Vec::new()
     }
 
     fn meta(&self) -> &Pairs;

@@ -18,7 +18,10 @@ use super::{
 use crate::{
     judge::{
         error_rate::Errors,
-        incident::{History, Millis, Sample, dependencies, sample::Failure},
+        incident::{
+            History, Millis, Sample, dependencies,
+            sample::{self, Failure},
+        },
         service::{Counts, State},
     },
     model::duration::Period,
@@ -45,7 +48,7 @@ pub(super) struct Sampler {
     roster: Roster,
     /// Whether the roster had all instances, so that any other is new.
     is_whole: bool,
-    has_sampled: bool,
+    first_sampled: Option<Millis>,
     /// The services with a [`NOTIFY_AFTER`] that cannot be used.
     misconfigured: BTreeSet<ArcStr>,
 }
@@ -117,7 +120,7 @@ impl Sampler {
             setting,
             before: self,
             failing: setting.history.failing(),
-            is_initial: !self.has_sampled && population.is_first_run(),
+            is_initial: self.first_sampled.is_none() && population.is_first_run(),
             after: Self::default(),
             services: Sampled::default(),
             sample: Sample::default(),
@@ -141,12 +144,19 @@ impl Sampler {
             warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
         }
         let is_whole = !after.roster.is_empty() && !population.is_stale();
-        *self = Self { is_whole, has_sampled: true, ..after };
+        sample.surroundings.started = self.first_sampled.unwrap_or(setting.now).min(setting.now);
+        *self = Self { is_whole, first_sampled: Some(sample.surroundings.started), ..after };
+        if !sample.surroundings.is_empty() {
+            population
+                .each_probed(&mut |subject| surround(&mut sample, subject, subject.state(true)));
+        }
+        population.exchange(&mut sample);
         if sample.has_failures() {
             population.each(&mut |subject| {
                 let state = subject.state(true);
                 count_checks(&mut sample, subject, state);
                 compare(&mut sample, (subject, state), &mut serving);
+                surround(&mut sample, subject, state);
             });
         }
         (services, sample)
@@ -312,28 +322,47 @@ fn count_checks(sample: &mut Sample, subject: &dyn Subject, state: State) {
     });
 }
 
-/// Adds what an instance is like, if it passes or is about to be judged. The first part of each of the wholes that are
-/// `serving` stands for it. Any other that passes shows only that its host is up.
+/// Adds what an instance is like, if it passes. The first part of each of the wholes that are `serving` stands for it.
 fn compare(
     sample: &mut Sample,
     (subject, state): (&dyn Subject, State),
     serving: &mut BTreeSet<(ArcStr, u64)>,
 ) {
-    if !matches!(state, State::Passing | State::Warning | State::Pending) {
-        return;
+    let service = subject.service();
+    if matches!(state, State::Passing | State::Warning)
+        && subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole)))
+    {
+        sample.compare(
+            &service,
+            &attributes(subject),
+            subject.last_passed().unwrap_or(Millis::MIN),
+        );
     }
-    let (passed, attributes) =
-        (subject.last_passed().filter(|_| state != State::Pending), attributes(subject));
-    if state != State::Pending {
-        let (service, passed) = (subject.service(), passed.unwrap_or(Millis::MIN));
-        if subject.part().is_none_or(|it| serving.remove(&(service.clone(), it.whole))) {
-            sample.compare(&service, &attributes, passed);
-        } else {
-            sample.pass_at(&attributes, passed);
+}
+
+/// Adds what an instance says about its places, if it passes or is about to be judged.
+fn surround(sample: &mut Sample, subject: &dyn Subject, state: State) {
+    let serves = match state {
+        _ if sample.surroundings.is_empty() => return,
+        State::Passing | State::Warning => true,
+        State::Pending | State::Stale => false,
+        // It has failed since the failures were collected.
+        State::Critical
+            if !sample.is_failing(&subject.service())
+                && !sample.starting.contains_key(&subject.key()) =>
+        {
+            false
         }
+        _ => return,
+    };
+    let surroundings = &mut sample.surroundings;
+    let places = sample::places(&attributes(subject), subject.places());
+    let passed = subject.last_passed().filter(|_| serves);
+    if serves {
+        surroundings.pass(&places, passed.unwrap_or(Millis::MIN));
     }
-    if let Some(id) = subject.probed_id() {
-        sample.offer(&id, &attributes, passed.is_none());
+    if let Some(neighbour) = subject.as_neighbour() {
+        surroundings.offer(&neighbour, &places, passed.is_none() && state != State::Stale);
     }
 }
 

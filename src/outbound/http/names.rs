@@ -65,6 +65,14 @@ impl Names {
         std::future::pending::<()>().await;
     }
 
+    /// The addresses that a host was last found at, without a lookup.
+    pub(super) fn known(&self, host: &str) -> Vec<SocketAddr> {
+        let mut all = self.0.lock();
+        let Some(name) = all.get_mut(host) else { return Vec::new() };
+        name.take_answer();
+        name.known.clone().map(|(addresses, _)| addresses).unwrap_or_default()
+    }
+
     async fn find(&self, host: &str, start: impl FnOnce() -> Lookup) -> Answer {
         let ((lookup, began), known) = {
             let mut all = self.0.lock();

@@ -6,6 +6,10 @@
 //! out a resolver that has just come back, and the quorum one that only answers from its cache or for
 //! its local zone.
 //!
+//! All witnesses may be in the zones that are broken. For a domain that has resolved before, the last
+//! resort is therefore a control: a random name in `example.com`. No cache has it, so even the answer
+//! that it does not exist shows that the resolver reaches other servers.
+//!
 //! If the resolver stays silent about a name, this takes two of its timeouts: 20 s with glibc's
 //! defaults.
 
@@ -35,6 +39,9 @@ const MAX_RESOLVERS: usize = 256;
 /// not get several times its usual load.
 const FAILED_FOR: Duration = Duration::from_secs(5);
 
+/// How long after a failed control a resolver may still repeat failures from its cache (RFC 9520).
+const RECOVERY: Duration = Duration::from_secs(30);
+
 /// The files with names that the system resolves without asking anybody.
 const LOCAL_FILES: [&str; 2] = ["/etc/hosts", "/etc/hostname"];
 
@@ -42,7 +49,22 @@ const LOCAL_FILES: [&str; 2] = ["/etc/hosts", "/etc/hostname"];
 #[derive(Debug, Clone, Default)]
 pub(super) struct Witnesses(Arc<Mutex<ByResolver>>);
 
-type ByResolver = HashMap<Option<SocketAddr>, Vec<Witness>>;
+type ByResolver = HashMap<Option<SocketAddr>, Known>;
+
+/// What is known of one resolver.
+#[derive(Debug, Default)]
+struct Known {
+    names: Vec<Witness>,
+    /// Locked during a lookup, whose result serves all who wait.
+    control: Arc<tokio::sync::Mutex<Control>>,
+}
+
+/// When a control was last answered, and when one last failed.
+#[derive(Debug, Default)]
+struct Control {
+    answered: Option<Instant>,
+    failed: Option<Instant>,
+}
 
 #[derive(Debug, Clone)]
 struct Witness {
@@ -66,7 +88,10 @@ impl Witnesses {
             return first;
         }
         let (strangers, siblings) = self.panels(question);
-        if !self.vouch(&strangers, ask).await && !self.vouch(&siblings, ask).await {
+        if !self.vouch(&strangers, ask).await
+            && !self.vouch(&siblings, ask).await
+            && !self.passes_control(question, ask).await
+        {
             return first;
         }
         let again = question.for_any();
@@ -98,11 +123,42 @@ impl Witnesses {
         false
     }
 
+    /// Whether the resolver has resolved the domain of this name before, and answers a control now.
+    async fn passes_control<F>(&self, question: &Question, ask: &impl Fn(Question) -> F) -> bool
+    where
+        F: Future<Output = Result<Found, Miss>>,
+    {
+        let Some(control) = self.control(question) else { return false };
+        let arrived = Instant::now();
+        let mut control = control.lock().await;
+        if control.answered.is_none_or(|at| at <= arrived)
+            && control.failed.is_none_or(|at| at.elapsed() >= FAILED_FOR)
+        {
+            let mut other = question.for_any();
+            other.name = format!("rollcall-{:016x}.example.com.", rand::random::<u64>()).into();
+            match ask(other).await {
+                Ok(_) | Err(Miss::Absent(_)) => control.answered = Some(Instant::now()),
+                Err(Miss::Unknown(_) | Miss::Ours(_)) => control.failed = Some(Instant::now()),
+            }
+        }
+        control.failed.is_none_or(|at| at.elapsed() >= RECOVERY)
+    }
+
+    fn control(&self, question: &Question) -> Option<Arc<tokio::sync::Mutex<Control>>> {
+        let all = self.0.lock();
+        let known = all.get(&question.resolver)?;
+        known
+            .names
+            .iter()
+            .any(|it| it.is_in_domain_of(question))
+            .then(|| Arc::clone(&known.control))
+    }
+
     /// The witnesses for a name: one of each of some other domains, and some of its own domain. They
     /// are heard apart, because the names of a domain tend to fail together.
     fn panels(&self, question: &Question) -> (Vec<Witness>, Vec<Witness>) {
         let all = self.0.lock();
-        let known = all.get(&question.resolver).into_iter().flatten().rev();
+        let known = all.get(&question.resolver).into_iter().flat_map(|it| &it.names).rev();
         let (mut strangers, mut siblings) = (Vec::<Witness>::new(), Vec::new());
         for witness in known.filter(|it| !it.is_named_as(question)) {
             if witness.is_in_domain_of(question) {
@@ -137,7 +193,7 @@ impl Witnesses {
         if all.len() >= MAX_RESOLVERS && !all.contains_key(&question.resolver) {
             all.clear();
         }
-        let known = all.entry(question.resolver).or_default();
+        let known = &mut all.entry(question.resolver).or_default().names;
         match (answer, known.iter().position(|it| it.is_named_as(question))) {
             (Ok(_), Some(at)) => known[at].failed = None,
             (Ok(_), None) => admit(known, question),

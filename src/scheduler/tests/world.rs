@@ -15,7 +15,7 @@ use std::{
 mod check;
 mod consumers;
 mod history;
-mod plan;
+pub(super) mod plan;
 mod run;
 mod targets;
 

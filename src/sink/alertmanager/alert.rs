@@ -115,7 +115,7 @@ impl Alert {
             && self.annotations.get("reason").is_none_or(|it| it != Reason::TlsExpired.as_str())
     }
 
-    fn is_of_hub(&self) -> bool {
+    pub(super) fn is_of_hub(&self) -> bool {
         matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST)
             || label(&self.labels, "protocol") == "kubernetes"
     }

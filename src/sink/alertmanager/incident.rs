@@ -47,7 +47,7 @@ impl Context<'_> {
     fn may_begin(&self, alert: &Alert, is_unverified: bool, has_recovered: bool) -> bool {
         let Service { page, standing, .. } = self.service;
         match standing {
-            _ if page.is_covered => false,
+            _ if page.is_covered || page.firing.is_tentative => false,
             // The next sample will say more, unless the failure is over.
             None => is_unverified && has_recovered,
             // A daemon that sends no pages cannot know whether the dependency has one.
@@ -58,11 +58,12 @@ impl Context<'_> {
     }
 
     /// Gives the pages of services with a common cause the label that groups them. A further page of a service
-    /// joins its first. Those that several daemons send get none: these would have to agree on it.
+    /// joins its first. Those of a hub get none, since its rule has to raise the same alert.
     fn label_pages(&self, findings: &mut Findings) {
         let first = self.ledger.pages(self.name).next();
         let incident = first.map_or(&self.service.page.firing.group, |it| &it.incident);
-        for page in findings.firing.iter_mut().filter(|it| it.is_page() && it.daemon.is_some()) {
+        let pages = findings.firing.iter_mut().filter(|it| it.is_page());
+        for page in pages.filter(|it| it.daemon.is_some() || !it.is_of_hub()) {
             page.incident.clone_from(incident);
         }
     }

@@ -402,7 +402,10 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
         members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
     let mut all: Vec<_> = shown.map(describe).collect();
     all.sort_by_key(|it| {
-        (it.follows.is_some(), !it.is_node, !it.verdict.pages, Reverse(it.failing))
+        // In a burst, those that the title explains must not crowd out the others.
+        let in_burst = incident.is_widespread.then(|| &incident.services[&it.name]);
+        let order = in_burst.map(|it| (it.common_cause.is_some(), it.since));
+        (it.follows.is_some(), !it.is_node, !it.verdict.pages, order, Reverse(it.failing))
     });
     all
 }

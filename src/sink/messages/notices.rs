@@ -21,7 +21,7 @@ use crate::{
         page::timing::{SCHEDULED_PROBE, has_passed},
     },
     model::{Reason, hash},
-    monitor::notices::{Notice, Notices, Topic},
+    monitor::notices::{CUT_OFF, Notice, Notices, Topic},
 };
 
 /// The first message waits for a scheduled probe of other checks, or so long at a daemon that does not lead its cluster.
@@ -152,7 +152,9 @@ impl Outlook<'_> {
     fn update(&self, notice: &Notice, last: &Message) -> Option<Message> {
         let is_new = |it: &ArcStr| !last.memory.troubles.contains(&FailureKey::of(it, false));
         let has_grown = || {
-            has_passed(last.memory.at, GROWTH_PAUSE, self.now) && notice.services.iter().any(is_new)
+            !notice.topic.is_cut_off()
+                && has_passed(last.memory.at, GROWTH_PAUSE, self.now)
+                && notice.services.iter().any(is_new)
         };
         let is_news = last.memory.is_untold || severity(notice) > last.severity || has_grown();
         let event = is_news.then_some(if last.memory.is_untold {
@@ -185,10 +187,7 @@ impl Outlook<'_> {
                 (Kind::Certificate, format!("certificate-{}", expiry / 1000), title, lines)
             }
             Topic::NoResult(reason) => {
-                let why = Reason::named(reason)
-                    .map_or("no probe is completed in time", why::of_own_fault);
-                let title =
-                    format!("{} cannot be checked{}: {why}", names(&services), audience.place());
+                let title = without_result(reason, &names(&services), &audience.place());
                 let lines = ["An outage there would go unnoticed", &notice.example];
                 let lines = lines.into_iter().filter(|it| !it.is_empty()).map(str::to_owned);
                 let key = format!("no-result-{:010x}", hash::check(&audience.node, reason) >> 24);
@@ -257,6 +256,15 @@ impl Outlook<'_> {
         let title = inert(&format!("Followed by another daemon: the certificate of {who}"));
         Message { event: Event::Merged, title, is_unresolved: true, ..end }
     }
+}
+
+/// The title for services that lack a result. One about a cut mostly arrives when that is over.
+fn without_result(reason: &str, who: &str, place: &str) -> String {
+    if reason == CUT_OFF {
+        return format!("rollcall{place} was cut off from the network, and could not check {who}");
+    }
+    let why = Reason::named(reason).map_or("no probe is completed in time", why::of_own_fault);
+    format!("{who} cannot be checked{place}: {why}")
 }
 
 /// In days, or in hours or minutes if there are few; to the nearest.

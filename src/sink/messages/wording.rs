@@ -51,16 +51,22 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
     title
 }
 
-/// What the services that lead an incident have in common.
+/// What the services that lead an incident have in common, or else what is known of some of them.
 fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
     let own = leading.iter().filter(|it| it.follows.is_none());
     let mut all = own.clone().map(Service::reason);
     let first = all.next()?;
-    match incident.silent_place() {
-        Some(place) if own.count() > 1 => Some(format!("nothing answers at {place}")),
+    let earliest =
+        incident.first_failure().and_then(|name| own.clone().find(|it| it.name == *name));
+    let earliest = earliest.map(|it| (names_of(std::slice::from_ref(it)), it.reason()));
+    let count = own.count();
+    match (incident.common_cause(), incident.known_cause().filter(|_| count > 1), earliest) {
+        (Some((cause, affected)), ..) if affected == count => Some(cause.to_string()),
         _ if leading.iter().filter(|it| it.is_node).count() > 1 => None,
+        (_, Some(known), Some((name, _))) => Some(format!("{known}; {name} failed first")),
         _ if all.all(|it| it == first) => first,
-        _ => Some("no common cause is known".to_owned()),
+        (.., Some((name, Some(reason)))) => Some(format!("{name} failed first ({reason})")),
+        (.., earliest) => earliest.map(|(name, _)| format!("{name} failed first")),
     }
 }
 

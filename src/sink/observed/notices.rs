@@ -1,13 +1,15 @@
 //! Finds what one check adds to the notices.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
+
+use arcstr::ArcStr;
 
 use crate::{
     model::{Outcome, Reason, Status, Validity, clock::Timestamp},
     monitor::{
         checks::{Check, discovered},
         hub,
-        notices::{Notice, Notices, Topic},
+        notices::{CUT_OFF, Notice, Notices, Topic},
         state::Stats,
     },
 };
@@ -41,6 +43,14 @@ pub(super) fn add(
     }
     if let Some(notice) = expiring(check, stats, now) {
         notices.add(&notice);
+    }
+}
+
+/// Adds one notice for all services that the daemon is cut off from, if there are any.
+pub(super) fn add_cut(notices: &mut Notices, services: BTreeSet<ArcStr>) {
+    if !services.is_empty() {
+        let (topic, example) = (Topic::NoResult(CUT_OFF.into()), String::new());
+        notices.add(&Notice { topic, services, is_urgent: false, is_of_issuer: false, example });
     }
 }
 

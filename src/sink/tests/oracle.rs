@@ -143,6 +143,14 @@ impl Outage {
             && first.into_iter().any(|(name, _)| self.services.contains(&name.as_str()))
     }
 
+    /// Whether the third page within two minutes has told of it in time. An update may take a minute.
+    fn joins_third(&self, pages: &[&Page]) -> bool {
+        let thirds = pages.windows(3).filter(|it| it[2].rang - it[0].rang < 2 * MINUTE + AFTERMATH);
+        let named =
+            thirds.flat_map(|it| self.services.iter().filter_map(|name| it[2].services.get(*name)));
+        named.copied().any(|at| Some(at - MINUTE) <= self.must_page)
+    }
+
     fn check(&self, pages: &[&Page]) -> Result<(), &'static str> {
         let own: Vec<_> = pages.iter().filter(|it| self.explains(it)).collect();
         match own[..] {
@@ -155,7 +163,7 @@ impl Outage {
                 Err("a page without the common cause")
             }
             [page] if self.must_page.is_some_and(|at| page.rang > at) => Err("a late page"),
-            [] if self.must_page.is_some() => Err("a lost page"),
+            [] if self.must_page.is_some() && !self.joins_third(pages) => Err("a lost page"),
             _ => Ok(()),
         }
     }
@@ -179,6 +187,12 @@ fn agreement(outage: &Outage, heard: &Heard) -> Result<(), String> {
     }
 }
 
+/// Takes the pages of one receiver.
+pub(super) fn check_rate(pages: &[&Page]) -> Result<(), String> {
+    let dense = pages.windows(4).find(|it| it[3].rang - it[0].rang < 2 * MINUTE);
+    dense.map_or(Ok(()), |it| Err(format!("a fourth ring within two minutes: {:?}", it[3])))
+}
+
 pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
     let outages = outages(script);
     for receiver in [Receiver::Pager, Receiver::Alertmanager] {
@@ -186,6 +200,7 @@ pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
         if let Some(page) = pages.iter().find(|page| !outages.iter().any(|it| it.explains(page))) {
             return Err(format!("a false page: {page:?}"));
         }
+        check_rate(&pages)?;
         for outage in &outages {
             outage
                 .check(&pages)

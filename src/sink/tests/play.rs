@@ -18,7 +18,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script};
+use super::{
+    lookout,
+    script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site},
+};
 use crate::{
     cluster::shared::{
         Catalog,
@@ -26,7 +29,7 @@ use crate::{
     },
     judge::{Thresholds, Verdict},
     model::{
-        Answer, Observation, Outcome, Pace, Reason, Schedule,
+        Answer, Certificate, Observation, Outcome, Pace, Reason, Schedule,
         clock::{self, Timestamp, played},
     },
     monitor::{
@@ -65,6 +68,8 @@ pub(super) struct Page {
     pub(super) rang: Ms,
     /// The services that it has named, each with when it first did.
     pub(super) services: BTreeMap<String, Ms>,
+    /// The most that one message has counted, named or not.
+    pub(super) size: usize,
     pub(super) ended: Option<Ms>,
     /// What it said when it rang.
     pub(super) cause: String,
@@ -109,7 +114,15 @@ impl Heard {
         if self.open(page).is_none() {
             let (receiver, key, services) = (page.0, page.1.to_owned(), BTreeMap::new());
             self.log.push(format!("{at} {receiver:?} rings for {key}: {cause}"));
-            self.pages.push(Page { receiver, key, rang: at, services, ended: None, cause });
+            self.pages.push(Page {
+                receiver,
+                key,
+                rang: at,
+                services,
+                size: 0,
+                ended: None,
+                cause,
+            });
         }
         for service in services {
             self.open(page).unwrap().services.entry(service).or_insert(at);
@@ -132,6 +145,9 @@ impl Heard {
         }
         if !is_last {
             self.trigger(page, services(message), message["cause"].to_string(), at);
+            let more = usize::try_from(message["more_services"].as_u64().unwrap()).unwrap();
+            let open = self.open(page).unwrap();
+            open.size = open.size.max(services(message).len() + more);
         }
     }
 
@@ -197,6 +213,18 @@ fn instance(target: &Target) -> usize {
     usize::from(target.endpoint().port) - 1
 }
 
+fn certificate_of(site: Site, has_expired: bool) -> Arc<Certificate> {
+    let expiry = Timestamp::from_seconds(if has_expired { 1_700_000_000 } else { 3_000_000_000 });
+    Arc::new(Certificate {
+        start: Timestamp::from_seconds(1_690_000_000),
+        expiry,
+        chain_expiry: expiry,
+        is_for_name: true,
+        subject: format!("CN=c{}", site.certificate).into(),
+        issuer: "CN=authority".into(),
+    })
+}
+
 impl Prober for World {
     async fn probe(&self, target: &Target, timeout: Duration) -> Observation {
         let (instance, now, started) = (instance(target), self.now(), clock::now());
@@ -215,12 +243,25 @@ impl Prober for World {
             Some(Fault::Refuses) => {
                 (duration(1), (Outcome::Failure(Reason::ConnectionRefused), Answer::None))
             }
+            Some(Fault::BadGateway) => {
+                (duration(3), (Outcome::Failure(Reason::Status), Answer::Http(502)))
+            }
+            Some(Fault::HasExpired) => {
+                (duration(3), (Outcome::Failure(Reason::TlsExpired), Answer::None))
+            }
+            Some(Fault::HasNoName) => (duration(3), (Outcome::Failure(Reason::Dns), Answer::None)),
             Some(Fault::IsSilent) => {
                 (timeout, (Outcome::Failure(Reason::TimeoutConnect), Answer::None))
             }
         };
         sleep(takes).await;
-        Observation { answer, ..Observation::new(started, takes, outcome) }
+        let own = &self.script.instances[instance];
+        let site = own.site.filter(|_| outcome.reason() != Some(Reason::Dns));
+        let peer = site.map(|it| lookout::address_of(own.host, it));
+        let has_expired = outcome.reason() == Some(Reason::TlsExpired);
+        let certificate = site.filter(|_| has_expired || answer != Answer::None);
+        let certificate = certificate.map(|it| certificate_of(it, has_expired));
+        Observation { answer, peer, certificate, ..Observation::new(started, takes, outcome) }
     }
 
     async fn hold(&self, target: &Target, _: Duration, life: Duration) -> Held {
@@ -304,7 +345,11 @@ impl World {
         let table = Arc::new(CheckTable::new(checkpoint, CommandSenders::probed(sender)));
         let (events, stop) = (Log::new(1000), CancellationToken::new());
         let monitor = Monitor::new(Arc::clone(&table), events.clone(), metrics.clone());
-        let _probing = scheduler::testing::run(self.clone(), monitor, commands);
+        let mut probing = scheduler::testing::run(self.clone(), monitor, commands);
+        probing.spawn(
+            "lookout",
+            lookout::run(Arc::clone(&self.script), self.began, Arc::clone(&table)),
+        );
         let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
         services.set_notify_after(duration(self.script.notify_after));
         incidents.load(folder).await;
@@ -412,7 +457,8 @@ impl World {
             ..Selector::default()
         };
         incidents.mutes.set(open.map(selector).collect());
-        let definition = Arc::new(definition(&format!("http{}", operator.renames)));
+        let definition =
+            Arc::new(definition(&format!("http{}", operator.renames), script.interval));
         let present = script
             .instances
             .iter()
@@ -420,15 +466,19 @@ impl World {
             .filter(|(index, it)| it.registered.contains(&now) && self.has(operator, *index));
         let registrations = present.map(|(index, it)| {
             let declares = script.service(it.service).declares.join(",");
+            let name = it.site.map(|site| format!("{}.d{}.test", it.service, site.domain));
+            let zone = it.site.map(|site| ("zone".into(), format!("z{}", site.zone).into()));
             let instance = Instance {
                 id: script.id(index).parse().unwrap(),
                 service: it.service.parse().unwrap(),
                 endpoint: Endpoint {
-                    host: format!("10.0.0.{}", it.host).parse().unwrap(),
+                    host: name.unwrap_or_else(|| format!("10.0.0.{}", it.host)).parse().unwrap(),
                     port: u16::try_from(index + 1).unwrap(),
                 },
                 tags: Arc::default(),
-                meta: Arc::new([("depends_on".into(), declares.into())].into_iter().collect()),
+                meta: Arc::new(
+                    [("depends_on".into(), declares.into())].into_iter().chain(zone).collect(),
+                ),
             };
             let check =
                 CheckSpec { definition: Arc::clone(&definition), endpoint: None, consul_id: None };
@@ -443,7 +493,7 @@ impl World {
 }
 
 /// An HTTP check with the default settings.
-fn definition(id: &str) -> Definition {
+fn definition(id: &str, interval: Option<Ms>) -> Definition {
     let three = NonZeroU32::new(3).unwrap();
     Definition {
         id: id.parse().unwrap(),
@@ -451,7 +501,7 @@ fn definition(id: &str) -> Definition {
         notes: None,
         probe: Arc::new(Probe::new(&ProbeSpec::Http(HttpSpec::default())).unwrap()),
         schedule: Schedule {
-            interval: Duration::from_secs(10),
+            interval: interval.map_or(Duration::from_secs(10), duration),
             timeout: Duration::from_secs(2),
             jitter: Schedule::DEFAULT_JITTER,
             initial_delay: Duration::ZERO,

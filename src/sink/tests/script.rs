@@ -55,20 +55,33 @@ pub(super) struct Service {
     pub(super) keeps_connections: bool,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Instance {
     pub(super) service: &'static str,
     pub(super) host: usize,
+    pub(super) site: Option<Site>,
     pub(super) registered: Span,
     /// When it first listens.
     pub(super) starts: Ms,
     pub(super) faults: Vec<(Span, Fault)>,
 }
 
+/// How an instance is reached that is probed by a name.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Site {
+    pub(super) port: u16,
+    pub(super) domain: usize,
+    pub(super) certificate: usize,
+    pub(super) zone: usize,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     Refuses,
     IsSilent,
+    BadGateway,
+    HasExpired,
+    HasNoName,
     /// So many of a thousand requests fail.
     Errs(Ms),
 }
@@ -88,6 +101,8 @@ pub(super) enum Act {
 pub(super) struct Script {
     pub(super) seed: u64,
     pub(super) length: Ms,
+    /// When the receivers accept no connection.
+    pub(super) cut_off: Span,
     /// How many daemons there are besides the first.
     pub(super) peers: usize,
     pub(super) services: Vec<Service>,
@@ -95,6 +110,8 @@ pub(super) struct Script {
     pub(super) windows: Vec<(&'static str, Span)>,
     pub(super) acts: Vec<(Ms, Act)>,
     pub(super) notify_after: Ms,
+    /// That of the checks, unless it is the default.
+    pub(super) interval: Option<Ms>,
     /// So many of a thousand requests always fail.
     pub(super) noise: Ms,
     pub(super) story: Vec<String>,
@@ -164,8 +181,7 @@ impl Script {
         let at = dice.seconds(60..120);
         script.mishap_of_several(dice, "assets", at);
         let at = dice.seconds(60..120);
-        // The daemons of a cluster send an alert for each service of a host.
-        if dice.one_in(2) && peers == 0 {
+        if dice.one_in(2) {
             script.lose_host(at..at + dice.seconds(60..300));
         } else {
             script.mishap_of_one(dice, "mail", at);
@@ -252,7 +268,7 @@ impl Script {
                 host,
                 registered,
                 starts: at + takes,
-                faults: Vec::new(),
+                ..Instance::default()
             });
         }
     }
@@ -304,16 +320,15 @@ impl Script {
         self.story.push(line);
     }
 
-    fn add(&mut self, service: Service, count: Ms) {
+    pub(super) fn add(&mut self, service: Service, count: Ms) {
         for _ in 0..count {
             let host = if ON_ONE_HOST.contains(&service.name) { 200 } else { self.instances.len() };
-            let faults = Vec::new();
             self.instances.push(Instance {
                 service: service.name,
                 host,
                 registered: ALWAYS,
                 starts: Ms::MIN,
-                faults,
+                ..Instance::default()
             });
         }
         self.services.push(service);
@@ -345,7 +360,7 @@ impl Script {
             let errors = needed.into_iter().map(|it| match self.fault(it, at) {
                 None => 0,
                 Some(Fault::Errs(of_1000)) => of_1000,
-                Some(Fault::Refuses | Fault::IsSilent) => 1000,
+                Some(_) => 1000,
             });
             errors.min().filter(|it| *it > 0).map(Fault::Errs)
         })

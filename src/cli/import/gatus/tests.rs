@@ -481,3 +481,24 @@ fn a_suite_takes_what_later_steps_use() {
         assert_eq!(file(&text.replace(from, to)).entries[0].notes, [format!("left out: {why}")]);
     }
 }
+
+#[test]
+fn the_target_of_connectivity_becomes_an_anchor() {
+    let of = |target| {
+        file(&format!("connectivity: {{ checker: {{ target: '{target}', interval: 60s }} }}"))
+    };
+    for (target, anchor) in [
+        ("192.0.2.1:53", "tcp://192.0.2.1:53"),
+        ("[2001:db8::1]:53", "tcp://[2001:db8::1]:53"),
+        ("$RESOLVER:53", "tcp://${RESOLVER}:53"),
+    ] {
+        let import = of(target);
+        assert_eq!(import.sections["self_health"], json!({ "anchors": [anchor] }));
+        assert_eq!((import.notes.len(), import.changes.len()), (0, 1));
+    }
+    let wrong = of("192.0.2.1");
+    assert_eq!(wrong.notes, ["`connectivity`: `192.0.2.1` is not a host with a port"]);
+    for import in [wrong, file("connectivity:"), file("connectivity: { checker: {} }")] {
+        assert_eq!(import.sections.get("self_health"), None);
+    }
+}

@@ -12,7 +12,7 @@ use super::{key, location};
 use crate::{
     cluster::shared::{SharedChecks, subject},
     judge::{
-        incident::{Millis, sample::Failure},
+        incident::{Millis, Neighbour, Place, Trace, sample::Failure},
         service::State,
     },
     model::{Status, compact::Pairs},
@@ -57,10 +57,31 @@ impl Lag {
     }
 }
 
+pub(super) fn fails(held: InstanceRef<'_>) -> bool {
+    held.checks().iter().any(|check| check.slot.status() == Status::Critical)
+}
+
+/// Calls `look` for each instance of the check table that `is_wanted`, but not for nodes.
+pub(super) fn each(
+    shared: &SharedChecks,
+    is_wanted: fn(InstanceRef<'_>) -> bool,
+    look: &mut dyn FnMut(&dyn Subject),
+) {
+    let (mut visit, mut has_more) = (shared.context.check_table.visit(), true);
+    while has_more {
+        let tables = shared.catalog.read();
+        has_more = visit.advance(|held| {
+            let own = is_wanted(held).then(|| Own::new(held, &shared.context.name, &tables));
+            if let Some(own) = own.flatten().filter(|it| it.instance != NODE_INSTANCE) {
+                look(&own);
+            }
+        });
+    }
+}
+
 /// Whether an instance has a critical check, and none in the catalog.
 fn is_unstored(held: InstanceRef<'_>, daemon: &ArcStr, tables: &Tables) -> bool {
-    let fails = held.checks().iter().any(|check| check.slot.status() == Status::Critical);
-    fails.then(|| Own::new(held, daemon, tables)).flatten().is_some_and(|own| {
+    fails(held).then(|| Own::new(held, daemon, tables)).flatten().is_some_and(|own| {
         let id = if own.instance == NODE_INSTANCE { "" } else { own.instance };
         !tables
             .checks_of(&own.node, id)
@@ -202,6 +223,12 @@ impl<'a> Own<'a> {
             tables,
         })
     }
+
+    /// Every node has a loopback address of its own, so what probes meet there is shared with no other.
+    fn without_local(&self, places: Vec<Place>) -> Vec<Place> {
+        let is_local = !self.is_shared && places.contains(&Place::Everywhere { is_local: true });
+        if is_local { Vec::new() } else { places }
+    }
 }
 
 impl Subject for Own<'_> {
@@ -216,6 +243,14 @@ impl Subject for Own<'_> {
     fn has_passed(&self) -> Option<bool> {
         // Another daemon may have seen a shared check pass.
         self.held.has_passed().filter(|has_passed| *has_passed)
+    }
+
+    fn as_neighbour(&self) -> Option<Neighbour> {
+        self.held.as_neighbour()
+    }
+
+    fn places(&self) -> Vec<Place> {
+        self.without_local(self.held.places())
     }
 
     fn meta(&self) -> &Pairs {
@@ -257,7 +292,8 @@ impl Subject for Own<'_> {
             (format!("{}/{}", self.node, self.instance).into(), self.held.failure()?);
         // Other daemons may have instances too, which the catalog will show in a moment.
         let is_unconfirmed = found.is_unconfirmed || (self.is_out_of_sight() && !self.is_shared);
-        Some(Failure { instance, is_unconfirmed, ..found })
+        let trace = found.trace.map(|it| Trace { places: self.without_local(it.places), ..it });
+        Some(Failure { instance, is_unconfirmed, trace, ..found })
     }
 
     fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {

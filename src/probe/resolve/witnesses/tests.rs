@@ -32,7 +32,7 @@ async fn knowing(names: &str) -> Witnesses {
 
 #[tokio::test]
 async fn a_name_is_blamed_if_enough_others_resolve() {
-    // The names with an x fail.
+    // The names with an x fail, and so does the control.
     for (known, expected) in [
         ("a.test b.test c.test", "the name"),
         ("a.test", "the name"),
@@ -94,9 +94,56 @@ async fn few_names_are_remembered_and_no_domain_crowds_out_the_others() {
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.shop.test"), |_| false).await;
     }
-    assert_eq!(witnesses.0.lock()[&None].len(), 5);
+    assert_eq!(witnesses.0.lock()[&None].names.len(), 5);
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.test"), |_| false).await;
     }
-    assert_eq!(witnesses.0.lock()[&None].len(), 32);
+    assert_eq!(witnesses.0.lock()[&None].names.len(), 32);
+}
+
+#[tokio::test]
+async fn zones_that_hold_all_known_names_are_blamed_if_the_control_is_answered() {
+    for known in ["www.shop.test", "www.shop.test pay.shop.test", "pay.shop.test www.shop2.test"] {
+        let witnesses = knowing(known).await;
+        assert_eq!(blame(&witnesses, "www.shop.test", |it| it.contains("shop")).await, "the name");
+        assert_eq!(blame(&witnesses, "www.shop.test", |_| true).await, "the resolver");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lookups_share_a_control_whose_name_is_new_and_need_not_exist() {
+    let (witnesses, shop) = (knowing("shop.test").await, question("shop.test"));
+    let controls = &Mutex::new(HashSet::new());
+    let ask = |question: Question| async move {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        if question.name == "shop.test" {
+            return Err(Miss::Unknown("SERVFAIL".into()));
+        }
+        controls.lock().insert(question.name);
+        Err(Miss::Absent("NXDOMAIN".into()))
+    };
+    for round in 1..=2 {
+        let all = (0..20).map(|_| witnesses.resolve(&shop, &ask));
+        for answer in futures_util::future::join_all(all).await {
+            assert_eq!(answer, Err(Miss::Absent("SERVFAIL; other names resolve".into())));
+        }
+        assert_eq!(controls.lock().len(), round);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resolver_that_was_down_gets_few_controls_and_time_to_forget_its_failures() {
+    let (witnesses, asked) = (knowing("shop.test").await, Cell::new(0));
+    let fails = |_: &str| {
+        asked.set(asked.get() + 1);
+        true
+    };
+    for _ in 0..100 {
+        assert_eq!(blame(&witnesses, "shop.test", fails).await, "the resolver");
+    }
+    assert_eq!(asked.get(), 101);
+    for expected in ["the resolver", "the name"] {
+        tokio::time::advance(RECOVERY / 2).await;
+        assert_eq!(blame(&witnesses, "shop.test", |name| name == "shop.test").await, expected);
+    }
 }

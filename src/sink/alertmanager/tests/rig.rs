@@ -186,7 +186,10 @@ impl Population for Instances {
         let service = "web.shop".parse().unwrap();
         let listed = self.1.cluster.as_ref().map(|it| it.of_service(&service)).unwrap_or_default();
         self.0.each(&mut |own| {
-            if !listed.iter().any(|it| own.probed_id() == Some(it.instance.shared())) {
+            if !listed
+                .iter()
+                .any(|it| own.as_neighbour().map(|it| it.id) == Some(it.instance.shared()))
+            {
                 look(own);
             }
         });
@@ -244,8 +247,8 @@ impl Subject for Listed {
     }
 
     fn failure(&self) -> Option<Failure> {
-        let since = self.0.since.millis();
-        Some(Failure { instance: self.0.instance.shared(), since, ..Failure::default() })
+        let (instance, since) = (self.0.instance.shared(), self.0.since.millis());
+        Some(Failure { instance, since, stamp: since, ..Failure::default() })
     }
 
     fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {

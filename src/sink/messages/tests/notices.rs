@@ -181,3 +181,16 @@ fn a_further_service_with_the_same_certificate_is_named() {
     rig.find(Topic::Certificate(EXPIRY), "api", false);
     assert_eq!(rig.within(3600), ["Update: the certificate of api and web expires in 5 days"]);
 }
+
+#[test]
+fn a_cut_is_one_warning_however_many_services_it_turns_out_to_affect() {
+    let (mut rig, topic) = (Rig::default(), Topic::NoResult("cut_off".into()));
+    rig.find(topic.clone(), "api web", false);
+    assert_eq!(
+        rig.within(30),
+        ["rollcall was cut off from the network, and could not check api and web"]
+    );
+    assert_eq!(rig.all[0].severity, Severity::Warning);
+    rig.find(topic, "db", false);
+    rig.is_silent_for(3600);
+}

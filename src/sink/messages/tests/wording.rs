@@ -80,7 +80,7 @@ fn services_that_fail_together_say_what_they_share() {
 
     let mut rig = Rig::new(World::of(&(0..6).map(|n| format!("s{n}-1")).collect::<Vec<_>>()));
     rig.world.fail("s").report("s0", "db");
-    assert_eq!(said(&mut rig)[0], "6 services fail: no common cause is known");
+    assert_eq!(said(&mut rig)[0], "6 services fail: s0 failed first (db: refused)");
 }
 
 #[test]

@@ -647,14 +647,14 @@ groups:
           unless on (job, service_name) service:rollcall_page_exported:group
 
       # The label `incident` for each service that may page, which is often none. An alert keeps the one that it began
-      # with. It is that of the direct alert, so that a rule which steps in does not ring again.
+      # with. It is that of the direct alert, so that a rule which steps in does not ring again. All daemons must agree on it.
       - record: service:rollcall_page_incident:group
         expr: |
           group by (job, service_name, incident) (
             ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
             or on (job, service_name)
-            rollcall_service_page unless on (job, instance) rollcall_cluster_joined
-            and on (job, service_name) count by (job, service_name) (group by (job, instance, service_name) (rollcall_service_page)) == 1
+            rollcall_service_page
+            and on (job, service_name) count by (job, service_name) (group by (job, incident, service_name) (rollcall_service_page)) == 1
           )
           or on (job, service_name)
           group by (job, service_name) (rollcall_service_page or check:rollcall_counted_down:ratio)
