@@ -30,7 +30,7 @@ const MAX_NAME: usize = 64;
 pub(super) fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
     match what(services, is_past, is_widespread) {
         (what, []) => what,
-        (what, affected) => format!("{what}, and with it {}", names_of(affected)),
+        (what, affected) => format!("{what}, and with it {}", names_of_affected(affected)),
     }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
         (_, None) => format!("{what}{place}"),
     };
     if !affected.is_empty() {
-        title.extend([" (affects ", &names_of(affected), ")"]);
+        title.extend([" (affects ", &names_of_affected(affected), ")"]);
     }
     title
 }
@@ -155,6 +155,13 @@ fn lost_nodes(nodes: usize, others: &[Service], is_past: bool) -> String {
 
 fn names_of(services: &[Service]) -> String {
     names(&services.iter().map(|it| it.name.clone()).collect::<Vec<_>>())
+}
+
+/// The worst are named, in alphabetical order, so that a title stays the same while their instances fail one by one.
+fn names_of_affected(services: &[Service]) -> String {
+    let mut all: Vec<_> = services.iter().map(|it| it.name.clone()).collect();
+    all[..MAX_NAMED.min(services.len())].sort_unstable();
+    names(&all)
 }
 
 /// Such as `a, b, c and 7 more`.
