@@ -198,12 +198,10 @@ fn failure(check: &Check) -> Option<Failure> {
     // A heartbeat has no reason but its output.
     let reason = probe.pushed().is_none().then_some(reason);
     let components = reported_components(probe.probe_type().as_str(), &detail);
-    let symptom = match Symptom::of(reason, stats.answer, !components.is_empty()) {
-        Symptom::Certificate if stats.chain_expiry.is_some_and(|at| at <= clock::now()) => {
-            Symptom::Expiry
-        }
-        other => other,
-    };
+    let mut symptom = Symptom::of(reason, stats.answer, !components.is_empty());
+    if symptom == Symptom::Certificate && stats.chain_expiry.is_some_and(|at| at <= clock::now()) {
+        symptom = Symptom::Expiry;
+    }
     Some(Failure {
         trace: reason.map(|_| Trace { symptom, places: places(check), since }),
         last_failed: stats.last_started.map(Timestamp::millis),

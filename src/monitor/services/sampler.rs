@@ -353,7 +353,7 @@ fn surround(sample: &mut Sample, subject: &dyn Subject, state: State) {
         {
             false
         }
-        _ => return,
+        State::Starting | State::Inconclusive | State::Critical | State::Maintenance => return,
     };
     let surroundings = &mut sample.surroundings;
     let places = sample::places(&attributes(subject), subject.places());
