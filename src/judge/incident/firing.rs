@@ -34,7 +34,7 @@ pub(crate) struct Firing {
     pub(crate) is_tentative: bool,
     /// The checks that it names.
     pub(crate) checks: BTreeSet<ArcStr>,
-    /// Whether its service has been down altogether.
+    /// Whether its service has been down altogether, or may have been unseen.
     pub(crate) was_down: bool,
     /// The services that have gone down after people were told: its own, or those that depend on it.
     pub(crate) now_down: BTreeSet<ArcStr>,

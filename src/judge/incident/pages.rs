@@ -153,7 +153,9 @@ impl Incident {
                     || (sample.has_dependencies(name)
                         && matches!(sample.agreement, Agreement::Needless));
                 let group = (is_shared || (root.is_none() && may_grow)).then(|| group.clone());
-                Firing { since: now, group, is_tentative: true, ..Firing::default() }
+                // A daemon that cannot hear the others learns only later that their instances were down too.
+                let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
+                Firing { since: now, group, was_down, is_tentative: true, ..Firing::default() }
             });
             firing.agree(name, &sample.agreement, is_lone, now);
             firing.name_checks(failing, counts);
