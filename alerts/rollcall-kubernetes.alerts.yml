@@ -250,6 +250,8 @@ groups:
             max_over_time(service:rollcall_hub_failing:group[2m])
             or
             max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
+            or
+            max_over_time(rollcall_service_left_to_hub[2m]) and on (job) rollcall_hub_ready == 1
           )
           and on (job) job:rollcall_hub_recent:group
           or
@@ -276,7 +278,7 @@ groups:
           summary: A workload, Service, Ingress or route is down.
           description: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
-            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute"
+            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute|Configured"
             | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
             it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
           cause: >-

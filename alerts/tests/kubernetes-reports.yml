@@ -122,6 +122,24 @@ tests:
         eval_time: 25m
         exp_samples: []
 
+  - name: a pod fails only for its agent, which leaves that to the hub until minute 15
+    interval: 15s
+    input_series: [
+      *a2,
+      { series: 'up{job="rollcall", instance="n1", node="n1"}', values: 1x100 },
+      { series: 'rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="web.shop", target_namespace="shop", check="http", protocol="http", target_node="n1", state="passing"}', values: 1x7 0x92 },
+      { series: 'rollcall_targets{job="rollcall", instance="n1", node="n1", service_name="web.shop", target_namespace="shop", check="http", protocol="http", target_node="n1", state="critical"}', values: 0x7 1x92 },
+      { series: 'rollcall_service_instances{job="rollcall", instance="n1", node="n1", service_name="web.shop", target_namespace="shop", state="passing"}', values: 1x7 0x92 },
+      { series: 'rollcall_service_instances{job="rollcall", instance="n1", node="n1", service_name="web.shop", target_namespace="shop", state="critical"}', values: 0x7 1x92 },
+      { series: 'rollcall_target_healthy{job="rollcall", instance="n1", node="n1", service_name="web.shop", target_namespace="shop", check="http", protocol="http", target_node="n1", target="web-1.shop"}', values: 1x7 0x92 },
+      { series: 'rollcall_service_left_to_hub{job="rollcall", instance="n1", node="n1", service_name="web.shop"}', values: _x8 1x51 stale },
+    ]
+    promql_expr_test:
+      - expr: *first
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="http"}', value: 16 }
+
   - name: a workload behind a Service and an Ingress is down until minute 10
     interval: 15s
     input_series:

@@ -19,7 +19,7 @@ metadata:
     app.kubernetes.io/version: "0.3.0"
 rules:
   - apiGroups: [""]
-    resources: [pods, nodes]
+    resources: [pods, nodes, namespaces]
     verbs: [list, watch]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]

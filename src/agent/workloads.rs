@@ -57,7 +57,9 @@ fn check_of(agent: &Agent, report: &Report) -> Option<Arc<Check>> {
 
 /// The id of a report's check with its result, unless it has that already.
 fn change(check: &Check, report: &Report) -> Option<(String, Health, String)> {
-    let health = match report.verdict.condition {
+    let verdict = &report.verdict;
+    let health = match verdict.condition {
+        _ if verdict.is_interrupted => Health::Critical,
         Condition::Fine => Health::Passing,
         Condition::Degraded => Health::Warning,
         Condition::Down => Health::Critical,

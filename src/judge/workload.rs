@@ -1,11 +1,13 @@
 //! How a Kubernetes workload is doing, from summaries of its objects, its last verdict and the time.
 //!
 //! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/hub.md` has both tables.
-//! `probe` weighs what agents report, and `target` judges the Services, Ingresses and routes in front of workloads.
+//! `baseline` keeps what a loss is measured against, and `probe` weighs what agents report. `target` judges the
+//! Services, Ingresses and routes in front of workloads.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+mod baseline;
 mod cause;
 mod circumstances;
 pub(crate) mod node;
@@ -19,12 +21,13 @@ mod tests;
 
 pub(crate) use self::circumstances::Need;
 use self::{
-    circumstances::Circumstances, node::Nodes, pod::Pod, stopwatch::Stopwatch, survey::Survey,
+    baseline::Baseline, circumstances::Circumstances, node::Nodes, pod::Pod, stopwatch::Stopwatch,
+    survey::Survey,
 };
 use super::service::{self, Counts};
 use crate::model::{Millis, closed_set};
 
-const MINUTE: Millis = 60_000;
+pub(crate) const MINUTE: Millis = 60_000;
 
 /// How long pods must serve, or a node be ready, to count as recovered.
 pub(crate) const STEADY: Millis = 10_000;
@@ -33,7 +36,7 @@ pub(crate) const STEADY: Millis = 10_000;
 const ROUND: Millis = 11_000;
 
 /// For how long a Job that has failed is degraded.
-const FAILED_JOB: Millis = 60 * MINUTE;
+pub(crate) const FAILED_JOB: Millis = 60 * MINUTE;
 
 /// What has been down for so long when the hub is installed pages nobody.
 const LONG_AGO: Millis = 60 * MINUTE;
@@ -65,12 +68,29 @@ pub(crate) enum Kind {
     CronJob,
 }
 
+/// What the objects around a workload say about who relies on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// It takes requests, or may.
+    #[default]
+    Requests,
+    /// No Service selects it.
+    Unexposed,
+    /// It is a revision that takes requests once it has served. An older one takes them now.
+    Successor,
+    /// Another workload serves in its place, or its namespace seems to be on its way out.
+    None,
+}
+
 /// What the controller of a workload says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Controller {
     pub(crate) kind: Kind,
     /// `None` if only its pods tell.
     pub(crate) wanted: Option<usize>,
+    /// How many of them are meant to serve, if the others stand by.
+    pub(crate) active: Option<usize>,
+    pub(crate) demand: Demand,
     pub(crate) created: Millis,
     pub(crate) is_deleted: bool,
     /// Since when pods cannot be created, and why.
@@ -112,18 +132,23 @@ pub(crate) struct Tally {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Verdict {
     pub(crate) condition: Condition,
     /// Since when it is not fine.
     pub(crate) since: Millis,
-    /// Why it is not. While it recovers, this stays as it was.
+    /// Why it is not, or why no pod serves. While it recovers, this stays as it was.
     pub(crate) evidence: Evidence,
     #[serde(skip)]
     pub(crate) is_recovering: bool,
     /// Whether it is meant to have no pod.
     #[serde(skip)]
     pub(crate) is_scaled_to_zero: bool,
-    /// Whether it pages nobody although no pod may serve: it is new, or has been down since long before the hub.
+    /// Whether it has served, and now no pod does. People see that at once, but it is fine while pods may yet start.
+    #[serde(skip)]
+    pub(crate) is_interrupted: bool,
+    /// Whether it pages nobody although no pod may serve: nobody relies on it, it is new, or it has been down since
+    /// long before the hub.
     #[serde(skip)]
     pub(crate) is_exempt: bool,
     #[serde(skip)]
@@ -160,13 +185,12 @@ pub(crate) struct Memory {
     vacancy: Stopwatch,
     /// Runs while a pod is missing or does not serve.
     shortfall: Stopwatch,
-    /// Whether as many pods served as it wanted, and had done so for long enough to count as recovered.
     #[serde(default)]
-    had_enough: bool,
+    baseline: Baseline,
     /// The release with which all pods last served, unless they did so for long enough to count as recovered.
     #[serde(default)]
     unproven_release: Option<u64>,
-    /// Runs while an image or the configuration of a container is missing.
+    /// Runs while a pod waits for something that seldom comes by itself.
     stuck: Stopwatch,
     /// Runs while a pod is failing or blocked.
     trouble: Stopwatch,
@@ -181,18 +205,15 @@ impl Tally {
     const fn troubled(&self) -> usize {
         self.failing + self.blocked
     }
-
-    /// Whether so many failing pods are an outage beside so many that serve.
-    fn is_outnumbered(&self, failing: usize, serving: usize) -> bool {
-        Counts::failing_of(failing, failing + serving).pages() && 2 * serving < self.wanted
-    }
-
-    fn is_down(&self) -> bool {
-        self.is_outnumbered(self.failing, self.serving) || self.serving + self.starting == 0
-    }
 }
 
 impl Verdict {
+    /// The counts by which it is shown, and its availability is measured.
+    pub(crate) fn shown_counts(&self) -> Counts {
+        let wanted = self.pods.wanted;
+        if self.is_interrupted { Counts::failing_of(wanted, wanted) } else { self.counts() }
+    }
+
     /// The same verdict for those who count instances.
     pub(crate) fn counts(&self) -> Counts {
         let Evidence { serving, failing, .. } = self.evidence;
@@ -227,14 +248,21 @@ impl Memory {
             let verdict = Verdict { is_scaled_to_zero: true, ..Verdict::default() };
             memory.circumstances.recover();
             let Self { has_served, out, circumstances, .. } = memory;
-            return Self { verdict, has_served, out, circumstances, ..Self::default() };
+            let baseline = memory.baseline.at_zero();
+            return Self { verdict, has_served, baseline, out, circumstances, ..Self::default() };
         }
-        let since = if is_new && tally.is_down() { survey.down_since(now) } else { now };
+        let since = if is_new && survey.is_down() { survey.down_since(now) } else { now };
         memory.is_old_news |= setting.is_installation && now - since > LONG_AGO;
         memory.is_old_news &= !survey.is_up_again();
         let found = memory.present_condition(&survey, now);
         let condition = found.max(memory.lasting_condition(&survey, now));
         let is_exempt = memory.is_exempt(&survey, now);
+        if condition == Condition::Down || !memory.trouble.shows(MINUTE, now) {
+            memory.baseline.tolerated = 0;
+        } else if tally.serving > 0 && !survey.is_down() {
+            memory.baseline.tolerated = survey.troubled_pods();
+        }
+        let serves_nothing = tally.serving == 0 && !survey.is_batch;
         let verdict = &mut memory.verdict;
         if verdict.condition == Condition::Fine {
             verdict.since = since;
@@ -246,11 +274,15 @@ impl Memory {
         (verdict.pods, verdict.is_scaled_to_zero) = (tally, false);
         if condition == Condition::Fine {
             *verdict = Verdict { pods: tally, ..Verdict::default() };
+            if serves_nothing {
+                verdict.evidence.cause = cause::of_start(&survey).unwrap_or_default();
+            }
             memory.circumstances.recover();
         } else if found == condition {
             verdict.evidence = cause::evidence(&survey, setting.nodes);
         }
         verdict.is_exempt = is_exempt;
+        verdict.is_interrupted = serves_nothing && !is_exempt && memory.baseline.release.is_some();
         if condition == Condition::Fine && !memory.trouble.is_running() {
             memory.probation = 0;
         }
@@ -322,7 +354,7 @@ impl Memory {
             && tally.serving > 0
             && !self.trouble.shows(ROUND, now)
             && survey.pods.iter().any(|it| it.0.failure().is_some());
-        if tally.is_down() && may_page && !is_spreading {
+        if survey.is_down() && may_page && !is_spreading && !self.is_changing_over(survey, now) {
             Condition::Down
         } else if (tally.troubled() > 0 && has_lasted) || controller.is_past_deadline {
             Condition::Degraded
@@ -331,8 +363,30 @@ impl Memory {
         }
     }
 
-    const fn is_exempt(&self, survey: &Survey<'_>, now: Millis) -> bool {
-        self.is_old_news || (!self.has_served && now - survey.controller.created < survey.allowance)
+    /// Whether the pods that served are being relieved, beside others that have long been out.
+    fn is_changing_over(&self, survey: &Survey<'_>, now: Millis) -> bool {
+        let (tally, mut pods) = (survey.tally, survey.pods.iter());
+        // The successor of a pod is created a moment after its deletion.
+        let is_replacing = (tally.starting > 0 || pods.clone().any(|it| it.0.is_draining()))
+            && (1..=self.baseline.tolerated).contains(&survey.troubled_pods())
+            && !self.shortfall.shows(survey.allowance, now);
+        // An agent finds that a leader has stepped down before kubelet finds the next one ready.
+        let may_take_over = |(pod, state): &(&Pod, pod::State)| {
+            *state != pod::State::Ignored
+                && pod.may_stand_by()
+                && now - pod.out_since() >= MINUTE
+                && !self.out.shows(pod.readiness_lag(), now)
+        };
+        self.verdict.condition != Condition::Down
+            && (is_replacing || (tally.serving == 0 && pods.any(may_take_over)))
+    }
+
+    fn is_exempt(&self, survey: &Survey<'_>, now: Millis) -> bool {
+        let is_unproven = survey.is_young(now) || survey.controller.demand == Demand::Successor;
+        self.is_old_news
+            || (is_unproven && !self.has_served)
+            || survey.controller.demand == Demand::None
+            || survey.is_idle_by_design()
     }
 
     fn has_failed_run(&mut self, controller: &Controller, now: Millis) -> bool {
@@ -354,6 +408,8 @@ impl Memory {
         let is_undecided = survey.tally.troubled() > 0 && !self.trouble.shows(MINUTE, now);
         match self.verdict.condition {
             _ if survey.is_batch => Condition::Fine,
+            // It would never serve for long enough.
+            Condition::Down if survey.is_idle_by_design() => Condition::Degraded,
             Condition::Down if !survey.is_up_again() || is_undecided => Condition::Down,
             Condition::Degraded if !has_recovered => Condition::Degraded,
             Condition::Fine | Condition::Degraded | Condition::Down => Condition::Fine,

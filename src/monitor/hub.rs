@@ -52,12 +52,15 @@ pub(crate) struct Subject {
     pub(crate) id: InstanceId,
     pub(crate) service: ServiceName,
     pub(crate) kind: ArcStr,
-    /// Empty for a node.
+    /// Empty for a node, and for a configured service.
     pub(crate) namespace: ArcStr,
     pub(crate) name: ArcStr,
-    /// Whether it is a Service, an Ingress or a route.
+    /// Whether it is a Service, an Ingress, a route or a configured service.
     pub(crate) is_target: bool,
     pub(crate) depends_on: Option<String>,
+    /// Only a configured service has these.
+    pub(crate) tags: Vec<ArcStr>,
+    pub(crate) notify_after: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +91,31 @@ impl Hub {
     }
 }
 
+impl Subject {
+    /// The kind of one of the `services` in the agents' configuration.
+    pub(crate) const CONFIGURED: &str = "Configured";
+
+    /// `None` if the id or the service is no valid name.
+    #[cfg(any(test, feature = "kubernetes"))]
+    pub(crate) fn new(
+        id: &str,
+        service: &str,
+        [kind, namespace, name]: [ArcStr; 3],
+    ) -> Option<Self> {
+        Some(Self {
+            id: id.parse().ok()?,
+            service: service.parse().ok()?,
+            kind,
+            namespace,
+            name,
+            is_target: false,
+            depends_on: None,
+            tags: Vec::new(),
+            notify_after: None,
+        })
+    }
+}
+
 impl Report {
     #[cfg(any(test, feature = "kubernetes"))]
     pub(crate) const fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
@@ -101,6 +129,12 @@ impl Report {
         let Tally { wanted, serving, starting, .. } = *pods;
         match (condition, self.node) {
             (Condition::Fine, Some(node)) => format!("the node is {}", node.as_str()),
+            (Condition::Fine, None) if self.subject.kind == Subject::CONFIGURED => {
+                format!("{serving} of {wanted} instances pass")
+            }
+            (Condition::Fine, None) if self.subject.is_target && !evidence.cause.is_empty() => {
+                evidence.cause.clone()
+            }
             (Condition::Fine, None) if self.subject.is_target && starting > 0 => {
                 "it fails, but it or the workload behind it may be starting or going down"
                     .to_owned()
@@ -110,10 +144,12 @@ impl Report {
             }
             (Condition::Fine, None) if *is_scaled_to_zero => "no pod is wanted".to_owned(),
             (Condition::Fine, None) if wanted == 0 => "no pod runs".to_owned(),
-            (Condition::Fine, None) if starting > 0 => {
-                format!("{serving} of {wanted} pods serve, {starting} starting")
+            (Condition::Fine, None) => {
+                let starting =
+                    if starting > 0 { format!(", {starting} starting") } else { String::new() };
+                let separator = if evidence.cause.is_empty() { "" } else { "; " };
+                format!("{serving} of {wanted} pods serve{starting}{separator}{}", evidence.cause)
             }
-            (Condition::Fine, None) => format!("{serving} of {wanted} pods serve"),
             (Condition::Degraded | Condition::Down, _) => {
                 let earlier = if *is_recovering { "waiting for it to recover from: " } else { "" };
                 let who = if evidence.is_reported { "kubelet or the agents" } else { "kubelet" };

@@ -50,7 +50,7 @@ pub(crate) struct NodeReport {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    /// That of the pod, Service, Ingress or route.
+    /// That of the pod, Service, Ingress or route; or the id of a configured instance.
     pub(crate) uid: ArcStr,
     pub(crate) check: ArcStr,
     pub(crate) since: Millis,
@@ -63,6 +63,25 @@ pub(crate) struct Entry {
     /// Whether the check has ever passed for an agent of this node.
     #[serde(default)]
     pub(crate) has_passed: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) configured: Option<Configured>,
+}
+
+/// What the hub has to know of an instance from the agents' configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Configured {
+    pub(crate) service: ArcStr,
+    /// How many instances of that service the agents share.
+    pub(crate) instances: u16,
+    /// That of the check, in milliseconds.
+    pub(crate) interval: u32,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tags: Vec<ArcStr>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) depends_on: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) notify_after: Option<String>,
 }
 
 impl NodeReport {

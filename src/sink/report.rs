@@ -22,11 +22,12 @@ mod tests;
 
 use self::presence::Presence;
 use crate::{
-    judge::workload::probe::is_unconnected,
+    judge::{incident::dependencies, workload::probe::is_unconnected},
     model::{Answer, Outcome, Reason, Status, clock},
     monitor::{
         checks::{Check, CheckTable, discovered},
-        node_report::{ANNOTATION, Coverage, Entry, NodeReport, RENEW_EVERY},
+        node_report::{ANNOTATION, Configured, Coverage, Entry, NodeReport, RENEW_EVERY},
+        services::NOTIFY_AFTER,
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
 };
@@ -167,7 +168,25 @@ impl Reporter {
     fn survey(&self, mut before: Entries, has_listed: bool) -> Entries {
         let (mut entries, mut visit) = (Entries::new(), self.check_table.visit());
         while visit.advance(|instance| {
-            let Some(uid) = discovered::object_uid(instance.meta()) else { return };
+            let (meta, id) = (instance.meta(), instance.id().shared());
+            let size = meta.get(discovered::SHARED_INSTANCES).and_then(|it| it.parse().ok());
+            let Some(uid) = discovered::object_uid(meta).or(size.map(|_| &id)) else { return };
+            let configured = |check: &Check| {
+                Some(Configured {
+                    instances: size?,
+                    service: instance.service().shared(),
+                    interval: check
+                        .definition
+                        .schedule
+                        .interval
+                        .as_millis()
+                        .try_into()
+                        .unwrap_or(u32::MAX),
+                    tags: instance.tags().to_vec(),
+                    depends_on: meta.get(dependencies::KEY).map(ToString::to_string),
+                    notify_after: meta.get(NOTIFY_AFTER).map(ToString::to_string),
+                })
+            };
             // What keeps the agent from one port of a pod that works may refuse it at another.
             let graces = self.check_table.graces();
             let is_stopped = || instance.checks().iter().any(|it| graces.is_unreachable(it));
@@ -179,7 +198,8 @@ impl Reporter {
             for check in instance.checks() {
                 let key = (uid.clone(), check.definition.id.shared());
                 let entry = entry(uid, check, before.remove(&key)).filter(|it| !is_explained(it));
-                entries.extend(entry.map(|it| (key, it)));
+                entries
+                    .extend(entry.map(|it| (key, Entry { configured: configured(check), ..it })));
             }
         }) {}
         entries.extend(before.into_iter().filter(|_| !has_listed));
@@ -251,6 +271,7 @@ fn entry(uid: &ArcStr, check: &Check, before: Option<Entry>) -> Option<Entry> {
             reason: Some(reason.as_str().into()),
             code: if let Answer::Http(code) = stats.answer { Some(code) } else { None },
             has_passed: stats.last_success.is_some() || before.is_some_and(|it| it.has_passed),
+            configured: None,
         }),
         (Status::Critical | Status::Unknown, _) => before,
         (Status::Passing | Status::Warning, _) if stats.probes == stats.inconclusive => before,

@@ -4,11 +4,16 @@
 //! it. Daemons that know the same members agree without talking to each other, and a member that
 //! comes or goes moves only its own share.
 
+use std::{collections::HashMap, sync::Arc};
+
 use arcstr::ArcStr;
 
 use crate::{
     model::{InstanceId, hash},
-    monitor::checks::Registration,
+    monitor::checks::{
+        Registration,
+        discovered::{REPORTED, SHARED_INSTANCES},
+    },
     probe::Host,
 };
 
@@ -25,6 +30,13 @@ pub(crate) enum Share {
     Among(Sharding),
     /// Those in these slots, which are sorted.
     Slots(Vec<Slot>),
+    /// The same for a hub that judges the configured instances, each of which has several agents.
+    Judged {
+        listed: Vec<Slot>,
+        configured: Vec<Slot>,
+        /// Whether the hub tells people of their failures at the moment.
+        is_covered: bool,
+    },
 }
 
 /// A daemon and those with which it shares targets.
@@ -42,7 +54,9 @@ impl Share {
         match self {
             Self::All => true,
             Self::Among(sharding) => sharding.owns(target),
-            Self::Slots(slots) => slots.binary_search(&slot_of(target)).is_ok(),
+            Self::Slots(slots) | Self::Judged { listed: slots, .. } => {
+                slots.binary_search(&slot_of(target)).is_ok()
+            }
         }
     }
 }
@@ -67,7 +81,7 @@ fn rank<'a>(member: &'a str, target: &InstanceId) -> (u64, &'a str) {
     (hash::check(member, target.as_str()), member)
 }
 
-/// Whether a daemon probes a configured instance: it is of its share, if it knows that yet, or is
+/// Whether a daemon probes an instance of a list: it is of its share, if it knows that yet, or is
 /// something else on every host.
 pub(crate) fn is_own(one: &Registration, share: Option<&Share>) -> bool {
     is_local(one) || share.is_some_and(|it| it.has(&one.instance.id))
@@ -75,7 +89,25 @@ pub(crate) fn is_own(one: &Registration, share: Option<&Share>) -> bool {
 
 /// The configured instances that a daemon probes.
 pub(crate) fn share(all: &[Registration], share: Option<&Share>) -> Vec<Registration> {
-    all.iter().filter(|one| is_own(one, share)).cloned().collect()
+    let Some(Share::Judged { configured, is_covered, .. }) = share else {
+        return all.iter().filter(|one| is_own(one, share)).cloned().collect();
+    };
+    let (local, shared): (Vec<_>, Vec<_>) = all.iter().partition(|one| is_local(one));
+    let mut sizes = HashMap::<_, u16>::new();
+    for one in &shared {
+        let size = sizes.entry(&one.instance.service).or_default();
+        *size = size.saturating_add(1);
+    }
+    let marked = |mut one: Registration| {
+        let size = (SHARED_INSTANCES.into(), sizes[&one.instance.service].to_string().into());
+        let marks = is_covered.then(|| (REPORTED.into(), "true".into())).into_iter().chain([size]);
+        let own = one.instance.meta.iter().map(|(key, value)| (key.clone(), value.clone()));
+        one.instance.meta = Arc::new(own.chain(marks).collect());
+        one
+    };
+    let own =
+        shared.iter().filter(|one| configured.binary_search(&slot_of(&one.instance.id)).is_ok());
+    local.into_iter().cloned().chain(own.copied().cloned().map(marked)).collect()
 }
 
 /// Whether no check of an instance leaves this host.
@@ -144,5 +176,12 @@ mod tests {
         let slot = slot_of(&all[1].instance.id);
         assert_eq!(share(&all, Some(&Share::Slots(vec![slot]))), all);
         assert_eq!(share(&all, Some(&Share::Slots(vec![slot ^ 1]))), all[..1]);
+        for is_covered in [false, true] {
+            let judged = Share::Judged { listed: Vec::new(), configured: vec![slot], is_covered };
+            let [local, shared] = &share(&all, Some(&judged))[..] else { panic!() };
+            let meta = &shared.instance.meta;
+            assert_eq!((local, meta.get(SHARED_INSTANCES)), (&all[0], Some(&"1".into())));
+            assert_eq!(meta.contains_key(REPORTED), is_covered);
+        }
     }
 }

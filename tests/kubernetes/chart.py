@@ -151,7 +151,7 @@ def least_permissions_of_hub():
         }
 
     judged = (
-        reads("", "pods", "nodes")
+        reads("", "pods", "nodes", "namespaces")
         | reads("apps", "deployments", "statefulsets", "daemonsets")
         | reads("batch", "jobs")
     )

@@ -3,10 +3,12 @@
 import base64
 import gzip
 import json
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from functools import cache
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lab
 import monitoring
@@ -135,6 +137,54 @@ def service_alone():
     told.message(name, f"{name}.shop.svc is down: {why}")
     time.sleep(40)
     lead_to("http")
+
+
+def selector():
+    """a Service without annotations gets a wrong selector, and its pods serve: one page"""
+    name = "selector"
+    create_service("shop", name)
+    serving(name)
+    service = path("services", "shop", name)
+    api("PATCH", service, {"spec": {"selector": {"typo": "yes"}}})
+    told.alert(PAGE, f"{name}.shop.svc", "no endpoints")
+    told.message(name, f"{name}.shop.svc is down", f"the pods of {name}.shop")
+    api("PATCH", service, {"spec": {"selector": {"typo": None}}})
+
+
+class External(BaseHTTPRequestHandler):
+    """A server outside the cluster."""
+
+    status = 200
+
+    def do_GET(self):
+        self.send_response(self.status)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+@cache
+def external_service():
+    """Its entry in the chart's `config`."""
+    server = ThreadingHTTPServer((lab.ADDRESS, 0), External)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    url = f"http://{lab.ADDRESS}:{server.server_port}/"
+    return {"name": "configured", "checks": [{"http": url}]}
+
+
+def configured():
+    """a service of the chart's `config` answers 503: one page, from the hub"""
+    name = "configured"
+    await_probes((name, 2))
+    External.status = 503
+    try:
+        alert = told.alert(PAGE, name, "status 503")
+        expect("the check", alert["labels"]["check"], "available")
+        first = told.message(name, f"{name} is down", "503")
+        told.says("the sender", first["node"], ["rollcall-hub-"])
+    finally:
+        External.status = 200
 
 
 def rollout():
@@ -502,5 +552,6 @@ def no_hub():
 
 
 SHORT = behind_service, named
-SIDE_BY_SIDE = certificate, rollout, service_alone, new_image, declared, *SHORT
+TARGETS = service_alone, selector, configured
+SIDE_BY_SIDE = certificate, rollout, *TARGETS, new_image, declared, *SHORT
 ALONE = forged, all_503, quiet, restarted_agents, partition, forbidden, no_hub

@@ -60,6 +60,7 @@ def chats():
 
 def values_of(release):
     config = {"kubernetes": {"namespaces": ["shop"]}}
+    config["services"] = [hub_reports.external_service()]
     # Three nodes share this machine's CPUs, and an agent that is starved abstains.
     values = {"config": config, "resources": {"requests": {"cpu": "200m"}}}
     # The variable stands for the system's authorities.

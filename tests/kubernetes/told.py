@@ -99,7 +99,8 @@ def alert(name, service, *words, seconds=300):
         what = f"{name} for {service} from {release}"
         first, *_ = until(what, lambda it=release: history(it, about), seconds=seconds)
         says(what, " ".join(first["annotations"].values()), words)
-        if name in (PAGE, TICKET):
+        # A configured service has no namespace, and so no team.
+        if name in (PAGE, TICKET) and service != "configured":
             expect(f"the receiver of {what}", first["to"], "team-shop")
     return history(DIRECT, about)[0]
 

@@ -50,7 +50,7 @@ hub:
   replicas: 2
   # How long a workload may wait for its pods to start.
   grace: 5m
-  # Keys of taints that mark a node as about to be removed, besides those of the usual autoscalers.
+  # Taints and conditions that mark a node as about to be removed, besides those of the usual autoscalers.
   removal_taints: []
   # An existing account. Empty: the chart creates one.
   serviceAccountName: ""

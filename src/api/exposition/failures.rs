@@ -102,6 +102,8 @@ impl Failures {
         let flag = |(name, _): (&ArcStr, _)| (vec![name.to_string()], 1);
         let muted = self.services.iter().filter(|(_, it)| it.is_muted);
         write(to, &catalogue::SERVICE_MUTED, muted.map(flag));
+        let left = self.services.iter().filter(|(_, it)| it.is_left_to_hub);
+        write(to, &catalogue::SERVICE_LEFT_TO_HUB, left.map(flag));
         let delayed = self.services.iter().filter(|(_, it)| it.is_delayed);
         write(to, &catalogue::SERVICE_DELAYED, delayed.map(flag));
         write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.map(flag));

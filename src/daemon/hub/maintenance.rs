@@ -62,7 +62,9 @@ impl Replica {
         let hub = self.check_table.hub().filter(|it| !self.is_pruned && it.reports.is_some());
         if let Some(hub) = &hub {
             let ids: HashSet<_> = hub.all().map(|it| it.subject.id.as_str()).chain([""]).collect();
-            merged.retain(|key, _| ids.contains(instance_of(key)));
+            // A configured service is unknown until it fails.
+            let may_exist = |id: &str| ids.contains(id) || id.ends_with(".configured");
+            merged.retain(|key, _| may_exist(instance_of(key)));
         }
         if merged != shared {
             self.store.write_maintenance(&shared, &merged).await?;

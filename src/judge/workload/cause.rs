@@ -44,15 +44,32 @@ pub(super) fn evidence(survey: &Survey<'_>, nodes: &Nodes) -> Evidence {
     }
 }
 
-/// What explains most about the pods that do not serve.
+/// What the pods that are starting wait for, if that is known.
+pub(super) fn of_start(survey: &Survey<'_>) -> Option<String> {
+    let out = survey.pods.iter().filter(|it| it.1.is_trouble() || it.1 == State::Starting);
+    known_reason(survey, &out.map(|it| it.0).collect::<Vec<_>>())
+}
+
 fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
+    let time = Period::from(Duration::from_millis(survey.allowance.unsigned_abs()));
+    known_reason(survey, out).unwrap_or_else(|| match out {
+        _ if survey.tally.troubled() == 0 => {
+            "the rollout has exceeded its progress deadline".to_owned()
+        }
+        [] => format!("pods have not been created within {time}"),
+        _ => "kubelet does not call them ready".to_owned(),
+    })
+}
+
+/// What explains most about the pods that do not serve.
+fn known_reason(survey: &Survey<'_>, out: &[&Pod]) -> Option<String> {
     let Survey { controller, pods, tally, .. } = survey;
     if let Some(Run { name, failure: Some(failure), .. }) = &controller.run
         && tally.blocked == 0
     {
         let last = pods.iter().filter_map(|it| it.0.exit.as_ref()).max_by_key(|exit| exit.at);
         let how = last.map(|exit| format!("; {}", ended(exit))).unwrap_or_default();
-        return format!("Job {name} has failed: {failure}{how}");
+        return Some(format!("Job {name} has failed: {failure}{how}"));
     }
     let exits = out.iter().filter(|pod| !pod.may_complete).filter_map(|pod| pod.exit.as_ref());
     let exit = exits.max_by_key(|exit| (exit.is_out_of_memory, exit.is_loop()));
@@ -60,8 +77,11 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
     let is_probe = |it: &Obstacle| *it >= Obstacle::StartupProbe(arcstr::literal!(""));
     // It says how a probe fails.
     let reported = out.iter().find_map(|pod| pod.failure()).map(Failure::describe);
-    match (exit, obstacle, &controller.replica_failure) {
+    Some(match (exit, obstacle, &controller.replica_failure) {
         (Some(exit), ..) if exit.is_out_of_memory => ended(exit),
+        (Some(Exit { container, code: Some(0), .. }), ..) if survey.is_idle_by_design() => {
+            format!("container {container} has ended with exit code 0, and waits for its restart")
+        }
         (Some(exit @ Exit { container, code, .. }), ..) if exit.is_loop() => {
             let how = code.map(|code| format!(", with exit code {code}")).unwrap_or_default();
             format!("container {container} is in a crash loop{how}")
@@ -71,16 +91,8 @@ fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
         (Some(exit), ..) => ended(exit),
         _ if reported.is_some() => reported.unwrap_or_default(),
         (_, Some(obstacle), _) => hindered(obstacle),
-        _ if tally.troubled() == 0 => "the rollout has exceeded its progress deadline".to_owned(),
-        _ => {
-            let time = Period::from(Duration::from_millis(survey.allowance.unsigned_abs()));
-            if out.is_empty() {
-                format!("pods have not been created within {time}")
-            } else {
-                "kubelet does not call them ready".to_owned()
-            }
-        }
-    }
+        _ => return None,
+    })
 }
 
 fn ended(Exit { container, code, is_out_of_memory, .. }: &Exit) -> String {
@@ -98,7 +110,9 @@ fn hindered(obstacle: &Obstacle) -> String {
             format!("container {container} cannot be created: {message}")
         }
         Obstacle::Waiting(container, reason) => format!("container {container} waits: {reason}"),
-        Obstacle::Unschedulable(message) => format!("no node takes the pod: {message}"),
+        Obstacle::NoClaim(message)
+        | Obstacle::NoSuchNode(message)
+        | Obstacle::Unschedulable(message) => format!("no node takes the pod: {message}"),
         Obstacle::StartupProbe(container) => {
             format!("the startup probe of container {container} fails")
         }

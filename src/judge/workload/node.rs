@@ -41,6 +41,7 @@ pub(crate) enum Mark {
     None,
     /// It is cordoned or being deleted. That excuses the node, but not the pods that die with it.
     Cordon,
+    /// A taint or a condition announces its removal.
     RemovalTaint,
 }
 

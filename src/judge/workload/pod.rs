@@ -44,6 +44,7 @@ impl State {
 
 /// What is kept of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Pod {
     pub(crate) name: ArcStr,
     pub(crate) node: Option<ArcStr>,
@@ -59,6 +60,8 @@ pub(crate) struct Pod {
     pub(crate) excused_until: Option<Millis>,
     /// Whether it is meant to end. It counts as ready once any container has run.
     pub(crate) may_complete: bool,
+    /// Whether it is meant to be out at times: it gives way to all other pods, or has ended its work without an error.
+    pub(crate) may_idle: bool,
     pub(crate) readiness: Readiness,
     /// How long its readiness probe needs to find it ready.
     pub(crate) probe_period: Millis,
@@ -106,7 +109,11 @@ pub(crate) enum Obstacle {
     Configuration(ArcStr, ArcStr),
     /// A container, and any other reason for which it waits.
     Waiting(ArcStr, ArcStr),
-    /// The scheduler's message.
+    /// The scheduler's message, if a volume claim does not exist.
+    NoClaim(ArcStr),
+    /// The same if no node is of the kind that it asks for.
+    NoSuchNode(ArcStr),
+    /// The same for any other reason, such as lack of room.
     Unschedulable(ArcStr),
     /// A container that runs.
     StartupProbe(ArcStr),
@@ -163,7 +170,7 @@ impl Pod {
             _ if is_reported(node_ready) == Some(true) => State::Failing,
             // A kubelet that has been restarted calls pods unready until it has probed them.
             (_, Readiness::Lost { since })
-                if now - since.max(node_ready) < self.probe_period + REPORT =>
+                if now - since.max(node_ready) < self.readiness_lag() =>
             {
                 State::Starting
             }
@@ -176,7 +183,27 @@ impl Pod {
     /// What its agent reports, as far as that counts. Until it has been ready it has its allowance.
     pub(super) fn failure(&self) -> Option<&Failure> {
         let counts = self.readiness != Readiness::Never && !self.may_complete;
-        Failure::of_pod(&self.failures).filter(|_| counts)
+        Failure::of_pod(&self.failures, self.readiness).filter(|_| counts)
+    }
+
+    /// How long kubelet may take to call it ready once it is.
+    pub(super) const fn readiness_lag(&self) -> Millis {
+        self.probe_period + REPORT
+    }
+
+    /// Whether it runs, and only does not call itself ready.
+    pub(super) const fn may_stand_by(&self) -> bool {
+        !self.is_ending
+            && matches!(self.obstacle, Some(Obstacle::ReadinessProbe(_) | Obstacle::Gate(_)))
+    }
+
+    /// Whether it is being taken away while it is ready.
+    pub(super) const fn is_draining(&self) -> bool {
+        self.is_ending && matches!(self.readiness, Readiness::Ready { .. })
+    }
+
+    pub(super) const fn fits_no_node(&self) -> bool {
+        matches!(self.obstacle, Some(Obstacle::NoSuchNode(_)))
     }
 
     /// Its node, if that has failed.
@@ -198,7 +225,10 @@ impl Pod {
 
     /// Whether it waits for something that seldom comes by itself.
     pub(super) const fn is_stuck(&self) -> bool {
-        matches!(self.obstacle, Some(Obstacle::Image(_) | Obstacle::Configuration(..)))
+        matches!(
+            self.obstacle,
+            Some(Obstacle::Image(_) | Obstacle::Configuration(..) | Obstacle::NoClaim(_))
+        )
     }
 
     /// Whether it has not begun to run in time.

@@ -2,7 +2,7 @@
 
 use arcstr::ArcStr;
 
-use super::Millis;
+use super::{MINUTE, Millis, pod::Readiness};
 use crate::{
     judge::reason::{is_response, with_reason},
     model::Reason,
@@ -51,10 +51,6 @@ impl Failure {
         self.reason.is_some_and(is_response)
     }
 
-    fn is_unconnected(&self) -> bool {
-        self.reason.is_some_and(is_unconnected)
-    }
-
     /// Whether a request to a pod on a dead node would fail so, directly or through a proxy.
     pub(super) const fn is_silence(&self) -> bool {
         use Reason::{TimeoutConnect, TimeoutResponse, Unreachable};
@@ -62,12 +58,20 @@ impl Failure {
             || matches!(self.code, Some(502 | 504))
     }
 
-    /// The one that says most of a pod. kubelet gets through where a network policy or a list of allowed addresses
-    /// stops an agent, so it alone judges the failures of its own probes that these would explain.
-    pub(crate) fn of_pod(all: &[Self]) -> Option<&Self> {
-        let is_stopped = all.iter().any(|it| it.role != Role::Other && it.is_unconnected());
+    /// The one that says most of a pod. kubelet gets through where a network policy, a mesh or a list of allowed
+    /// addresses stops an agent. So if one of kubelet's own probes gets no response, failures without a response count
+    /// only once kubelet agrees: it calls the pod unready soon after they began.
+    pub(crate) fn of_pod(all: &[Self], readiness: Readiness) -> Option<&Self> {
+        let is_agreed = |it: &Self| match readiness {
+            Readiness::Lost { since } => since - it.since <= MINUTE,
+            Readiness::Never | Readiness::Ready { .. } => false,
+        };
+        let stopped =
+            all.iter().filter(|it| it.role != Role::Other && !it.has_responded() && !is_agreed(it));
+        // What has always stopped one probe does not explain the failure of another that has passed.
+        let is_stopped = |own: &Self| stopped.clone().any(|it| it.has_passed || !own.has_passed);
         let believed = all.iter().filter(|it| {
-            (it.role == Role::Other || it.has_passed) && !(is_stopped && it.is_unconnected())
+            (it.role == Role::Other || it.has_passed) && (it.has_responded() || !is_stopped(it))
         });
         believed.min_by_key(|it| (!it.has_responded(), it.since))
     }

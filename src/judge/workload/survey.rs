@@ -1,7 +1,7 @@
 //! Classifies the pods of a workload, with the clocks that this takes.
 
 use super::{
-    Condition, Controller, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
+    Condition, Controller, Counts, Demand, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
     pod::{Pod, Readiness, State},
 };
 
@@ -10,6 +10,8 @@ pub(super) struct Survey<'a> {
     pub(super) controller: &'a Controller,
     pub(super) pods: Vec<(&'a Pod, State)>,
     pub(super) tally: Tally,
+    /// How many of the wanted pods served before.
+    expected: usize,
     /// How many have served for long enough to count as recovered, and since when the newest of them has.
     pub(super) steady: usize,
     pub(super) progress: Option<Millis>,
@@ -18,12 +20,43 @@ pub(super) struct Survey<'a> {
     pub(super) is_batch: bool,
 }
 
+/// A pod has no state while that depends on how long it has waited.
+type States<'a> = [(&'a Pod, Option<State>)];
+
 impl Survey<'_> {
+    pub(super) fn is_down(&self) -> bool {
+        let Tally { serving, starting, failing, .. } = self.tally;
+        self.is_outnumbered(failing, serving) || serving + starting == 0
+    }
+
+    /// Whether so many failing pods are an outage beside so many that serve.
+    fn is_outnumbered(&self, failing: usize, serving: usize) -> bool {
+        Counts::failing_of(failing, failing + serving).pages() && 2 * serving < self.expected
+    }
+
+    /// How many pods are failing or blocked, without those that are missing.
+    pub(super) fn troubled_pods(&self) -> usize {
+        self.pods.iter().filter(|it| it.1.is_trouble()).count()
+    }
+
+    pub(super) const fn is_young(&self, now: Millis) -> bool {
+        now - self.controller.created < self.allowance
+    }
+
+    /// Whether it takes no requests, and all its pods that do not serve are meant to be out at times.
+    pub(super) fn is_idle_by_design(&self) -> bool {
+        let out = self.pods.iter().filter(|it| it.1.is_trouble() || it.1 == State::Starting);
+        let mut out = out.peekable();
+        self.controller.demand == Demand::Unexposed
+            && out.peek().is_some()
+            && out.all(|it| it.0.may_idle)
+    }
+
     /// Whether an outage is over. A pod that has replaced a failing one proves nothing until it serves.
     pub(super) fn is_up_again(&self) -> bool {
         let Tally { serving, starting, .. } = self.tally;
         let unproven = self.tally.troubled() + starting + serving - self.steady;
-        self.steady > 0 && !self.tally.is_outnumbered(unproven, self.steady)
+        self.steady > 0 && !self.is_outnumbered(unproven, self.steady)
     }
 
     /// When the last of its pods ceased to serve, as far as they show that.
@@ -45,8 +78,9 @@ impl Memory {
     ) -> Survey<'a> {
         let (Setting { nodes, grace, now, .. }, is_per_node) =
             (setting, controller.kind == Kind::PerNode);
-        let states: Vec<_> =
+        let mut states: Vec<_> =
             pods.iter().map(|pod| (*pod, pod.state(setting, is_per_node))).collect();
+        excuse_standbys(&mut states, controller, setting);
         let having = |state| states.iter().filter(move |it| it.1 == Some(state)).map(|it| it.0);
         let live =
             states.iter().filter(|it| !matches!(it.1, Some(State::Ignored | State::Excused)));
@@ -75,6 +109,10 @@ impl Memory {
         });
         let (steady, progress) = (steady.clone().count(), steady.max());
         self.has_served |= steady > 0;
+        if steady > 0 {
+            let oldest = having(State::Serving).min_by_key(|it| it.out_since());
+            self.baseline.release = oldest.map(|it| it.release);
+        }
 
         // Of a shortfall that was there before the hub, only the pods tell the beginning.
         let short = live.clone().filter(|it| is_new && it.1 != Some(State::Serving));
@@ -85,51 +123,65 @@ impl Memory {
             let newest = having(State::Serving).max_by_key(|it| it.created);
             self.end_shortfall(newest.map(|it| it.release), steady == serving, now);
         }
-        self.shortfall.restart(progress);
+        // The successor of a pod that served has a whole allowance, however long others have been out.
+        let has_lost = self.baseline.follow_serving(serving, steady);
+        self.shortfall.restart(if has_lost { Some(now) } else { progress });
         let allowance = live.clone().map(|it| it.0.allowance(grace)).max().unwrap_or(grace);
-        self.discount_surge(serving >= wanted, steady >= wanted, allowance, now);
-        self.stuck.follow(live.clone().any(|it| it.0.is_stuck()).then_some(now), STEADY, now);
         let is_batch = matches!(controller.kind, Kind::Job | Kind::CronJob)
             || (present > 0 && live.clone().all(|it| it.0.may_complete));
+        let is_stuck = live.clone().any(|it| self.is_stuck(it.0, serving));
+        self.stuck.follow(is_stuck.then_some(now), STEADY, now);
 
+        let (pods, tally) = (Vec::new(), Tally { wanted, serving, ..Tally::default() });
+        let mut survey =
+            Survey { controller, pods, tally, expected: 0, steady, progress, allowance, is_batch };
+        self.count_waiting(&mut survey, &states, wanted.saturating_sub(present), now);
+        let most = controller.active.into_iter().chain(controller.wanted).min();
+        survey.expected = self.baseline.expected(survey.tally, most, survey.is_young(now));
+        self.wanted = if is_batch { 0 } else { wanted };
+        self.trouble.follow((survey.tally.troubled() > 0).then_some(now), recovery, now);
+        survey
+    }
+
+    /// Completes the pods and the tally of a survey. Those that wait or are `missing` are starting or blocked.
+    fn count_waiting<'a>(
+        &self,
+        survey: &mut Survey<'a>,
+        states: &States<'a>,
+        missing: usize,
+        now: Millis,
+    ) {
+        let Survey { controller, allowance, tally: Tally { serving, .. }, .. } = *survey;
         let is_overdue = self.shortfall.shows(allowance, now);
+        let is_stuck = self.stuck.shows(MINUTE, now);
         let waiting = |pod: &Pod| {
-            let is_late = if pod.may_complete { pod.is_late(allowance, now) } else { is_overdue };
-            let is_blocked = is_late || (pod.is_stuck() && self.stuck.shows(MINUTE, now));
+            // A new allowance is not for the pods that have used up the last.
+            let goes_by_age = pod.may_complete || self.verdict.pods.blocked > 0;
+            let is_blocked = (is_overdue && !pod.may_complete)
+                || (goes_by_age && pod.is_late(allowance, now))
+                || (is_stuck && self.is_stuck(pod, serving));
             if is_blocked { State::Blocked } else { State::Starting }
         };
-        let pods: Vec<_> = states
-            .iter()
-            .map(|(pod, state)| (*pod, state.unwrap_or_else(|| waiting(pod))))
-            .collect();
-        let count = |state| pods.iter().filter(|it| it.1 == state).count();
+        let each = states.iter().map(|(pod, state)| (*pod, state.unwrap_or_else(|| waiting(pod))));
+        survey.pods = each.collect();
+        let count = |state| survey.pods.iter().filter(|it| it.1 == state).count();
         let is_refused = controller.replica_failure.as_ref().is_some_and(|it| now - it.0 >= MINUTE);
-        let missing = wanted.saturating_sub(present);
-        let given_up = if is_overdue || is_refused { missing } else { 0 };
-        let tally = Tally {
-            wanted,
-            serving,
+        // A StatefulSet creates no further pod until the last is ready.
+        let is_held_up = is_stuck && count(State::Blocked) > 0 && self.out.shows(MINUTE, now);
+        let given_up = if is_overdue || is_refused || is_held_up { missing } else { 0 };
+        survey.tally = Tally {
             starting: count(State::Starting) + missing - given_up,
             failing: count(State::Failing),
             blocked: count(State::Blocked) + given_up,
+            ..survey.tally
         };
-        self.wanted = if is_batch { 0 } else { wanted };
-        self.trouble.follow((tally.troubled() > 0).then_some(now), recovery, now);
-        Survey { controller, pods, tally, steady, progress, allowance, is_batch }
     }
 
-    /// Time in which only an extra pod of a rollout was starting does not count against a real shortfall.
-    fn discount_surge(
-        &mut self,
-        has_enough: bool,
-        is_steady: bool,
-        allowance: Millis,
-        now: Millis,
-    ) {
-        if self.had_enough && !has_enough && !self.shortfall.shows(allowance, now) {
-            self.shortfall.restart(Some(now));
-        }
-        self.had_enough = has_enough && (self.had_enough || is_steady);
+    /// An autoscaler may bring back a kind of node that has gone. But one that only a new release asks for may
+    /// never have existed, which is worth no wait while nothing serves.
+    fn is_stuck(&self, pod: &Pod, serving: usize) -> bool {
+        let is_untried = self.baseline.release.is_some_and(|it| it != pod.release);
+        pod.is_stuck() || (pod.fits_no_node() && is_untried && serving == 0)
     }
 
     /// All pods serve, so whatever follows has a whole allowance: a pipeline may begin its next rollout at once.
@@ -147,5 +199,23 @@ impl Memory {
         let known = before.min(present + stranded);
         self.vacancy.follow((known < before).then_some(now), 0, now);
         present.max(if self.vacancy.shows(MINUTE, now) { known } else { before })
+    }
+}
+
+/// Excuses as many pods as are meant to stand by: of those that could, the ones that have been unready for longest.
+fn excuse_standbys(states: &mut States<'_>, controller: &Controller, setting: Setting<'_>) {
+    let Some(active) = controller.active else { return };
+    let having = |state| states.iter().filter(|it| it.1 == Some(state)).count();
+    let all = controller.wanted.unwrap_or(states.len() - having(State::Ignored));
+    let spare = all.saturating_sub(active + having(State::Excused));
+    let could = states.iter_mut().filter(|(pod, state)| {
+        !matches!(state, Some(State::Ignored | State::Excused))
+            && pod.may_stand_by()
+            && pod.lost_node(setting.nodes).is_none()
+    });
+    let mut could: Vec<_> = could.collect();
+    could.sort_by_key(|it| it.0.out_since());
+    for (_, state) in could.into_iter().take(spare) {
+        *state = Some(State::Excused);
     }
 }

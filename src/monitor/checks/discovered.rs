@@ -19,6 +19,9 @@ pub(crate) const LEFT_TO_HUB: &str = "rollcall_left_to_hub";
 /// Is present if the agent reports the failures of all its checks to a hub, which tells people of them.
 pub(crate) const REPORTED: &str = "rollcall_reported";
 
+/// For a configured instance that a hub judges, how many instances of its service the agents share.
+pub(crate) const SHARED_INSTANCES: &str = "rollcall_shared_instances";
+
 pub(crate) const NAMESPACE: &str = "target_namespace";
 pub(crate) const NODE: &str = "target_node";
 pub(crate) const SOURCE_NODE: &str = "source_node";
@@ -48,7 +51,7 @@ pub(crate) fn is_left_to_hub(meta: &Pairs, check: &str) -> bool {
 
 /// Whether an instance has [`REPORTED`].
 pub(crate) fn is_reported(meta: &Pairs) -> bool {
-    source(meta).is_some() && meta.contains_key(REPORTED)
+    (source(meta).is_some() || meta.contains_key(SHARED_INSTANCES)) && meta.contains_key(REPORTED)
 }
 
 /// The UID of the pod, Service, Ingress or route that an instance stands for.

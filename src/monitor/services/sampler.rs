@@ -237,7 +237,7 @@ impl Pass<'_> {
             for backend in follows {
                 self.sample.declare(&name, backend);
             }
-            (service.counts, service.public) = (verdict.counts(), verdict.counts());
+            (service.counts, service.public) = (verdict.shown_counts(), verdict.shown_counts());
             self.sample.add_verdict(&name, (verdict, node.is_some()), is_in(&windows.all), now);
             if is_in(&windows.announced) {
                 service.public = Counts::of(State::Maintenance);

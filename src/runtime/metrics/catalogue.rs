@@ -177,6 +177,8 @@ families! {
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
         "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
+    SERVICE_LEFT_TO_HUB = "rollcall_service_left_to_hub" Gauge Check ["service_name"]
+        "1 at an agent while a [hub](hub.md) judges all failures of a service that it sees; otherwise absent. The shipped rules then leave the page to that hub.";
     SERVICE_DELAYED = "rollcall_service_delayed" Gauge Check ["service_name"]
         "1 while a service has failed for less than its `notify_after`; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_INTERMITTENT = "rollcall_service_intermittent" Gauge Check ["service_name"]

@@ -146,6 +146,9 @@ impl Template {
         let (summary, what) = if name == NODE_LOST {
             own.push(("node", &subject.name));
             ("A node has stopped being ready.", String::new())
+        } else if kind == Subject::CONFIGURED {
+            let what = format!("Service {service} is {}: ", verdict.condition.as_str());
+            ("A configured service fails.", what)
         } else {
             own.extend([("namespace", &**namespace), (discovered::NAMESPACE, namespace)]);
             let what =

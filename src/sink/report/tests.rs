@@ -274,6 +274,7 @@ async fn a_refusal_is_not_reported_of_a_pod_that_only_kubelet_reaches() {
 #[test]
 fn a_report_that_is_too_large_keeps_its_first_failures() {
     let entry = |since| Entry {
+        configured: None,
         uid: "u".repeat(36).into(),
         check: "web".into(),
         since,

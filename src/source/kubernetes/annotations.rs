@@ -67,6 +67,7 @@ const KEYS: &[(&str, &[Kind])] = {
         ("slo-objective", ANY),
         ("depends-on", ANY),
         ("startup-grace", &[Kind::Pod]),
+        ("active-replicas", &[Kind::Pod]),
         ("maintenance-until", &[Kind::Pod]),
         ("address-family", WITH_PORTS),
     ]
@@ -84,6 +85,8 @@ pub(super) struct Annotations {
     /// Where clients reach an Ingress or a route.
     pub(super) port: Option<u16>,
     pub(super) startup_grace: Option<Duration>,
+    /// How many pods of a workload are meant to serve, while the others stand by.
+    pub(super) active_replicas: Option<usize>,
     pub(super) maintenance_until: Option<jiff::Timestamp>,
     /// The names of services, as written.
     dependencies: Vec<String>,
@@ -184,6 +187,7 @@ impl Annotations {
             "path" => return Err("must start with a slash".to_owned()),
             "port" => self.port = Some(port(value)?),
             "startup-grace" => self.startup_grace = Some(duration(value, &GRACES)?),
+            "active-replicas" => self.active_replicas = count(value)?.get().try_into().ok(),
             "maintenance-until" => self.maintenance_until = Some(moment(value)?),
             "depends-on" => self.dependencies = services(value)?,
             "address-family" => self.family = family(value)?,

@@ -98,11 +98,17 @@ impl Assigner<'_> {
             let own = work.targets.iter().filter(|it| it.source == source.0);
             (source, own.filter_map(|it| it.instance(source)).collect())
         };
+        let (listed, configured) = (work.slots.clone(), work.reported_slots.clone());
+        let share = if configured.is_empty() {
+            Share::Slots(listed)
+        } else {
+            Share::Judged { listed, configured, is_covered: true }
+        };
         let peers = (AGENTS, self.peers(&work.peers));
         Assignment {
             lists: self.config.shared_sources().map(list).chain([peers]).collect(),
             problems: work.problems.clone(),
-            share: Share::Slots(work.slots.clone()),
+            share,
             has_host_network: self.config.has_host_network,
         }
     }

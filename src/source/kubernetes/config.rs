@@ -67,7 +67,7 @@ pub struct Config {
     /// The labels of the agents' pods, in this agent's namespace.
     pub agent_selector: String,
     /// How many agents probe each Service, Ingress and route, and each instance of `services`. Where they
-    /// report to a hub, at least two probe each Service, Ingress and route.
+    /// report to a hub, at least two probe each of these.
     pub agents_per_target: NonZeroU8,
     /// How many other agents this one probes, at the port of its own `listen.metrics`; 0 for none.
     pub peers: u8,
@@ -100,7 +100,7 @@ pub(crate) struct HubConfig {
     pub(crate) name: String,
     /// How long pods may take to start, 1s to 1d, unless their startup probe or annotation allows another time.
     pub(crate) grace: Period,
-    /// The keys of further taints that announce the removal of a node.
+    /// The keys of further taints, and the types of further conditions, that announce the removal of a node.
     pub(crate) removal_taints: Vec<String>,
     /// Has the hub create a Lease for each node, named by this prefix and the node, through which it gives the agent
     /// its work and reads its reports. Default: none.

@@ -185,7 +185,10 @@ impl Discovery {
         let Some(assignment) = caches.assignment.borrow_and_update().clone() else {
             return Findings::default();
         };
-        let Assignment { lists, problems, share, has_host_network } = assignment;
+        let Assignment { lists, problems, mut share, has_host_network } = assignment;
+        if let Share::Judged { is_covered, .. } = &mut share {
+            *is_covered = coverage == Coverage::All;
+        }
         let mut findings = Findings { problems, ..Findings::default() };
         let deleted = caches.deleted.borrow_and_update();
         for (source, mut instances) in lists {

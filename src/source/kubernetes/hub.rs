@@ -15,14 +15,17 @@ use tokio::{
 
 pub(crate) mod acknowledgements;
 mod caches;
+mod configured;
 mod inbox;
 mod instances;
+mod jobs;
 pub(crate) mod lease;
 pub(crate) mod maintenance;
 mod node_leases;
 mod planner;
 mod pods;
 mod references;
+mod selections;
 mod services;
 pub(crate) mod state;
 mod summary;
@@ -57,7 +60,7 @@ use crate::{
     },
 };
 
-/// The time between two verdicts.
+/// The time between two looks for changes.
 const TICK: Duration = Duration::from_millis(500);
 
 /// In a large cluster, it is this many times the CPU time of judging, up to a limit.
@@ -97,6 +100,11 @@ struct Agents {
 }
 
 impl Agents {
+    /// Takes in that no object has changed. Returns whether the last exchange holds then.
+    fn rest(&mut self, now: Millis) -> bool {
+        self.inbox.is_settled() && self.planner.rest(now)
+    }
+
     /// Divides the work, and adds the reports to the objects.
     fn exchange(&mut self, objects: &mut Objects, setting: Setting) {
         set_count(&self.ready, objects.agents.iter().filter(|it| it.is_ready).count());
@@ -170,8 +178,8 @@ impl Hub {
         })))
     }
 
-    /// Judges the caches again and again.
-    async fn follow(&self, caches: Caches, agents: Option<Arc<Mutex<Agents>>>) -> Infallible {
+    /// Judges the caches whenever they change, and while a wait is running.
+    async fn follow(&self, mut caches: Caches, agents: Option<Arc<Mutex<Agents>>>) -> Infallible {
         let (mut freeze, mut has_judged) = (Freeze::default(), false);
         loop {
             let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
@@ -181,8 +189,15 @@ impl Hub {
             if let Some(frozen) = freeze.thaw(is_watching, contact.is_recent()) {
                 freeze.outage_ended.take_if(|_| !has_judged);
                 let frozen = if has_judged { frozen } else { Duration::ZERO };
-                (reports, took) =
-                    self.judge(&caches, agents.clone(), frozen, freeze.outage_ended).await;
+                let now = clock::now().millis();
+                let is_at_rest = !caches.take_changes(now)
+                    && frozen.is_zero()
+                    && self.verdicts.lock().as_ref().is_some_and(Verdicts::is_settled)
+                    && agents.as_ref().is_none_or(|it| it.lock().rest(now));
+                if !is_at_rest {
+                    (reports, took) =
+                        self.judge(&caches, agents.clone(), frozen, freeze.outage_ended).await;
+                }
             }
             if let Some(reports) = &reports {
                 self.register(reports, has_judged).await;

@@ -24,7 +24,7 @@ use kube::{
 use prometheus::{IntCounter, IntGauge};
 use serde::de::DeserializeOwned;
 use tokio::{
-    sync::watch,
+    sync::{mpsc, watch},
     time::{Instant, sleep, timeout},
 };
 use tracing::{debug, info, warn};
@@ -143,6 +143,7 @@ pub(super) struct Watch<'a, T, F> {
     metrics: &'a Metrics,
     is_optional: bool,
     page_size: u32,
+    deleted: Option<mpsc::Sender<Arc<T>>>,
 }
 
 impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
@@ -155,7 +156,15 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         let (cache, reader) = watch::channel(Cache::default());
         (
             reader,
-            Self { source, summarise, cache, metrics, is_optional: false, page_size: PAGE_SIZE },
+            Self {
+                source,
+                summarise,
+                cache,
+                metrics,
+                is_optional: false,
+                page_size: PAGE_SIZE,
+                deleted: None,
+            },
         )
     }
 
@@ -173,6 +182,11 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
     /// list is empty then, and only `rollcall_kubernetes_forbidden` tells of a refusal.
     pub(super) fn optional(self) -> Self {
         Self { is_optional: true, ..self }
+    }
+
+    /// Passes on the last summary of each object that is deleted, which a reader of the cache may never have seen.
+    pub(super) fn passing_on(self, deleted: mpsc::Sender<Arc<T>>) -> Self {
+        Self { deleted: Some(deleted), ..self }
     }
 
     /// Lists, and watches for ever.
@@ -327,7 +341,14 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
                 Ok(Some(Ok(Event::Apply(object)))) => {
                     self.set(key(&object), summary(&object).as_ref());
                 }
-                Ok(Some(Ok(Event::Delete(object)))) => self.set(key(&object), None),
+                Ok(Some(Ok(Event::Delete(object)))) => {
+                    if let Some(deleted) = &self.deleted
+                        && let Some(last) = summary(&object)
+                    {
+                        drop(deleted.try_send(last));
+                    }
+                    self.set(key(&object), None);
+                }
             }
             if listing.is_none() && self.up().get() == 1 {
                 daemon
@@ -342,11 +363,14 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
     fn set(&self, key: String, summary: Option<&Arc<T>>) {
         self.cache.send_if_modified(|cache| {
             let Some(objects) = &mut cache.objects else { return false };
-            let before = match summary {
+            if objects.get(&key) == summary {
+                return false;
+            }
+            match summary {
                 Some(summary) => objects.insert(key, Arc::clone(summary)),
                 None => objects.remove(&key),
             };
-            before.as_ref() != summary
+            true
         });
     }
 }

@@ -41,6 +41,9 @@ pub(super) struct Work {
     pub(super) peers: Vec<Peer>,
     /// Its share of the instances in the agents' configuration, which the hub does not know.
     pub(super) slots: Vec<Slot>,
+    /// If there are any, these take their place for the configured `services`, whose failures it then reports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) reported_slots: Vec<Slot>,
     pub(super) targets: Vec<Arc<Target>>,
     /// The invalid annotations of which it tells.
     pub(super) problems: Vec<Problems>,
@@ -58,7 +61,7 @@ pub(super) struct Target {
 impl Work {
     /// A hash of which instances it has, besides the peers; 0 for none.
     pub(super) fn share(&self) -> u64 {
-        let slots = self.slots.iter().map(|it| hash::mix((*it).into()));
+        let slots = self.slots.iter().chain(&self.reported_slots).map(|it| hash::mix((*it).into()));
         slots
             .chain(self.targets.iter().map(|it| hash::check(&it.id, "")))
             .fold(0, u64::wrapping_add)

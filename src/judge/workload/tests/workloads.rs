@@ -179,6 +179,13 @@ fn the_pods_of_a_daemon_set_on_nodes_that_are_not_ready_do_not_count() {
     }
 }
 
+#[test]
+fn a_crash_of_the_last_pod_is_no_replacement_although_others_have_long_been_missing() {
+    let mut world = World::of_kind(Kind::Replicas, Some(3), 1);
+    assert_eq!(world.create().wait(600).history, [Degraded]);
+    assert_eq!(world.crash(0, 1, 5).until(Down), Some(1));
+}
+
 fn finish(world: &mut World, failure: Option<&str>) {
     let (name, failure) = ("backup-1".into(), failure.map(Into::into));
     world.controller.run = Some(Run { name, ended: world.now, failure });

@@ -27,6 +27,8 @@ impl Rig {
             namespace: "shop".into(),
             name: "web".into(),
             is_target: false,
+            tags: Vec::new(),
+            notify_after: None,
             depends_on: None,
         });
         let evidence = Evidence { pods: vec!["web-1".into()], failing: 1, ..Evidence::default() };

@@ -1,26 +1,28 @@
 //! The watches of a hub, and what they know.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, iter, sync::Arc};
 
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, join_all},
 };
-use k8s_openapi::api::{coordination::v1::Lease, core::v1 as core};
+use k8s_openapi::api::{batch::v1::Job, coordination::v1::Lease, core::v1 as core};
 use kube::{Api, Client, Resource, runtime::watcher};
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::{
     Hub,
+    jobs::CleanedUp,
     node_leases::{LABEL, NodeLease, Writer},
     planner::Plan,
     pods::Owned,
     services::Service,
-    summary::{self, Machine, Owner},
+    summary::{self, Machine, Namespace, Owner},
     verdicts::Objects,
 };
 use crate::{
+    judge::incident::Millis,
     monitor::notices::Notices,
     source::{
         SourceId,
@@ -35,6 +37,7 @@ use crate::{
 
 /// Watches that have metrics like a source.
 const NODES: SourceId = SourceId("kubernetes-nodes");
+const NAMESPACES: SourceId = SourceId("kubernetes-namespaces");
 const DEPLOYMENTS: SourceId = SourceId("kubernetes-deployments");
 const STATEFUL_SETS: SourceId = SourceId("kubernetes-statefulsets");
 const DAEMON_SETS: SourceId = SourceId("kubernetes-daemonsets");
@@ -42,12 +45,19 @@ const JOBS: SourceId = SourceId("kubernetes-jobs");
 const SELECTORS: SourceId = SourceId("kubernetes-selectors");
 const REPORTS: SourceId = SourceId("kubernetes-reports");
 
+/// Most Jobs that are deleted between two verdicts and still count.
+const MAX_DELETED: usize = 4096;
+
 type Reader<T> = watch::Receiver<Cache<T>>;
 
 pub(super) struct Caches {
     pods: Reader<Owned>,
     nodes: Reader<Machine>,
+    /// Verdicts do not wait for these, since a role that the user has written may not allow them.
+    namespaces: Reader<Namespace>,
     owners: [Reader<Owner>; 4],
+    deleted_jobs: mpsc::Receiver<Arc<Owner>>,
+    cleaned_up: CleanedUp,
     services: Option<Reader<Service>>,
     reports: Option<OfReports>,
 }
@@ -76,11 +86,21 @@ impl<'a> Watches<'a> {
     where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
     {
-        let Hub { client, metrics, .. } = self.hub;
-        let (reader, watch) = Watch::of_hub(source, summarise, metrics);
-        let config = watcher::Config::default().labels(labels);
-        self.all.push(async move { watch.run(client, api, config).await }.boxed());
+        let (reader, watch) = Watch::of_hub(source, summarise, &self.hub.metrics);
+        self.run(watch, api, labels);
         reader
+    }
+
+    fn run<K, T: PartialEq + Send + Sync + 'static>(
+        &mut self,
+        watch: Watch<'a, T, impl Fn(&K) -> Option<T> + Send + Sync + 'a>,
+        api: fn(Client) -> Api<K>,
+        labels: &str,
+    ) where
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
+    {
+        let (client, config) = (&self.hub.client, watcher::Config::default().labels(labels));
+        self.all.push(async move { watch.run(client, api, config).await }.boxed());
     }
 
     fn add_reports(
@@ -114,17 +134,39 @@ impl Caches {
         let of_pod = |it: &core::Pod| Owned::of(it, config);
         let pods = watches.add((PODS, Api::all), &config.label_selector, of_pod);
         let nodes = watches.add((NODES, Api::all), "", |it| summary::node(it, &own.removal_taints));
+        let (namespaces, watch) = Watch::of_hub(NAMESPACES, Namespace::of, &hub.metrics);
+        watches.run(watch.optional(), Api::all, "");
+        let (deleted, deleted_jobs) = mpsc::channel(MAX_DELETED);
+        let (jobs, watch) = Watch::of_hub(JOBS, |it: &Job| Owner::of_job(it, config), &hub.metrics);
+        watches.run(watch.passing_on(deleted), Api::all, "");
         let owners = [
             watches.add((DEPLOYMENTS, Api::all), "", |it| Owner::of_deployment(it, config)),
             watches.add((STATEFUL_SETS, Api::all), "", |it| Owner::of_stateful_set(it, config)),
             watches.add((DAEMON_SETS, Api::all), "", |it| Owner::of_daemon_set(it, config)),
-            watches.add((JOBS, Api::all), "", |it| Owner::of_job(it, config)),
+            jobs,
         ];
         let of_service = |it: &core::Service| Service::of(it, config);
         let services = config.services.then(|| watches.add((SELECTORS, Api::all), "", of_service));
         let reports =
             own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone(), plan));
-        (Self { pods, nodes, owners, services, reports }, join_all(watches.all))
+        let cleaned_up = CleanedUp::default();
+        let caches =
+            Self { pods, nodes, namespaces, owners, deleted_jobs, cleaned_up, services, reports };
+        (caches, join_all(watches.all))
+    }
+
+    /// Whether any summary has changed since the last call.
+    pub(super) fn take_changes(&mut self, now: Millis) -> bool {
+        fn take<T>(reader: &mut watch::Receiver<T>) -> bool {
+            reader.borrow_and_update().has_changed()
+        }
+        let mut all = vec![take(&mut self.pods), take(&mut self.nodes), take(&mut self.namespaces)];
+        all.extend(self.owners.iter_mut().map(take).chain(self.services.as_mut().map(take)));
+        if let Some(OfReports { leases, agents, targets }) = &mut self.reports {
+            all.extend([take(leases), take(agents), take(&mut targets.0)]);
+        }
+        let deleted = iter::from_fn(|| self.deleted_jobs.try_recv().ok());
+        self.cleaned_up.follow(deleted, now) || all.contains(&true)
     }
 
     /// Whether all are being watched, and what the API server refuses.
@@ -155,7 +197,7 @@ impl Caches {
     }
 
     pub(super) fn objects(&self) -> Objects {
-        fn list<T>(reader: &Reader<T>) -> Vec<std::sync::Arc<T>> {
+        fn list<T>(reader: &Reader<T>) -> Vec<Arc<T>> {
             reader.borrow().list().unwrap_or_default()
         }
         // Reports before pods, and these before the rest: what is missing would give them another meaning.
@@ -166,12 +208,14 @@ impl Caches {
         Objects {
             leases,
             pods,
-            owners: self.owners.iter().flat_map(list).collect(),
+            owners: self.owners.iter().flat_map(list).chain(self.cleaned_up.all()).collect(),
+            namespaces: list(&self.namespaces),
             nodes: list(&self.nodes),
             services: self.services.as_ref().map(list).unwrap_or_default(),
+            are_services_unknown: self.services.is_none(),
             shared: targets.into_values().flatten().collect(),
-            targets: Vec::new(),
             agents: reports.map(|it| list(&it.agents)).unwrap_or_default(),
+            ..Objects::default()
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Takes from the agents' reports what they may say.
 //!
-//! A report creates nothing. An entry counts only for a check that the hub derives itself, of a pod on the agent's
-//! node or of a target that is that agent's to probe.
+//! An entry counts only for a pod on the agent's node, or for a target that is that agent's to probe. The hub derives
+//! their checks itself, except those of configured instances.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -11,8 +11,10 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{
+    configured::Failing,
     node_leases::NodeLease,
     pods::Owned,
+    summary::{MAX_NAME, bounded},
     targets::Probed,
     verdicts::{Objects, Setting},
 };
@@ -44,7 +46,7 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
     pub(super) fn deliver(&mut self, objects: &mut Objects, setting: Setting) -> Vec<Flaw> {
-        let Objects { pods, targets, leases, .. } = objects;
+        let Objects { pods, targets, leases, division, configured, .. } = objects;
         let (now, mut before) = (setting.now, std::mem::take(&mut self.seen));
         let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
         for lease in leases.iter() {
@@ -77,9 +79,17 @@ impl Inbox {
             let Some(claims) = claims.remove(&target.uid) else { continue };
             add_to_target(target, claims, now, &mut flaws);
         }
-        flaws.extend(claims.into_values().flatten().map(|(node, _)| (node, Flaw::Unknown)));
+        for (id, claims) in claims {
+            let failing = of_configured(division.nodes_of(id), claims, now, &mut flaws);
+            configured.extend(failing.map(|it| (id.clone(), it)));
+        }
         flaws.retain(|(node, flaw)| self.seen.get_mut(*node).is_some_and(|it| it.1.insert(*flaw)));
         flaws.into_iter().map(|(_, flaw)| flaw).collect()
+    }
+
+    /// Whether time alone changes nothing.
+    pub(super) fn is_settled(&self) -> bool {
+        self.failed.is_empty() && self.seen.values().all(|it| it.1.contains(&Flaw::Old))
     }
 
     fn add_to_pod<'a>(
@@ -97,7 +107,7 @@ impl Inbox {
                 Some((role, interval)) => failures.push(failure(entry, role, interval, now)),
             }
         }
-        if Failure::of_pod(&failures).is_some() {
+        if Failure::of_pod(&failures, owned.pod.readiness).is_some() {
             self.failed.insert(owned.uid.clone(), now);
         }
         let is_recovering = self.failed.contains_key(&owned.uid);
@@ -108,30 +118,60 @@ impl Inbox {
     }
 }
 
-/// A check fails only if it does for all its agents, so that one which is cut off pages no team.
 fn add_to_target<'a>(
     target: &mut Probed,
     claims: Claims<'a>,
     now: Millis,
     flaws: &mut Vec<(&'a ArcStr, Flaw)>,
 ) {
-    let nodes: Vec<_> = target.probers.iter().collect();
-    let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(&it.0));
+    let nodes = &target.probers;
+    let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(it.0));
     flaws.extend(foreign.into_iter().map(|(node, _)| (node, Flaw::Foreign)));
     let unknown = own.iter().filter(|(_, entry)| target.checks().all(|it| it.0 != entry.check));
     flaws.extend(unknown.map(|(node, _)| (*node, Flaw::Unknown)));
-    let agreed = target.checks().filter_map(|(id, interval)| {
-        let of = |node| own.iter().find(|it| it.0 == node && it.1.check == id).map(|it| it.1);
-        let entries: Vec<_> = nodes.iter().copied().map(of).collect::<Option<_>>()?;
-        let has_passed = entries.iter().any(|it| it.has_passed);
-        Some(Failure { has_passed, ..failure(entries.first()?, Role::Other, interval, now) })
-    });
-    target.failures = agreed.collect();
+    target.failures = target.checks().filter_map(|check| agreed(check, nodes, &own, now)).collect();
+}
+
+/// What these `nodes` agree on about an instance that is no object of the cluster.
+fn of_configured<'a>(
+    nodes: &[ArcStr],
+    claims: Claims<'a>,
+    now: Millis,
+    flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+) -> Option<Failing> {
+    let mut own = Claims::new();
+    for (node, entry) in claims {
+        match entry.configured {
+            None => flaws.push((node, Flaw::Unknown)),
+            Some(_) if nodes.contains(node) => own.push((node, entry)),
+            Some(_) => flaws.push((node, Flaw::Foreign)),
+        }
+    }
+    let of_first = own.iter().filter(|it| Some(it.0) == nodes.first());
+    let checks = of_first.filter_map(|it| Some((&*it.1.check, it.1.configured.as_ref()?)));
+    let each =
+        checks.clone().filter_map(|(id, it)| agreed((id, it.interval.into()), nodes, &own, now));
+    let failures: Vec<_> = each.collect();
+    let instance = checks.map(|it| it.1).max_by_key(|it| it.interval)?;
+    (!failures.is_empty()).then(|| Failing { instance: instance.clone(), failures })
+}
+
+/// A check fails only if it does for all its agents, so that one which is cut off pages no team.
+fn agreed(
+    (id, interval): (&str, Millis),
+    nodes: &[ArcStr],
+    claims: &Claims<'_>,
+    now: Millis,
+) -> Option<Failure> {
+    let of = |node| claims.iter().find(|it| it.0 == node && it.1.check == id).map(|it| it.1);
+    let entries: Vec<_> = nodes.iter().map(of).collect::<Option<_>>()?;
+    let has_passed = entries.iter().any(|it| it.has_passed);
+    Some(Failure { has_passed, ..failure(entries.first()?, Role::Other, interval, now) })
 }
 
 fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure {
     Failure {
-        check: entry.check.clone(),
+        check: bounded(&entry.check, MAX_NAME),
         role,
         interval,
         since: entry.since.clamp(0, now),

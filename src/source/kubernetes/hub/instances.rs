@@ -15,6 +15,7 @@ use crate::{
             discovered::{KIND, NAMESPACE, NODE, SOURCE, WORKLOAD, WORKLOAD_KIND},
         },
         hub::{self, Subject},
+        services::NOTIFY_AFTER,
     },
     probe::{Endpoint, Host},
     source::{
@@ -39,19 +40,21 @@ impl Instances {
     }
 
     fn instance(&self, subject: &Subject) -> Discovered {
-        let Subject { id, service, kind, namespace, name, depends_on, .. } = subject;
+        let Subject { id, service, kind, namespace, name, depends_on, notify_after, tags, .. } =
+            subject;
         let mut meta = vec![(SOURCE, hub::SOURCE), (KIND, kind)];
-        if namespace.is_empty() {
-            meta.push((NODE, name));
-        } else {
+        if !namespace.is_empty() {
             meta.extend([(NAMESPACE, &**namespace), (WORKLOAD, name), (WORKLOAD_KIND, kind)]);
+        } else if !subject.is_target {
+            meta.push((NODE, name));
         }
+        meta.extend(notify_after.as_deref().map(|delay| (NOTIFY_AFTER, delay)));
         meta.extend(depends_on.as_deref().map(|names| (dependencies::KEY, names)));
         let instance = Instance {
             id: id.clone(),
             service: service.clone(),
             endpoint: Endpoint::new(Host::Ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED)), 0),
-            tags: Arc::default(),
+            tags: tags.iter().cloned().collect(),
             meta: Arc::new(
                 meta.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
             ),

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::{
     targets::Probed,
-    verdicts::{Objects, Setting},
+    verdicts::{Objects, Setting, are_same},
 };
 use crate::{
     judge::{
@@ -47,7 +47,17 @@ pub(super) struct Planned {
     pub(super) share: u64,
 }
 
+/// Who probes what.
+#[derive(Debug, Default)]
+pub(super) struct Division {
+    /// The nodes of each slot.
+    slots: Arc<[Vec<ArcStr>]>,
+    /// A hash of the agent of each node whose Lease has its work.
+    agents: HashMap<ArcStr, u64>,
+}
+
 /// A node that has an agent, or has just had one.
+#[derive(Debug, PartialEq)]
 struct Seat {
     agent: Agent,
     is_silent: bool,
@@ -58,17 +68,28 @@ struct Seat {
 pub(super) struct Planner {
     peers: usize,
     agents_per_target: usize,
-    /// The same for Services, Ingresses and routes, which is no less.
+    /// The same for what the hub judges, which is no less.
     agents_per_object: usize,
     /// Until when each node counts as having a ready agent, and the UID of the last one.
     present: BTreeMap<ArcStr, (Millis, ArcStr)>,
+    /// Whether one of these has none.
+    misses_agent: bool,
     /// The nodes that take shares, and those of each slot.
     members: Vec<ArcStr>,
-    slots: Vec<Vec<ArcStr>>,
+    slots: Arc<[Vec<ArcStr>]>,
     /// `None` before the first plan.
     packed: Option<BTreeMap<ArcStr, Packed>>,
     /// Since when a Lease has been too small. For a while, that may be because few agents have been upgraded.
     overflow: Option<Millis>,
+    last: Round,
+}
+
+/// What the work was last divided by, and each probed target with its nodes and its place in their work.
+#[derive(Debug, Default)]
+struct Round {
+    seats: BTreeMap<ArcStr, Seat>,
+    shared: Vec<Arc<Shared>>,
+    targets: Vec<(Probed, Vec<(ArcStr, usize)>)>,
 }
 
 #[derive(Debug)]
@@ -77,6 +98,19 @@ struct Packed {
     planned: Planned,
     /// How many of its targets the text has.
     targets: usize,
+}
+
+impl Division {
+    /// Those that probe a configured instance.
+    pub(super) fn nodes_of(&self, id: &str) -> &[ArcStr] {
+        let slot = id.parse().ok().map(|it| usize::from(slot_of(&it)));
+        slot.and_then(|it| self.slots.get(it)).map_or(&[], Vec::as_slice)
+    }
+
+    /// A hash of the agents of these nodes, once all their Leases have their work.
+    pub(super) fn agents_of(&self, nodes: &[ArcStr]) -> Option<u64> {
+        nodes.iter().map(|it| self.agents.get(it).copied()).reduce(|a, b| Some(a? ^ b?)).flatten()
+    }
 }
 
 impl Planner {
@@ -88,16 +122,59 @@ impl Planner {
             // The hub believes no single one.
             agents_per_object: agents_per_target.max(2),
             present: BTreeMap::new(),
+            misses_agent: false,
             members: Vec::new(),
-            slots: vec![Vec::new(); SLOTS.into()],
+            slots: vec![Vec::new(); SLOTS.into()].into(),
             packed: None,
             overflow: None,
+            last: Round::default(),
         }
     }
 
     /// Also gives the `targets` of the objects those who probe them.
     pub(super) fn plan(&mut self, objects: &mut Objects, setting: Setting) -> Plan {
         let seats = self.seats(objects, setting);
+        let has_nodes = |packed: &BTreeMap<ArcStr, Packed>| {
+            packed.len() == objects.nodes.len()
+                && objects.nodes.iter().all(|it| packed.contains_key(&it.name))
+        };
+        let is_same = seats == self.last.seats && are_same(&self.last.shared, &objects.shared);
+        if !(is_same && self.packed.as_ref().is_some_and(has_nodes)) {
+            self.hand_out(seats, objects);
+        }
+        let packed = &*self.packed.get_or_insert_default();
+        let is_full = packed.values().any(|it| it.targets < it.work.targets.len());
+        self.overflow = is_full.then(|| self.overflow.unwrap_or(setting.now));
+        let has_lasted = self.overflow.is_some_and(|it| (setting.now - it).abs() >= setting.grace);
+        let agents = objects.leases.iter().filter_map(|lease| {
+            packed.get(&lease.node).filter(|it| it.planned.share == lease.share)?;
+            Some((
+                lease.node.clone(),
+                hash::check(&self.last.seats.get(&lease.node)?.agent.uid, ""),
+            ))
+        });
+        objects.division = Division { slots: Arc::clone(&self.slots), agents: agents.collect() };
+        let targets = self.last.targets.iter().map(|(probed, places)| {
+            let given = places.iter().filter(|(node, nth)| *nth < packed[node].targets);
+            let mut probed = probed.clone();
+            probed.probers = given.map(|it| it.0.clone()).collect();
+            probed.agents = objects.division.agents_of(&probed.probers);
+            probed.is_left_out = has_lasted && probed.probers.is_empty() && !places.is_empty();
+            probed
+        });
+        objects.targets = targets.collect();
+        packed.iter().map(|(node, it)| (node.clone(), it.planned.clone())).collect()
+    }
+
+    /// Takes in that no object has changed. Returns whether the last plan holds then.
+    pub(super) fn rest(&mut self, now: Millis) -> bool {
+        let holds = !self.misses_agent && self.overflow.is_none();
+        self.present.values_mut().filter(|_| holds).for_each(|it| it.0 = now + ABSENCE);
+        holds
+    }
+
+    /// Makes the work of every node.
+    fn hand_out(&mut self, seats: BTreeMap<ArcStr, Seat>, objects: &Objects) {
         self.divide(self.members(&seats));
         let ring = Ring::new(seats.values().filter(|it| !it.is_leaving).map(|it| &it.agent));
         let mut works: BTreeMap<_, _> =
@@ -105,9 +182,11 @@ impl Planner {
         for (node, work) in works.iter_mut().filter(|it| seats.contains_key(it.0)) {
             work.peers = ring.peers(node, self.peers);
         }
-        for (slot, nodes) in (0..).zip(&self.slots) {
-            for node in nodes.iter().take(self.agents_per_target) {
-                works.entry(node.clone()).or_default().slots.push(slot);
+        for (slot, nodes) in (0..).zip(self.slots.iter()) {
+            for (nth, node) in nodes.iter().enumerate() {
+                let work = works.entry(node.clone()).or_default();
+                work.slots.extend((nth < self.agents_per_target).then_some(slot));
+                work.reported_slots.push(slot);
             }
         }
         let is_ready = |node: &str| seats.get(node).is_some_and(Seat::can_work);
@@ -125,25 +204,8 @@ impl Planner {
             }
             targets.extend(Probed::of(Arc::clone(shared)).map(|it| (it, places)));
         }
-        let packed = pack(works, self.packed.take().unwrap_or_default());
-        let is_full = packed.values().any(|it| it.targets < it.work.targets.len());
-        self.overflow = is_full.then(|| self.overflow.unwrap_or(setting.now));
-        let has_lasted = self.overflow.is_some_and(|it| (setting.now - it).abs() >= setting.grace);
-        let written: HashMap<_, _> = objects.leases.iter().map(|it| (&it.node, it.share)).collect();
-        let targets = targets.into_iter().map(|(mut probed, places)| {
-            let given = places.iter().filter(|(node, nth)| *nth < packed[node].targets);
-            probed.probers = given.map(|it| it.0.clone()).collect();
-            let agent = |node: &ArcStr| {
-                let has_work = written.get(node) == Some(&packed[node].planned.share);
-                has_work.then(|| hash::check(&seats[node].agent.uid, ""))
-            };
-            probed.agents = probed.probers.iter().map(agent).reduce(|a, b| Some(a? ^ b?)).flatten();
-            probed.is_left_out = has_lasted && probed.probers.is_empty() && !places.is_empty();
-            probed
-        });
-        objects.targets = targets.collect();
-        let packed = self.packed.insert(packed).iter();
-        packed.map(|(node, it)| (node.clone(), it.planned.clone())).collect()
+        self.packed = Some(pack(works, self.packed.take().unwrap_or_default()));
+        self.last = Round { seats, shared: objects.shared.clone(), targets };
     }
 
     /// By node. For a while, an agent that is away or starting counts as ready.
@@ -163,6 +225,8 @@ impl Planner {
             }
         }
         self.present.retain(|_, (last, _)| (setting.now..=until).contains(last));
+        self.misses_agent =
+            self.present.keys().any(|node| pods.get(&**node).is_none_or(|it| !it.is_ready));
         let each = objects.nodes.iter().filter_map(|machine| {
             let (pod, present) = (pods.get(&*machine.name), self.present.get(&machine.name));
             let uid = pod.map(|it| &it.uid).or(present.map(|it| &it.1))?;

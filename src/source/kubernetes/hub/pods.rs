@@ -1,5 +1,7 @@
 //! What the hub keeps of a pod.
 
+use std::collections::BTreeMap;
+
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::{
     self as core, Container, ContainerStateTerminated, ContainerStatus, PodCondition, PodSpec,
@@ -38,6 +40,9 @@ const DEFAULT_PERIOD: i32 = 10;
 const REVISION_LABELS: [&str; 3] =
     ["pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash"];
 
+/// Labels that name what a controller is one revision of: in Knative, and in `OpenShift`.
+const FAMILY_LABELS: [&str; 2] = ["serving.knative.dev/configuration", "deploymentconfig"];
+
 /// A pod, and whose it is.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Owned {
@@ -50,6 +55,9 @@ pub(super) struct Owned {
     /// Whether it is only kept for its logs.
     pub(super) has_ended: bool,
     pub(super) depends_on: Option<String>,
+    pub(super) active_replicas: Option<usize>,
+    /// The same for the pods of all revisions, where each revision has a controller of its own.
+    pub(super) family: Option<u64>,
     pub(super) labels: Labels,
     pub(super) references: Box<[Reference]>,
     pub(super) checks: Box<[Expected]>,
@@ -66,15 +74,6 @@ impl Owned {
         let annotations = Annotations::read(Kind::Pod, pod.annotations());
         let (is_watched, opts_in) =
             (config.watches(annotations.probe), annotations.probe == Some(true));
-        let workload = Workload::of(pod);
-        let job = pod
-            .owner_references()
-            .iter()
-            .find(|it| it.kind == "Job" && it.controller == Some(true));
-        let owner = match job {
-            Some(job) => Key::new(&namespace, &job.name, "Job"),
-            None => Key::new(&namespace, &workload.name, &workload.kind),
-        };
         let has_ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
         let is_disrupted =
             condition(status, "DisruptionTarget").is_some_and(|it| it.status == "True");
@@ -89,6 +88,7 @@ impl Owned {
             images.iter().fold(hash::check(revision.map_or("", String::as_str), ""), |sum, it| {
                 sum.wrapping_add(hash::check(&it.0, &it.1))
             });
+        let exit = exit(spec, status, readiness);
         let summary = Pod {
             name: bounded(&pod.name_any(), MAX_NAME),
             node: spec.node_name.as_deref().map(|it| bounded(it, MAX_NAME)),
@@ -103,7 +103,9 @@ impl Owned {
             probe_period: longest(probe_period).unwrap_or(DEFAULT_PERIOD.into()) * 1000,
             startup_budget: longest(startup_budget).unwrap_or(0) * 1000,
             startup_grace: annotations.startup_grace.and_then(|it| it.as_millis().try_into().ok()),
-            exit: exit(spec, status, readiness),
+            may_idle: spec.priority.is_some_and(i32::is_negative)
+                || exit.as_ref().is_some_and(|it| is_end_of_work(spec, it)),
+            exit,
             obstacle: obstacle(spec, status),
             ..Pod::default()
         };
@@ -115,11 +117,13 @@ impl Owned {
         let inherited = checks.iter().filter(|it| it.role == Role::Readiness).count();
         Some(Self {
             uid: pod.uid().unwrap_or_default().into(),
-            owner,
+            owner: owner(pod, &namespace),
             is_watched,
             opts_in,
             has_ended,
             depends_on: annotations.depends_on(&namespace),
+            active_replicas: annotations.active_replicas,
+            family: family(pod.labels()),
             labels: Labels::of(pod.metadata.labels.as_ref()),
             references: references::of(containers(spec), &namespace).into(),
             checks: checks.into(),
@@ -133,9 +137,36 @@ impl Owned {
         let (of_kubelet, is_inherited) = self.kubelet;
         let of_agent = self.checks.iter().map(|it| it.interval).max().unwrap_or(0);
         let needs_kubelet = !is_inherited || !self.pod.failures.is_empty();
-        let is_ready = matches!(self.pod.readiness, Readiness::Ready { .. }) && !self.pod.is_ending;
-        is_ready.then_some(if needs_kubelet { of_agent.max(of_kubelet) } else { of_agent })
+        self.is_ready().then_some(if needs_kubelet { of_agent.max(of_kubelet) } else { of_agent })
     }
+
+    /// Whether a Service that selects it sends it requests.
+    pub(super) const fn is_ready(&self) -> bool {
+        matches!(self.pod.readiness, Readiness::Ready { .. }) && !self.pod.is_ending
+    }
+}
+
+fn owner(pod: &core::Pod, namespace: &str) -> Key {
+    let mut owners = pod.owner_references().iter();
+    if let Some(job) = owners.find(|it| it.kind == "Job" && it.controller == Some(true)) {
+        return Key::new(namespace, &job.name, "Job");
+    }
+    let Workload { kind, name } = Workload::of(pod);
+    Key::new(namespace, &name, &kind)
+}
+
+pub(super) fn family(labels: &BTreeMap<String, String>) -> Option<u64> {
+    FAMILY_LABELS.iter().find_map(|key| Some(hash::check(key, labels.get(*key)?)))
+}
+
+/// A container with a probe is meant to go on, and may end with 0 only because kubelet has stopped it.
+fn is_end_of_work(spec: &PodSpec, exit: &Exit) -> bool {
+    let probes = |it: &Container| {
+        [&it.startup_probe, &it.readiness_probe, &it.liveness_probe].into_iter().flatten().count()
+    };
+    exit.code == Some(0)
+        && !exit.is_out_of_memory
+        && containers(spec).any(|it| *it.name == *exit.container && probes(it) == 0)
 }
 
 /// Those of its own containers first.
@@ -257,11 +288,29 @@ fn unrecorded_exit(pod: &PodStatus, container: &ContainerStatus, at: Millis) -> 
 fn obstacle(spec: &PodSpec, status: &PodStatus) -> Option<Obstacle> {
     let is_false = |name: &str| condition(status, name).is_none_or(|it| it.status != "True");
     let unscheduled = condition(status, "PodScheduled").filter(|it| it.status == "False");
-    let unscheduled = unscheduled.map(|it| Obstacle::Unschedulable(message(it.message.as_ref())));
+    let unscheduled = unscheduled.map(|it| unschedulable(it.message.as_ref()));
     let gates = spec.readiness_gates.iter().flatten().filter(|it| is_false(&it.condition_type));
     let gates = gates.map(|it| Obstacle::Gate(bounded(&it.condition_type, MAX_NAME)));
     let unready = statuses(status).filter(|it| !it.ready);
     unready.filter_map(|it| obstacle_of(spec, it)).chain(unscheduled).chain(gates).min()
+}
+
+/// The scheduler counts nodes by the first reason against each, as in
+/// `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) didn't match Pod's node affinity/selector.`
+fn unschedulable(said: Option<&String>) -> Obstacle {
+    let reasons = said.and_then(|it| it.split(" preemption:").next()).unwrap_or_default();
+    let is_mismatch = |it: &str| it.contains("Pod's node affinity");
+    // Kubernetes' own taints come and go with the state of a node.
+    let is_reserved = |it: &str| it.contains("taint") && !it.contains("{node.");
+    if reasons.contains("persistentvolumeclaim \"") && reasons.contains("\" not found") {
+        Obstacle::NoClaim(message(said))
+    } else if is_mismatch(reasons)
+        && reasons.split(", ").all(|it| is_mismatch(it) || is_reserved(it))
+    {
+        Obstacle::NoSuchNode(message(said))
+    } else {
+        Obstacle::Unschedulable(message(said))
+    }
 }
 
 fn obstacle_of(spec: &PodSpec, status: &ContainerStatus) -> Option<Obstacle> {
@@ -280,7 +329,7 @@ fn obstacle_of(spec: &PodSpec, status: &ContainerStatus) -> Option<Obstacle> {
         "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
             Obstacle::Image(bounded(container.image.as_deref().unwrap_or(&status.image), MAX_NAME))
         }
-        "CreateContainerConfigError" => {
+        "CreateContainerConfigError" | "CreateContainerError" => {
             Obstacle::Configuration(name, message(waiting.message.as_ref()))
         }
         // The exit says more, or the container that it waits for.

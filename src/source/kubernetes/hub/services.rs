@@ -4,9 +4,16 @@ use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1 as core;
+use kube::ResourceExt as _;
 
 use super::references::service_key;
-use crate::{model::hash, source::kubernetes::Config};
+use crate::{
+    model::hash,
+    source::kubernetes::{
+        Config,
+        annotations::{Annotations, Kind},
+    },
+};
 
 /// The labels of a pod, or a selector, as hashes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +25,10 @@ pub(super) struct Service {
     pub(super) namespace: ArcStr,
     pub(super) name: ArcStr,
     selector: Labels,
+    /// Whether it is an outage if it loses its pods.
+    pub(super) is_watched: bool,
+    /// Whether it selects by a role that some pod must always have.
+    pub(super) selects_primary: bool,
 }
 
 impl Labels {
@@ -31,11 +42,24 @@ impl Service {
         let namespace = service.metadata.namespace.as_deref().filter(|it| config.selects(it))?;
         let selector = Labels::of(service.spec.as_ref()?.selector.as_ref());
         let name = service.metadata.name.as_deref().filter(|_| !selector.0.is_empty())?;
-        Some(Self { namespace: namespace.into(), name: name.into(), selector })
+        // With a label selector, it may have pods that the hub does not see.
+        let is_watched = config.label_selector.is_empty()
+            && service.metadata.deletion_timestamp.is_none()
+            && service.spec.as_ref()?.type_.as_deref() != Some("ExternalName")
+            && Annotations::read(Kind::Service, service.annotations()).probe != Some(false);
+        let mut values = service.spec.as_ref()?.selector.as_ref()?.values();
+        let selects_primary = values.any(|it| ["primary", "master", "leader"].contains(&&**it));
+        let (namespace, name) = (namespace.into(), name.into());
+        Some(Self { namespace, name, selector, is_watched, selects_primary })
     }
 
     pub(super) fn key(&self) -> u64 {
         service_key(&self.namespace, &self.name)
+    }
+
+    /// That of its selector.
+    pub(super) fn digest(&self) -> u64 {
+        self.selector.0.iter().copied().fold(0, u64::wrapping_add)
     }
 
     pub(super) fn selects(&self, labels: &Labels) -> bool {

@@ -11,13 +11,14 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
 };
+use serde::{Deserialize, Serialize};
 
-use super::services::Labels;
+use super::{pods::family, services::Labels};
 use crate::{
     judge::{
         incident::Millis,
         workload::{
-            Controller, Kind, Run,
+            Controller, Kind, Run, STEADY,
             node::{Mark, Node, Status},
         },
     },
@@ -35,17 +36,20 @@ pub(super) const MAX_MESSAGE: usize = 300;
 /// A node that is not ready since it was younger than this has never been.
 const JOINING: Millis = 10_000;
 
-/// The taints by which the usual autoscalers and clouds announce that a node goes.
-const REMOVAL_TAINTS: [&str; 5] = [
+/// The taints and conditions by which the usual autoscalers and clouds announce that a node goes.
+const REMOVAL_NOTICES: [&str; 8] = [
     "ToBeDeletedByClusterAutoscaler",
     "karpenter.sh/disrupted",
     "karpenter.sh/disruption",
     "cloud.google.com/impending-node-termination",
     "aws-node-termination-handler/spot-itn",
+    "PreemptScheduled",
+    "PreemptionScheduled",
+    "TerminateScheduled",
 ];
 
 /// Names a workload.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Key {
     pub(super) namespace: ArcStr,
     pub(super) name: ArcStr,
@@ -81,6 +85,11 @@ pub(super) struct Owner {
     pub(super) depends_on: Option<String>,
     /// Those of its template.
     pub(super) labels: Labels,
+    pub(super) family: Option<u64>,
+    /// Whether Flagger keeps it to serve in place of the workload whose name lacks its `-primary`.
+    pub(super) is_primary: bool,
+    /// Whether it replaces a pod without waiting for that to have gone.
+    pub(super) replaces_at_once: bool,
     pub(super) controller: Controller,
 }
 
@@ -98,13 +107,18 @@ impl Owner {
         };
         let (own, of_pods) = (read(Some(meta)), read(template.metadata.as_ref()));
         let key = Key::new(namespace, meta.name.as_deref()?, kind);
+        let labels = template.metadata.as_ref().and_then(|it| it.labels.as_ref());
         Some(Self {
             workload: key.clone(),
             key,
             is_watched: own.probe != Some(false) && config.watches(of_pods.probe),
             depends_on: of_pods.depends_on(namespace).or(own.depends_on(namespace)),
-            labels: Labels::of(template.metadata.as_ref().and_then(|it| it.labels.as_ref())),
+            labels: Labels::of(labels),
+            family: labels.and_then(family),
+            is_primary: meta.owner_references.iter().flatten().any(|it| it.kind == "Canary"),
+            replaces_at_once: false,
             controller: Controller {
+                active: of_pods.active_replicas.or(own.active_replicas),
                 created: millis(meta.creation_timestamp.as_ref()).unwrap_or_default(),
                 is_deleted: meta.deletion_timestamp.is_some(),
                 ..Controller::default()
@@ -122,6 +136,8 @@ impl Owner {
     pub(super) fn of_deployment(it: &Deployment, config: &Config) -> Option<Self> {
         let spec = it.spec.as_ref()?;
         let mut owner = Self::new("Deployment", &it.metadata, &spec.template, config)?;
+        owner.replaces_at_once =
+            spec.strategy.as_ref().and_then(|it| it.type_.as_deref()) != Some("Recreate");
         for condition in it.status.iter().flat_map(|it| it.conditions.iter().flatten()) {
             let controller = &mut owner.controller;
             controller.is_past_deadline |=
@@ -168,7 +184,27 @@ impl Owner {
                 failure: (end.type_ == "Failed").then(|| bounded(why, MAX_MESSAGE)),
             }
         });
+        let deleted = millis(it.metadata.deletion_timestamp.as_ref());
+        owner.controller.is_deleted &= !deleted.is_some_and(|at| owner.has_just_finished(at));
         Some(owner)
+    }
+
+    /// If a Job is deleted this soon, Kubernetes has cleaned it up, and nobody has dealt with its failure.
+    pub(super) fn has_just_finished(&self, now: Millis) -> bool {
+        self.controller.run.as_ref().is_some_and(|it| now - it.ended < STEADY)
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Namespace {
+    pub(super) name: ArcStr,
+    pub(super) is_deleted: bool,
+}
+
+impl Namespace {
+    pub(super) fn of(it: &core::Namespace) -> Option<Self> {
+        let is_deleted = it.metadata.deletion_timestamp.is_some();
+        Some(Self { name: bounded(it.metadata.name.as_deref()?, MAX_KIND), is_deleted })
     }
 }
 
@@ -182,8 +218,8 @@ pub(super) struct Machine {
 
 pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine> {
     let created = millis(it.metadata.creation_timestamp.as_ref()).unwrap_or_default();
-    let mut conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
-    let ready = conditions.find(|it| it.type_ == "Ready");
+    let conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
+    let ready = conditions.clone().find(|it| it.type_ == "Ready");
     let since = ready.and_then(|it| millis(it.last_transition_time.as_ref())).unwrap_or(created);
     let status = match ready {
         Some(ready) if ready.status == "True" => Status::Ready,
@@ -194,10 +230,10 @@ pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine
         }
         Some(_) | None => Status::New,
     };
-    let mut taints = it.spec.iter().flat_map(|it| it.taints.iter().flatten());
+    let taints = it.spec.iter().flat_map(|it| it.taints.iter().flatten()).map(|it| &it.key);
+    let mut notices = taints.chain(conditions.filter(|it| it.status == "True").map(|it| &it.type_));
     let is_cordoned = it.spec.as_ref().is_some_and(|it| it.unschedulable == Some(true));
-    let mark = if taints
-        .any(|it| REMOVAL_TAINTS.contains(&&*it.key) || removal_taints.contains(&it.key))
+    let mark = if notices.any(|it| REMOVAL_NOTICES.contains(&&**it) || removal_taints.contains(it))
     {
         Mark::RemovalTaint
     } else if is_cordoned || it.metadata.deletion_timestamp.is_some() {

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::{
+    selections::Selections,
     summary::millis_of,
     verdicts::{Objects, Setting},
     workloads::Workloads,
@@ -13,7 +14,7 @@ use crate::{
     judge::{
         incident::{Millis, dependencies},
         workload::{
-            self,
+            self, Condition,
             probe::Failure,
             target::{Backend, Memory, Target},
         },
@@ -26,7 +27,7 @@ use crate::{
 };
 
 /// A target that agents probe.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Probed {
     pub(super) shared: Arc<Shared>,
     pub(super) uid: ArcStr,
@@ -47,14 +48,11 @@ impl Probed {
     pub(super) fn of(shared: Arc<Shared>) -> Option<Self> {
         let instance = &shared.instance.as_ref()?.registration.instance;
         let meta = |key| instance.meta.get(key).cloned();
+        let names = [meta(KIND)?, meta(NAMESPACE)?, meta(WORKLOAD)?];
         let subject = Subject {
-            id: instance.id.clone(),
-            service: instance.service.clone(),
-            kind: meta(KIND)?,
-            namespace: meta(NAMESPACE)?,
-            name: meta(WORKLOAD)?,
             is_target: true,
             depends_on: meta(dependencies::KEY).map(|it| it.to_string()),
+            ..Subject::new(instance.id.as_str(), instance.service.as_str(), names)?
         };
         let (uid, probers, failures) = (meta(UID)?, Vec::new(), Vec::new());
         Some(Self { shared, uid, subject, probers, agents: None, is_left_out: false, failures })
@@ -78,7 +76,7 @@ impl Probed {
 /// Replaces the `memories`. `verdicts` are those on the `workloads`, by the id of their instances.
 pub(super) fn judge(
     memories: &mut Memories,
-    objects: &Objects,
+    (objects, selections): (&Objects, &Selections),
     (workloads, verdicts): (&Workloads<'_>, &BTreeMap<ArcStr, workload::Memory>),
     (setting, are_nodes_being_lost): (Setting, bool),
 ) -> Vec<Report> {
@@ -90,16 +88,15 @@ pub(super) fn judge(
     for probed in services.into_iter().chain(others) {
         let Probed { shared, subject, failures, .. } = probed;
         let memory = last.remove(subject.id.as_str()).unwrap_or_default();
-        let behind = |namespace: &str, name: &str| {
-            let own = workloads.backend(namespace, name, verdicts);
-            match (fronts.get(&(namespace, name)), own) {
-                (_, own @ Backend::Down(_)) | (None, own) => own,
-                (Some(Backend::Serving { lag }), Backend::Serving { lag: other }) => {
-                    Backend::Serving { lag: other.max(*lag) }
-                }
-                (Some(Backend::Serving { .. }), own) if own != Backend::Unknown => own,
-                (Some(front), _) => front.clone(),
+        let behind = |namespace: &str, name: &str| match selections.loss(namespace, name) {
+            Some(loss) if loss.condition == Condition::Down && !probed.is_service() => {
+                Backend::Down(format!("{name}.{namespace}.svc").into())
             }
+            Some(_) => Backend::Starting,
+            None => through(
+                fronts.get(&(namespace, name)),
+                workloads.backend(namespace, name, verdicts),
+            ),
         };
         let backend = |failure: &Failure| {
             if probed.is_service() {
@@ -138,5 +135,27 @@ pub(super) fn judge(
             memories.insert(subject.id.shared(), memory);
         }
     }
+    // The loss of its pods says more about a Service than its probes do.
+    for lost in selections.reports(objects) {
+        match reports.iter_mut().find(|it| it.subject.id == lost.subject.id) {
+            Some(probed) if lost.verdict.condition == Condition::Down => {
+                probed.verdict = lost.verdict;
+            }
+            Some(_) => {}
+            None => reports.push(lost),
+        }
+    }
     reports
+}
+
+/// What workloads are to a request that passes their Service, the `front`, if that is probed.
+fn through(front: Option<&Backend>, own: Backend) -> Backend {
+    match (front, own) {
+        (_, own @ Backend::Down(_)) | (None, own) => own,
+        (Some(Backend::Serving { lag }), Backend::Serving { lag: other }) => {
+            Backend::Serving { lag: other.max(*lag) }
+        }
+        (Some(Backend::Serving { .. }), own) if own != Backend::Unknown => own,
+        (Some(front), _) => front.clone(),
+    }
 }

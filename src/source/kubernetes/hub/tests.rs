@@ -4,10 +4,12 @@ mod acknowledgements;
 mod causes;
 mod cluster;
 mod election;
+mod losses;
 mod node_leases;
 mod planner;
 mod reports;
 mod targets;
+mod worlds;
 
 use k8s_openapi::api::core::v1 as core;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,11 @@
 //! Has all nodes, workloads and targets judged, in that order.
+//!
+//! A verdict is *settled* if it would be the same in the far future. Such a workload is judged again only when its
+//! objects or a node change, and while all are settled the hub judges nothing.
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     mem,
     sync::Arc,
 };
@@ -11,10 +14,13 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    configured,
     node_leases::NodeLease,
+    planner::Division,
     pods::Owned,
+    selections::Selections,
     services::Service,
-    summary::{Key, Machine, Owner},
+    summary::{Key, Machine, Namespace, Owner},
     targets::{self, Probed},
     workloads::{Workloads, is_listed, kind_of},
 };
@@ -22,7 +28,7 @@ use crate::{
     judge::{
         incident::Millis,
         workload::{
-            self, Condition, Kind, Memory,
+            self, Condition, Controller, Kind, Memory,
             node::{self, Nodes},
         },
     },
@@ -33,16 +39,25 @@ use crate::{
 /// How long kubelets and agents get to reach an API server that has come back.
 const RECONNECT: Millis = 60_000;
 
+/// A moment at which every wait is over.
+const FAR_FUTURE: Millis = Millis::MAX / 4;
+
 /// All objects at one moment.
 #[derive(Debug, Default)]
 pub(super) struct Objects {
     pub(super) pods: Vec<Arc<Owned>>,
     pub(super) owners: Vec<Arc<Owner>>,
     pub(super) nodes: Vec<Arc<Machine>>,
+    /// Empty if the hub cannot list them.
+    pub(super) namespaces: Vec<Arc<Namespace>>,
     pub(super) services: Vec<Arc<Service>>,
+    pub(super) are_services_unknown: bool,
     pub(super) shared: Vec<Arc<Shared>>,
     /// Those of them that are probed, once the work has been divided.
     pub(super) targets: Vec<Probed>,
+    pub(super) division: Division,
+    /// The configured instances that fail, by id, once the reports have been read.
+    pub(super) configured: BTreeMap<ArcStr, configured::Failing>,
     pub(super) agents: Vec<Arc<Agent>>,
     pub(super) leases: Vec<Arc<NodeLease>>,
 }
@@ -59,19 +74,39 @@ pub(super) struct Setting {
 }
 
 /// The last verdicts. They are a part of the state that a successor reads.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Verdicts {
     /// By the id of the instance.
     workloads: BTreeMap<ArcStr, Memory>,
     nodes: Nodes,
     #[serde(default)]
     targets: targets::Memories,
+    #[serde(default)]
+    selections: Selections,
+    #[serde(default)]
+    configured: configured::Services,
     /// The workloads of other owners that are not fine. They are judged even while they have no pod.
     #[serde(skip)]
     awaited: BTreeSet<Key>,
     /// Whether the next verdicts are the first in this cluster.
     #[serde(skip)]
     is_installation: bool,
+    #[serde(skip)]
+    judged: BTreeMap<Key, Judged>,
+    /// The [`Setting::outage_ended`] of the last verdicts.
+    #[serde(skip)]
+    outage_ended: Option<Millis>,
+    #[serde(skip)]
+    is_settled: bool,
+}
+
+/// What a workload was last judged by.
+#[derive(Debug, Clone, PartialEq)]
+struct Judged {
+    subject: Arc<Subject>,
+    controller: Controller,
+    pods: Vec<Arc<Owned>>,
+    is_settled: bool,
 }
 
 impl Setting {
@@ -93,6 +128,8 @@ impl Verdicts {
             workloads: workloads.map(|(id, it)| (id.clone(), it.clone())).collect(),
             nodes: Nodes(nodes.map(|(name, it)| (name.clone(), it.clone())).collect()),
             targets: self.targets.clone(),
+            selections: self.selections.open(),
+            configured: self.configured.open(),
             ..Self::default()
         }
     }
@@ -104,6 +141,13 @@ impl Verdicts {
     /// Takes over what another hub has told people.
     pub(crate) fn adopt(&mut self, told: Self) {
         self.is_installation = false;
+        self.is_settled &= told == Self::default();
+        for judged in self.judged.values_mut() {
+            judged.is_settled &=
+                told.nodes.0.is_empty() && !told.workloads.contains_key(judged.subject.id.as_str());
+        }
+        self.selections.adopt(told.selections);
+        self.configured.adopt(told.configured);
         for (id, memory) in told.workloads {
             self.workloads.entry(id).or_default().adopt(memory);
         }
@@ -116,57 +160,140 @@ impl Verdicts {
 
     /// Takes a time in which nothing was seen off all clocks.
     pub(super) fn skip(&mut self, time: Millis) {
-        self.workloads.values_mut().for_each(|it| it.skip(time));
+        if time != 0 {
+            self.workloads.values_mut().for_each(|it| it.skip(time));
+            self.unsettle();
+        }
+    }
+
+    /// Has everything judged again.
+    pub(super) fn unsettle(&mut self) {
+        self.is_settled = false;
+        self.judged.values_mut().for_each(|it| it.is_settled = false);
+    }
+
+    pub(super) const fn is_settled(&self) -> bool {
+        self.is_settled
     }
 
     pub(super) fn judge(&mut self, objects: &Objects, setting: Setting) -> Reports {
-        let Setting { grace, sees_all, outage_ended, now, .. } = setting;
-        let Self { workloads: mut last, mut nodes, targets, awaited, is_installation } =
-            mem::take(self);
-        let (mut all, is_after_outage) = (Vec::new(), setting.is_after_outage());
+        let (now, awaited) = (setting.now, mem::take(&mut self.awaited));
+        self.is_settled = !setting.is_after_outage();
+        if mem::replace(&mut self.outage_ended, setting.outage_ended) != setting.outage_ended {
+            self.unsettle();
+        }
+        let mut all = self.judge_nodes(objects, setting);
+        let workloads = Workloads::sort(objects, &awaited, setting.sees_all);
+        let changed = self.judge_workloads(&workloads, setting);
+        all.extend(self.explain_workloads(&workloads, now));
+        self.selections.judge(objects, &workloads, &changed, now);
+        all.extend(targets::judge(
+            &mut self.targets,
+            (objects, &self.selections),
+            (&workloads, &self.workloads),
+            (setting, self.nodes.are_being_lost(now)),
+        ));
+        all.extend(self.configured.judge(objects, setting));
+        self.is_installation = false;
+        self.is_settled &= self.judged.values().all(|it| it.is_settled)
+            && self.awaited == awaited
+            && self.targets.is_empty()
+            && self.selections.is_settled()
+            && self.configured.is_settled();
+        by_service(all)
+    }
+
+    fn judge_nodes(&mut self, objects: &Objects, setting: Setting) -> Vec<Report> {
+        let (last, mut reports) = (mem::take(&mut self.nodes), Vec::new());
+        let (is_after_outage, is_installation) = (setting.is_after_outage(), self.is_installation);
+        let at = |now| node::Setting { is_after_outage, is_installation, now };
         for Machine { name, node, .. } in objects.nodes.iter().map(Arc::as_ref) {
-            let Some(subject) = node_subject(name) else { continue };
-            let setting = node::Setting { is_after_outage, is_installation, now };
-            let memory = node::Memory::judge(nodes.0.remove(name), node, setting);
-            let report = Report::new(subject, memory.verdict(name));
-            all.push(Report { node: Some(memory.condition), ..report });
+            let (id, kind) = (format!("{name}.node"), arcstr::literal!("Node"));
+            let Some(subject) = Subject::new(&id, &id, [kind, ArcStr::new(), name.clone()]) else {
+                continue;
+            };
+            let memory = node::Memory::judge(last.0.get(name).cloned(), node, at(setting.now));
+            self.is_settled &=
+                node::Memory::judge(Some(memory.clone()), node, at(FAR_FUTURE)) == memory;
+            let report = Report::new(Arc::new(subject), memory.verdict(name));
+            reports.push(Report { node: Some(memory.condition), ..report });
             self.nodes.0.insert(name.clone(), memory);
         }
-        let (workloads, mut judged) = (Workloads::sort(objects, &awaited, sees_all), Vec::new());
+        if self.nodes != last {
+            self.unsettle();
+        }
+        reports
+    }
+
+    /// Returns those whose objects have changed, or are gone.
+    fn judge_workloads(&mut self, workloads: &Workloads<'_>, setting: Setting) -> BTreeSet<Key> {
+        let Setting { grace, outage_ended, now, .. } = setting;
+        let (nodes, is_installation) = (&self.nodes, self.is_installation);
+        let at = |now| workload::Setting { nodes, grace, is_installation, outage_ended, now };
+        let gone = self.judged.extract_if(.., |key, _| !workloads.all.contains_key(key));
+        let (mut changed, mut ids): (BTreeSet<_>, _) =
+            (gone.map(|it| it.0).collect(), HashSet::new());
         for (&key, workload) in &workloads.all {
+            let (last, controller) = (self.judged.get(key), &workload.controller);
+            let subject = workloads.subject(key, workload, last.map(|it| &it.subject));
             // Kinds may differ only in case.
-            let is_free = |it: &Arc<Subject>| !self.workloads.contains_key(it.id.as_str());
-            let Some(subject) = workloads.subject(key, workload).filter(is_free) else { continue };
-            let setting =
-                workload::Setting { nodes: &self.nodes, grace, is_installation, outage_ended, now };
-            let pods: Vec<_> = workload.pods.iter().map(|it| &it.pod).collect();
-            let before = last.remove(subject.id.as_str());
-            let memory = Memory::judge(before, &workload.controller, &pods, setting);
-            if memory.verdict.condition != Condition::Fine
+            let Some(subject) = subject.filter(|it| ids.insert(it.id.shared())) else {
+                self.judged.remove(key);
+                continue;
+            };
+            let owned = || workload.pods.iter().copied();
+            let same = last.filter(|it| {
+                it.subject == subject && it.controller == *controller && are_same(&it.pods, owned())
+            });
+            match same {
+                Some(same) if same.is_settled => continue,
+                Some(_) => {}
+                None => drop(changed.insert(key.clone())),
+            }
+            let pods: Vec<_> = owned().map(|it| &it.pod).collect();
+            let memory = Memory::judge(
+                self.workloads.remove(subject.id.as_str()),
+                controller,
+                &pods,
+                at(now),
+            );
+            let is_settled = !memory.awaits_needs(now)
+                && Memory::judge(Some(memory.clone()), controller, &pods, at(FAR_FUTURE)) == memory;
+            self.workloads.insert(subject.id.shared(), memory);
+            let (controller, pods) = (controller.clone(), owned().cloned().collect());
+            self.judged.insert(key.clone(), Judged { subject, controller, pods, is_settled });
+        }
+        self.workloads.retain(|id, _| ids.contains(id));
+        changed
+    }
+
+    /// The reports on all workloads. The cause of one may name the outage of another.
+    fn explain_workloads(&mut self, workloads: &Workloads<'_>, now: Millis) -> Vec<Report> {
+        let each = self.judged.iter().filter_map(|(key, Judged { subject, is_settled, .. })| {
+            let awaits_needs =
+                !is_settled && self.workloads.get(subject.id.as_str())?.awaits_needs(now);
+            let needs =
+                if awaits_needs { workloads.needs(key, &self.workloads) } else { Vec::new() };
+            let verdict = self.workloads.get_mut(subject.id.as_str())?.explained(needs);
+            if verdict.condition != Condition::Fine
                 && kind_of(key) == Kind::Replicas
                 && !is_listed(key)
             {
                 self.awaited.insert(key.clone());
             }
-            let awaits_needs = memory.awaits_needs(now);
-            self.workloads.insert(subject.id.shared(), memory);
-            judged.push((key, subject, awaits_needs));
-        }
-        for (key, subject, awaits_needs) in judged {
-            let needs =
-                if awaits_needs { workloads.needs(key, &self.workloads) } else { Vec::new() };
-            let verdict = self.workloads.get_mut(subject.id.as_str()).map(|it| it.explained(needs));
-            all.extend(verdict.map(|it| Report::new(subject, it)));
-        }
-        self.targets = targets;
-        all.extend(targets::judge(
-            &mut self.targets,
-            objects,
-            (&workloads, &self.workloads),
-            (setting, self.nodes.are_being_lost(now)),
-        ));
-        by_service(all)
+            Some(Report::new(Arc::clone(subject), verdict))
+        });
+        each.collect()
     }
+}
+
+/// Quick for the summaries that a cache has kept.
+pub(super) fn are_same<'a, T: PartialEq + 'a>(
+    last: &[Arc<T>],
+    now: impl IntoIterator<Item = &'a Arc<T>, IntoIter: ExactSizeIterator>,
+) -> bool {
+    let now = now.into_iter();
+    last.len() == now.len() && last.iter().zip(now).all(|(a, b)| Arc::ptr_eq(a, b) || a == b)
 }
 
 fn by_service(all: Vec<Report>) -> Reports {
@@ -178,17 +305,4 @@ fn by_service(all: Vec<Report>) -> Reports {
         of_service.sort_by_key(|it| (Reverse(it.verdict.condition), it.verdict.is_scaled_to_zero));
     }
     reports
-}
-
-fn node_subject(name: &ArcStr) -> Option<Arc<Subject>> {
-    let id = format!("{name}.node");
-    Some(Arc::new(Subject {
-        id: id.parse().ok()?,
-        service: id.parse().ok()?,
-        kind: arcstr::literal!("Node"),
-        namespace: ArcStr::new(),
-        name: name.clone(),
-        is_target: false,
-        depends_on: None,
-    }))
 }

@@ -1,7 +1,7 @@
 //! Sorts pods into workloads, and finds those behind a Service.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::Arc,
 };
 
@@ -15,7 +15,7 @@ use super::{
     verdicts::Objects,
 };
 use crate::{
-    judge::workload::{Controller, Kind, Memory, Need, target::Backend},
+    judge::workload::{Controller, Demand, Kind, MINUTE, Memory, Need, target::Backend},
     monitor::hub::Subject,
 };
 
@@ -25,8 +25,27 @@ pub(super) struct Workload<'a> {
     depends_on: Option<&'a String>,
     /// Those of its template, which count even while it has no pod.
     labels: Option<&'a Labels>,
-    pub(super) pods: Vec<&'a Owned>,
+    family: Option<u64>,
+    is_primary: bool,
+    pub(super) pods: Vec<&'a Arc<Owned>>,
     is_watched: bool,
+}
+
+impl Workload<'_> {
+    pub(super) fn is_wanted(&self) -> bool {
+        let Controller { is_deleted, wanted, .. } = self.controller;
+        !is_deleted
+            && wanted.map_or_else(|| self.pods.iter().any(|it| !it.pod.is_ending), |it| it > 0)
+    }
+
+    /// Whether a Service selects its template.
+    pub(super) fn is_selected_by(&self, service: &Service) -> bool {
+        self.labels.is_some_and(|it| service.selects(it))
+    }
+
+    fn serves(&self) -> bool {
+        self.pods.iter().any(|it| it.is_ready())
+    }
 }
 
 /// The workloads that are watched.
@@ -39,13 +58,15 @@ pub(super) struct Workloads<'a> {
 impl<'a> Workloads<'a> {
     /// Those that are `awaited` are among them even without an object.
     pub(super) fn sort(objects: &'a Objects, awaited: &'a BTreeSet<Key>, sees_all: bool) -> Self {
-        let (mut all, mut owners) = (BTreeMap::<&Key, Workload<'_>>::new(), BTreeMap::new());
+        let (mut all, mut owners) = (BTreeMap::<&Key, Workload<'_>>::new(), HashMap::new());
         for owner in &objects.owners {
             owners.insert(&owner.key, owner);
             let known = all.entry(&owner.workload).or_insert_with(|| Workload {
                 controller: owner.controller.clone(),
                 depends_on: owner.depends_on.as_ref(),
                 labels: Some(&owner.labels),
+                family: owner.family,
+                is_primary: owner.is_primary,
                 ..Workload::default()
             });
             known.is_watched |= owner.is_watched && sees_all;
@@ -65,25 +86,79 @@ impl<'a> Workloads<'a> {
                 workload.controller.created = workload.controller.created.min(owned.pod.created);
                 workload.controller.is_deleted &= owner.is_some() || owned.pod.is_ending;
             }
-            workload.pods.extend(pods.iter().map(Arc::as_ref));
+            workload.pods.extend(pods);
         }
         for key in awaited {
             all.entry(key).or_insert(Workload { is_watched: true, ..Workload::default() });
         }
         all.retain(|_, it| it.is_watched);
-        Self { all, services: objects.services.iter().map(|it| (it.key(), &**it)).collect() }
+        let services = objects.services.iter().map(|it| (it.key(), &**it)).collect();
+        let mut sorted = Self { all, services };
+        sorted.add_surroundings(objects);
+        sorted
     }
 
-    pub(super) fn subject(&self, key: &Key, workload: &Workload<'_>) -> Option<Arc<Subject>> {
-        Some(Arc::new(Subject {
-            id: key.id().parse().ok()?,
-            service: key.service().parse().ok()?,
-            kind: key.kind.clone(),
-            namespace: key.namespace.clone(),
-            name: key.name.clone(),
-            is_target: false,
-            depends_on: self.resolve(workload.depends_on.map(String::as_str)),
-        }))
+    /// Adds to each controller what other objects say about it.
+    fn add_surroundings(&mut self, objects: &Objects) {
+        let deleted = objects.namespaces.iter().filter(|it| it.is_deleted);
+        let deleted: HashSet<_> = deleted.map(|it| &it.name).collect();
+        let emptied = if objects.namespaces.is_empty() { emptied(objects) } else { HashSet::new() };
+        let demands: Vec<_> = self.all.iter().map(|(key, it)| self.demand(key, it)).collect();
+        for ((key, Workload { controller, .. }), demand) in self.all.iter_mut().zip(demands) {
+            controller.is_deleted |= deleted.contains(&key.namespace);
+            if emptied.contains(&key.namespace) {
+                controller.demand = Demand::None;
+            } else if !(demand == Demand::Unexposed && objects.are_services_unknown) {
+                controller.demand = demand;
+            }
+        }
+    }
+
+    fn demand(&self, key: &Key, own: &Workload<'_>) -> Demand {
+        let is_sound = |it: &&Arc<Owned>| it.is_ready() && it.pod.failures.is_empty();
+        // It makes no difference then, and most workloads are like that.
+        if !own.is_wanted() || (own.serves() && own.pods.iter().all(is_sound)) {
+            return Demand::Requests;
+        }
+        let primary = Key { name: format!("{}-primary", key.name).into(), ..key.clone() };
+        // Until its first pods have served, requests wake a revision that is scaled to zero.
+        let is_first_start =
+            own.pods.iter().any(|it| it.pod.created - own.controller.created < MINUTE);
+        let is_predecessor = |it: &Workload<'_>| {
+            it.family == own.family
+                && it.controller.created < own.controller.created
+                && (it.serves() || (is_first_start && it.controller.wanted == Some(0)))
+        };
+        let exposes = |it: &&Service| {
+            it.namespace == key.namespace && own.pods.iter().any(|pod| it.selects(&pod.labels))
+        };
+        if self.all.get(&primary).is_some_and(|it| it.is_primary && it.serves()) {
+            Demand::None
+        } else if own.family.is_some()
+            && self.from(&key.namespace, "").any(|it| is_predecessor(it.1))
+        {
+            Demand::Successor
+        } else if own.pods.iter().any(|it| it.pod.may_idle) && !self.services.values().any(exposes)
+        {
+            Demand::Unexposed
+        } else {
+            Demand::Requests
+        }
+    }
+
+    /// The `last` one, unless that has changed.
+    pub(super) fn subject(
+        &self,
+        key: &Key,
+        workload: &Workload<'_>,
+        last: Option<&Arc<Subject>>,
+    ) -> Option<Arc<Subject>> {
+        let depends_on = self.resolve(workload.depends_on.map(String::as_str));
+        if let Some(last) = last.filter(|it| it.depends_on == depends_on) {
+            return Some(Arc::clone(last));
+        }
+        let names = [&key.kind, &key.namespace, &key.name].map(ArcStr::clone);
+        Some(Arc::new(Subject { depends_on, ..Subject::new(&key.id(), &key.service(), names)? }))
     }
 
     /// Those in a namespace, from the first with this name on.
@@ -94,7 +169,7 @@ impl<'a> Workloads<'a> {
     }
 
     /// A Job often has the labels of its application, but takes no requests.
-    fn behind(&self, service: u64) -> impl Iterator<Item = (&Key, &Workload<'a>)> {
+    pub(super) fn behind(&self, service: u64) -> impl Iterator<Item = (&Key, &Workload<'a>)> {
         self.services.get(&service).into_iter().flat_map(|service| {
             self.from(&service.namespace, "").filter(|(key, it)| {
                 let of_pods = it.pods.iter().map(|pod| &pod.labels);
@@ -158,6 +233,22 @@ impl<'a> Workloads<'a> {
     }
 }
 
+/// The namespaces that seem to be deleted, for a hub that cannot list them. Kubernetes begins with their pods, and is
+/// silent about refusing new ones. So all pods are ending, although a Deployment would have replaced its own at once.
+fn emptied(objects: &Objects) -> HashSet<&ArcStr> {
+    let ending = objects.pods.iter().filter(|it| it.pod.is_ending && !it.has_ended);
+    let mut found: HashSet<_> = ending.map(|it| &it.owner.namespace).collect();
+    for live in objects.pods.iter().filter(|it| !it.pod.is_ending) {
+        found.remove(&live.owner.namespace);
+    }
+    let short = objects.owners.iter().filter(|it| {
+        it.replaces_at_once
+            && it.controller.wanted > Some(0)
+            && it.controller.replica_failure.is_none()
+    });
+    short.map(|it| &it.key.namespace).filter(|it| found.contains(it)).collect()
+}
+
 /// Whether the hub would have the owner of this workload if it existed.
 pub(super) fn is_listed(key: &Key) -> bool {
     ["Deployment", "StatefulSet"].contains(&&*key.kind)
@@ -179,7 +270,14 @@ fn unlisted(owned: &Owned) -> Workload<'_> {
     // Other programs have kinds of the same names, so it is deleted only if its pods are too.
     let is_deleted = is_listed(&owned.owner);
     Workload {
-        controller: Controller { kind, created, is_deleted, ..Controller::default() },
+        controller: Controller {
+            kind,
+            active: owned.active_replicas,
+            created,
+            is_deleted,
+            ..Controller::default()
+        },
+        family: owned.family,
         depends_on: owned.depends_on.as_ref(),
         ..Workload::default()
     }

@@ -361,6 +361,8 @@ groups:
           unless on (job, service_name) service:rollcall_withheld:group
 
       # The workloads for which no page of the agents begins:
+      # - Every agent at which it fails has left that to the hub, which may know that nothing is lost.
+      #   A configured service is excepted during an upgrade: an older agent may never confirm its failure.
       # - The hub calls it down, or more of its pods start or fail than serve. If fewer do, the agents
       #   see a failure that the hub does not.
       # - It fails intermittently after an outage. An agent needs 40 good probes to see the end of that.
@@ -370,6 +372,16 @@ groups:
       - record: service:rollcall_page_left_to_hub:group
         expr: |
           group by (job, service_name) (
+            rollcall_service_left_to_hub
+            and on (job) rollcall_hub_ready == 1
+            unless on (job, service_name) service:rollcall_intermittent_majority:sum
+            unless on (job, service_name)
+            (rollcall_targets{state="critical"} > 0 unless on (job, instance, service_name) rollcall_service_left_to_hub)
+            unless on (job, service_name) (
+              rollcall_targets{state="critical", target_namespace=""}
+              and on (job) count by (job) (group by (job, version) (rollcall_build_info)) > 1
+            )
+            or
             max_over_time(service:rollcall_hub_verdict:group{condition="down"}[2m])
             or
             max_over_time((

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use arcstr::ArcStr;
+
 use super::*;
 use crate::{
     monitor::{hub::Report, node_report::ANNOTATION},
@@ -12,6 +14,7 @@ use crate::{
         service::Shared,
         work,
     },
+    source::sharding::slot_of,
 };
 
 pub(super) const NODES: [&str; 3] = ["node0", "node1", "node2"];
@@ -165,12 +168,24 @@ impl Cluster {
         self.probers[uid].clone()
     }
 
+    /// The nodes whose work has a configured instance.
+    pub(super) fn agents_of(&self, id: &str) -> [ArcStr; 2] {
+        let slot = slot_of(&id.parse().unwrap());
+        let has = |text: &str| work::Work::unpack(text).unwrap().reported_slots.contains(&slot);
+        let nodes = self.written.iter().filter(|it| has(&it.1.text)).map(|it| it.0.clone());
+        nodes.collect::<Vec<_>>().try_into().unwrap()
+    }
+
+    pub(super) fn reports_of(&self, service: &str) -> usize {
+        self.reports.get(service).map_or(0, Vec::len)
+    }
+
     fn objects(&self) -> Objects {
         fn each<K: DeserializeOwned, T>(
             all: impl IntoIterator<Item = Value>,
             summarise: impl Fn(&K) -> Option<T>,
         ) -> Vec<Arc<T>> {
-            all.into_iter().map(|it| Arc::new(summarise(&parsed(&it)).unwrap())).collect()
+            all.into_iter().filter_map(|it| summarise(&parsed(&it))).map(Arc::new).collect()
         }
         let config = &Config::default();
         let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
@@ -206,9 +221,9 @@ impl Cluster {
             nodes: each(nodes.into_iter().chain(lost), |it| summary::node(it, &[])),
             services: each(services(), |it| Service::of(it, config)),
             shared: targets.collect(),
-            targets: Vec::new(),
             agents: each(agents, Agent::of),
             leases: each(leases, |it| NodeLease::of(it, "node-")),
+            ..Objects::default()
         }
     }
 

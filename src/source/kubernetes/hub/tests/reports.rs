@@ -41,8 +41,15 @@ fn what_only_the_agent_may_be_kept_from_is_left_to_kubelet() {
 #[test]
 fn a_failure_without_a_response_has_to_outlast_a_further_probe() {
     let mut cluster = Cluster::of(1);
-    cluster.fail("web-0", "web", &json!({ "reason": "timeout_response" }));
+    cluster.fail("web-0", "deep", &json!({ "reason": "timeout_response" }));
     assert_eq!(cluster.until(WEB, 99), Some(20));
+}
+
+#[test]
+fn kubelets_own_probe_without_a_response_counts_once_kubelet_agrees() {
+    let mut cluster = Cluster::of(1);
+    cluster.fail("web-0", "web", &json!({ "reason": "timeout_response" })).stays(&[], 30);
+    assert_eq!(cluster.set_ready("web-0", false).until(WEB, 99), Some(1));
     let cause = "the readiness probe of container web fails with timeout_response";
     assert!(cluster.cause("web.shop").ends_with(cause));
 }
