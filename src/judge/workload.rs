@@ -372,7 +372,8 @@ impl Memory {
             && !self.shortfall.shows(survey.allowance, now);
         // An agent finds that a leader has stepped down before kubelet finds the next one ready.
         let may_take_over = |(pod, state): &(&Pod, pod::State)| {
-            *state != pod::State::Ignored
+            let is_declared = *state == pod::State::Excused && survey.controller.active.is_some();
+            (is_declared || !matches!(state, pod::State::Ignored | pod::State::Excused))
                 && pod.may_stand_by()
                 && now - pod.out_since() >= MINUTE
                 && !self.out.shows(pod.readiness_lag(), now)
