@@ -208,7 +208,7 @@ impl Verdicts {
         let (is_after_outage, is_installation) = (setting.is_after_outage(), self.is_installation);
         let at = |now| node::Setting { is_after_outage, is_installation, now };
         for Machine { name, node, .. } in objects.nodes.iter().map(Arc::as_ref) {
-            let (id, kind) = (format!("{name}.node"), arcstr::literal!("Node"));
+            let (id, kind) = (format!("{name}.node"), ArcStr::from("Node"));
             let Some(subject) = Subject::new(&id, &id, [kind, ArcStr::new(), name.clone()]) else {
                 continue;
             };
