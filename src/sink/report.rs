@@ -15,12 +15,13 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+mod isolation;
 pub(crate) mod notices;
 mod presence;
 #[cfg(test)]
 mod tests;
 
-use self::presence::Presence;
+use self::{isolation::is_cut_off, presence::Presence};
 use crate::{
     judge::{incident::dependencies, workload::probe::is_unconnected},
     model::{Answer, Outcome, Reason, Status, clock},
@@ -78,7 +79,7 @@ struct Progress {
     written: Option<Instant>,
     /// When a whole burst is allowed again.
     rested: Instant,
-    /// Since when it lacks a failure, or cannot be renewed.
+    /// Since when it lacks a failure, or cannot be renewed, although the node is not cut off.
     behind: Option<Instant>,
     hub: Presence,
 }
@@ -120,6 +121,8 @@ impl Reporter {
             wanted = self.survey(wanted, has_listed());
             let is_stored = |key| progress.stored.as_ref().is_some_and(|it| it.contains_key(key));
             let is_behind = wanted.keys().any(|it| progress.has_failed || !is_stored(it));
+            // Its failures then say nothing of the targets, and would reach people only after the hub's story has ended.
+            progress.behind.take_if(|_| is_cut_off(&self.check_table));
             progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
             if wanted.is_empty() {
                 progress.hub.forget();

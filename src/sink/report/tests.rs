@@ -205,6 +205,42 @@ async fn so_does_one_that_cannot_renew_its_report_before_that_expires() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_whose_node_is_cut_off_leaves_its_failures_to_the_hub() {
+    const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
+    const PASSES: Outcome = Outcome::Success;
+    // What its two peers were, and then what they and a configured instance are.
+    for (before, outcomes, coverage) in [
+        (PASSES, [SILENT, SILENT, SILENT], Coverage::All),
+        (PASSES, [SILENT, SILENT, PASSES], Coverage::KubeletsProbes),
+        (PASSES, [SILENT, FAILS, SILENT], Coverage::KubeletsProbes),
+        (SILENT, [SILENT, SILENT, SILENT], Coverage::KubeletsProbes),
+    ] {
+        let rig = Rig::new("a", Arc::new(Server { refusal: 503.into(), ..Server::default() }));
+        let (peer, shared) = (discovered::PEER_NODE, discovered::SHARED_INSTANCES);
+        let outside = [("p", peer), ("q", peer), ("c", shared)];
+        for (id, key) in outside {
+            let mut registration = discovered(SourceId("outside"), id, id).registration;
+            registration.instance.meta = Arc::new([(key.into(), "1".into())].into());
+            rig.world.observed.check_table.put(registration, Source::Config);
+            rig.world.observe(id, before);
+        }
+        let script = async {
+            for ((id, _), outcome) in outside.into_iter().zip(outcomes) {
+                rig.world.observe(id, outcome);
+            }
+            rig.observe("a", SILENT, 300).await;
+            assert_eq!(*rig.coverage.borrow(), coverage, "{outcomes:?}");
+            // The minute begins when it has its network again.
+            rig.observe("p", PASSES, 40).await;
+            assert_eq!(*rig.coverage.borrow(), coverage);
+            sleep(Duration::from_secs(40)).await;
+            assert_eq!(*rig.coverage.borrow(), Coverage::KubeletsProbes);
+        };
+        rig.run(script).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn while_no_hub_runs_it_tells_of_all_its_failures() {
     let rig = Rig::new("a", Arc::default());
     let stop = |ago: i64| {
