@@ -35,13 +35,13 @@ route:
       repeat_interval: 50s
     # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
     # Services that fail for a common cause, such as a dead host, have the same `incident`, and
-    # are one page.
+    # are one page for each receiver, whatever their namespaces.
     - matchers:
         - alertname="RollcallCheckDown"
         - severity="critical"
         - incident=~".+"
       receiver: page
-      group_by: [alertname, namespace, incident]
+      group_by: [alertname, incident]
       group_wait: 2s
       # In Kubernetes, an alert about a target has the target's namespace. Add one such route
       # for each team. Alerts about nodes and agents have none.

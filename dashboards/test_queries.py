@@ -162,6 +162,23 @@ class WorstFirst(Case):
             with self.subTest(name):
                 self.lists(name, "Incidents", ALL, rows, "red red orange")
 
+    def test_incidents_of_a_hub(self) -> None:
+        condition = "rollcall_workload_condition_timestamp_seconds"
+        for verdict in (
+            series(condition, service_name="db", target_namespace="shop"),
+            series(condition, service_name="db"),
+            series(
+                "rollcall_node_condition_timestamp_seconds",
+                service_name="db",
+                target_node="n1",
+            ),
+        ):
+            start, *_, failing = incident("db", 100, severity="critical")
+            row = {"incident": "db", "services": "db", "cause": "why db"}
+            rows: list[Row] = [({"severity": "1 outage", **row}, 100_000)]
+            given = [*DAEMON, start, failing, verdict]
+            self.lists("kubernetes", "Incidents", given, rows, "red")
+
     def test_an_outage_of_several_services_leads(self) -> None:
         wide = {"incident": "zone", "services": "a, b and 2 more", "cause": "why"}
         start = "rollcall_incident_start_timestamp_seconds"

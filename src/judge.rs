@@ -36,6 +36,7 @@ pub(crate) mod incident;
 pub(crate) mod page;
 pub mod policy;
 pub(crate) mod quorum;
+pub(crate) mod quote;
 mod reason;
 pub mod self_health;
 pub(crate) mod service;

@@ -56,6 +56,7 @@ tests:
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
+              hint: ""
               since: "1970-01-01T00:02:00Z"
               link: "https://rollcall.example.org/i"
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
@@ -76,6 +77,7 @@ tests:
               description: "Most pods of workload web.shop are failing, or none serves."
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
+              hint: ""
               since: "1970-01-01T00:02:00Z"
               link: "https://rollcall.example.org/i"
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
@@ -88,6 +90,32 @@ tests:
         eval_time: 11m
         exp_samples:
           - { labels: '{alertname="RollcallCheckDown", service_name="web.shop", check="available"}', value: 8.75 }
+
+  - name: a page takes the incident of the leader, and keeps what it has fired with
+    interval: 15s
+    input_series:
+      - series: rollcall_hub_ready{job="rollcall", instance="h1"}
+        values: 1x20
+      - series: rollcall_hub_leader{job="rollcall", instance="h1"}
+        values: 1x9 0x10
+      - series: rollcall_hub_leader{job="rollcall", instance="h2"}
+        values: 0x9 1x10
+      - series: rollcall_workload_condition_timestamp_seconds{job="rollcall", instance="h1", service_name="db.shop", target_namespace="shop", workload_kind="Deployment", condition="down"}
+        values: 1x20
+      - series: rollcall_workload_condition_timestamp_seconds{job="rollcall", instance="h1", service_name="mail.shop", target_namespace="shop", workload_kind="Deployment", condition="down"}
+        values: 1x20
+      - series: rollcall_workload_incident{job="rollcall", instance="h1", service_name="db.shop", incident="a1"}
+        values: _ 1x19
+      - series: rollcall_workload_incident{job="rollcall", instance="h2", service_name="db.shop", incident="b2"}
+        values: _ 1x19
+      - series: rollcall_workload_incident{job="rollcall", instance="h2", service_name="mail.shop", incident="late"}
+        values: _x10 1x10
+    promql_expr_test:
+      - expr: min by (service_name, incident) (min_over_time(timestamp(ALERTS{alertname="RollcallCheckDown", alertstate="firing"})[5m:15s]))
+        eval_time: 4m45s
+        exp_samples:
+          - { labels: '{service_name="db.shop", incident="a1"}', value: 75 }
+          - { labels: '{service_name="mail.shop"}', value: 60 }
 
   - name: a page replaces the ticket, and a new one waits for the end of the page
     interval: 15s
@@ -160,6 +188,7 @@ tests:
               description: "Pods of workload web.shop are failing or cannot start, or its rollout or job has failed."
               cause: "1 of 3 fail"
               pods: "web-1"
+              hint: ""
               since: "1970-01-01T00:01:00Z"
               link: ""
               closed_by: ""
@@ -178,6 +207,7 @@ tests:
               description: "Pods of workload web.shop are failing or cannot start, or its rollout or job has failed."
               cause: "1 of 3 fail"
               pods: "web-1"
+              hint: ""
               since: "1970-01-01T00:01:00Z"
               link: ""
               closed_by: "page"

@@ -467,6 +467,7 @@ tests:
               description: "Service web.shop.svc fails for the agents that probe it."
               cause: "connection refused"
               pods: ""
+              hint: ""
               since: "1970-01-01T00:03:15Z"
               link: ""
               runbook_url: "docs/runbooks/RollcallCheckDown.md"

@@ -78,6 +78,8 @@ spec:
               value: node-$(NODE_NAME)
             - name: ROLLCALL_HUB_LEASE
               value: rollcall-hub
+            - name: ROLLCALL_HUB_SERVICE
+              value: path-rollcall-hub.rollcall
             # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
             - name: MIMALLOC_PURGE_DELAY
               value: "0"

@@ -21,6 +21,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, nodes, namespaces]
     verbs: [list, watch]
+  # Only those of a pod or controller that fails.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [list, watch]

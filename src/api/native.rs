@@ -44,12 +44,14 @@ mod self_health;
 mod snapshot;
 pub(crate) mod status_messages;
 pub(crate) mod tag_expiry;
+mod workload;
 
 pub use events::{Event, Missed};
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
 pub(crate) use explain::{Explained, page::PageExplanation, service::MAX_CHECKS as MAX_EXPLAINED};
 use probe::code;
 pub use probe::{Attempt, Certificate, Probe, Report};
+pub(crate) use workload::Workload;
 
 /// The publication state of checks that are held back or flapping.
 type Standings = HashMap<CheckKey, Standing>;
@@ -90,6 +92,16 @@ pub struct Service {
     pub status: String,
     /// Its instances by id.
     pub instances: Vec<Instance>,
+}
+
+/// An item of the list of services.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Listed {
+    #[serde(flatten)]
+    pub(crate) service: Service,
+    /// What a hub has found of its instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) workloads: Vec<Workload>,
 }
 
 /// An instance with its checks.
@@ -215,7 +227,12 @@ async fn services(State(app): State<Arc<App>>, caller: Caller, params: Params) -
     listed.retain(|InstanceView { instance, .. }| {
         caller.reads_observed(&app.view, instance.service.as_str(), instance.id.as_str())
     });
-    let services = group(&listed, &app.view.agent.publisher.standings());
+    let services =
+        group(&listed, &app.view.agent.publisher.standings()).into_iter().map(|service| {
+            let find = |it: &Instance| Workload::find(&app.view, &service.name, &it.id);
+            Listed { workloads: service.instances.iter().filter_map(find).collect(), service }
+        });
+    let services: Vec<_> = services.collect();
     app.view.agent.flushed().await;
     Json(services).into_response()
 }

@@ -9,7 +9,7 @@ use anyhow::bail;
 use http::StatusCode;
 
 use crate::{
-    api::native::{self, Explained, Explanation},
+    api::native::{self, Explained, Explanation, Workload},
     model::{
         clock::{self, Timestamp},
         duration::Period,
@@ -55,9 +55,14 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
     if let Some(page) = explained.first().and_then(|it| it.page.as_ref()) {
         writeln!(out, "{}\n", printable::line(&page.text))?;
     }
-    for (at, explanation) in explained.iter().map(|it| &it.check).enumerate() {
+    for (at, Explained { check, workload, .. }) in explained.iter().enumerate() {
         let gap = if at == 0 { "" } else { "\n" };
-        write!(out, "{gap}{}", show(&printable::strings(explanation)?, clock::now(), colour))?;
+        let (check, now) = (printable::strings(check)?, clock::now());
+        let text = match workload {
+            Some(workload) => show_workload(&check, &printable::strings(workload)?, now, colour),
+            None => show(&check, now, colour),
+        };
+        write!(out, "{gap}{text}")?;
     }
     let is_service = explained.iter().any(|it| it.check.instance != args.id);
     if is_service && explained.len() == native::MAX_EXPLAINED {
@@ -81,7 +86,6 @@ pub(super) async fn ask(client: &Client, id: &str) -> anyhow::Result<Vec<Explain
 }
 
 fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
-    let mut text = format!("{}\n\n", verdict(explained, now, colour));
     let holding =
         explained.holding.iter().filter(|h| !["owner", "quorum", "vote"].contains(&&*h.source));
     let is_here = holds_of(explained, "owner").next().is_none();
@@ -94,17 +98,54 @@ fn show(explained: &Explanation, now: Timestamp, colour: bool) -> String {
         ("certificate", certificate(explained, now)),
         ("totals", is_here.then(|| counted(explained)).into_iter().collect()),
     ];
-    for (name, lines) in stats {
+    with_facts(&verdict(explained, now, colour), &stats)
+        + &table::attempts(explained, now)
+        + &table::transitions(explained, now)
+}
+
+/// What a hub has found. It makes no probes, so there is nothing to say of these.
+fn show_workload(
+    explained: &Explanation,
+    workload: &Workload,
+    now: Timestamp,
+    colour: bool,
+) -> String {
+    let colon = if workload.cause.is_empty() { "" } else { ": " };
+    let verdict = format!(
+        "{} is {}{colon}{}",
+        explained.instance,
+        status(explained, now, colour),
+        workload.cause
+    );
+    let facts = [
+        ("kind", vec![workload.kind.clone()]),
+        ("pods", workload.count().into_iter().collect()),
+        ("not serving", workload.failing_pods()),
+        ("held by", holds_of(explained, "maintenance").map(str::to_owned).collect()),
+        ("see", workload.command.iter().cloned().collect()),
+    ];
+    with_facts(&verdict, &facts) + &table::earlier_verdicts(explained, now)
+}
+
+/// A sentence, and below it lines under their headings.
+fn with_facts(sentence: &str, facts: &[(&str, Vec<String>)]) -> String {
+    let mut text = format!("{sentence}\n\n");
+    for (name, lines) in facts {
         for (at, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
-            let name = if at == 0 { name } else { "" };
+            let name = if at == 0 { *name } else { "" };
             text.extend([format!("  {name:<12} {line}\n")]);
         }
     }
-    text + &table::attempts(explained, now) + &table::transitions(explained, now)
+    text
 }
 
 /// The verdict in one sentence.
 fn verdict(explained: &Explanation, now: Timestamp, colour: bool) -> String {
+    format!("{} is {}: {}", explained.id, status(explained, now, colour), because(explained))
+}
+
+/// Formats as `CRITICAL since 14:02:11Z (3m20s)`.
+fn status(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let observed = &explained.observed;
     let word = observed.status.to_uppercase();
     let paint = if colour { (paint(&observed.status), "\u{1b}[0m") } else { ("", "") };
@@ -112,7 +153,7 @@ fn verdict(explained: &Explanation, now: Timestamp, colour: bool) -> String {
     let since = observed.since.as_deref().map(|at| format!(" since {}", moment(at, now)));
     let stale = if observed.stale { " (stale)" } else { "" };
     let since = since.unwrap_or_default();
-    format!("{} is {word}{stale}{since}: {}", explained.id, because(explained))
+    format!("{word}{stale}{since}")
 }
 
 /// What one source of holds says.

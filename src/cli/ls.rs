@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, io::Write};
 use clap::ValueEnum as _;
 
 use crate::{
-    api::native::{self, Check, Instance, Service},
+    api::native::{self, Check, Instance, Listed, Service},
     model::clock,
     probe::http::components_first,
     runtime::printable,
@@ -18,6 +18,8 @@ use super::{
     many, print_json,
     text::{age, millis, paint},
 };
+
+mod workloads;
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 100;
@@ -56,33 +58,50 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
         Some(name) => path_with(native::SERVICES, [("service", Some(name.clone()))]),
         None => native::SERVICES.to_owned(),
     };
-    let mut services: Vec<Service> = args.client.json(&path).await?;
-    if let (Some(name), true) = (&args.service, services.is_empty()) {
+    let mut listed: Vec<Listed> = args.client.json(&path).await?;
+    if let (Some(name), true) = (&args.service, listed.is_empty()) {
         anyhow::bail!("{} has no service {name:?}", args.client);
     }
-    keep(&mut services, &args.status);
+    listed.retain_mut(|it| keep(&mut it.service, &args.status));
     if args.json {
-        print_json(out, &services)?;
+        print_json(out, &listed)?;
     } else {
-        write!(out, "{}", table(&services, clock::now(), super::colour(&std::io::stdout())))?;
+        write!(out, "{}", tables(listed, clock::now(), super::colour(&std::io::stdout())))?;
     }
     Ok(Exit::Ok)
 }
 
-/// Keeps only checks with the wanted statuses, and drops instances and services without a match.
-fn keep(services: &mut Vec<Service>, wanted: &[Status]) {
+/// Keeps only checks with the wanted statuses, and the instances that match. Returns whether any does.
+fn keep(service: &mut Service, wanted: &[Status]) -> bool {
     if wanted.is_empty() {
-        return;
+        return true;
     }
     let is_wanted =
         |status: &str| Status::from_str(status, false).is_ok_and(|it| wanted.contains(&it));
-    for service in &mut *services {
-        for instance in &mut service.instances {
-            instance.checks.retain(|check| is_wanted(current(check)));
-        }
-        service.instances.retain(|i| !i.checks.is_empty() || is_wanted(&i.status));
+    for instance in &mut service.instances {
+        instance.checks.retain(|check| is_wanted(current(check)));
     }
-    services.retain(|service| !service.instances.is_empty());
+    service.instances.retain(|i| !i.checks.is_empty() || is_wanted(&i.status));
+    !service.instances.is_empty()
+}
+
+/// What a hub has judged, and then all other instances.
+fn tables(listed: Vec<Listed>, now: clock::Timestamp, colour: bool) -> String {
+    let (mut judged, mut others) = (Vec::new(), Vec::new());
+    for Listed { mut service, workloads } in listed {
+        for workload in workloads {
+            let own = service.instances.extract_if(.., |it| it.id == workload.instance).next();
+            judged.extend(own.map(|it| (it, workload)));
+        }
+        others.extend(Some(service).filter(|it| !it.instances.is_empty()));
+    }
+    match (judged.is_empty(), others.is_empty()) {
+        (true, _) => table(&others, now, colour),
+        (false, true) => workloads::table(judged, now, colour),
+        (false, false) => {
+            workloads::table(judged, now, colour) + "\n" + &table(&others, now, colour)
+        }
+    }
 }
 
 /// One line per check, starting with its status, and a summary below.
@@ -103,20 +122,25 @@ fn table(services: &[Service], now: clock::Timestamp, colour: bool) -> String {
     if statuses.is_empty() {
         return "nothing to show\n".to_owned();
     }
-    let painted = aligned(header, all, 5..6)
+    let painted = painted(&aligned(header, all, 5..6), &statuses, colour);
+    format!("{painted}\n{}\n", summary(services.len(), instances, &checks))
+}
+
+/// A table whose rows begin with these statuses.
+fn painted(table: &str, statuses: &[String], colour: bool) -> String {
+    table
         .lines()
         .enumerate()
         .map(|(index, line)| {
             let status = index.checked_sub(1).and_then(|row| statuses.get(row));
             match status.and_then(|status| Some((status, line.strip_prefix(status.as_str())?))) {
-                Some((status, rest)) if colour => {
+                Some((status, rest)) if colour && !status.is_empty() => {
                     format!("{}{status}\u{1b}[0m{rest}\n", paint(status))
                 }
                 Some(_) | None => format!("{line}\n"),
             }
         })
-        .collect::<String>();
-    format!("{painted}\n{}\n", summary(services.len(), instances, &checks))
+        .collect()
 }
 
 fn rows(service: &Service, instance: &Instance, now: clock::Timestamp) -> Vec<[String; 7]> {
@@ -300,6 +324,34 @@ mod tests {
     }
 
     #[test]
+    fn a_hub_lists_its_failures_first_with_their_pods_and_whole_causes() {
+        let listed = |name: &str, status: &str, workload: serde_json::Value| {
+            let mut service = services().remove(0);
+            (service.instances[0].id, service.instances[0].checks) =
+                (name.into(), vec![check("available", status)]);
+            Listed { service, workloads: vec![serde_json::from_value(workload).unwrap()] }
+        };
+        let node = serde_json::json!({
+            "instance": "a.node", "kind": "Node", "cause": "the node is ready", "not_serving": [],
+        });
+        let web = serde_json::json!({
+            "instance": "web.shop.deployment", "kind": "Deployment", "pods": { "serving": 0, "wanted": 3 },
+            "cause": "no node takes the pod", "not_serving": [{ "name": "web-1", "node": "a" }, { "name": "web-2" }],
+        });
+        let all =
+            vec![listed("a.node", "passing", node), listed("web.shop.deployment", "critical", web)];
+        expect![[r"
+            STATUS    INSTANCE             KIND        PODS  SINCE  CAUSE
+            critical  web.shop.deployment  Deployment  0/3   3m11s  no node takes the pod
+                                                                    not serving: web-1 on a, web-2, and 1 more
+            passing   a.node               Node        -     3m11s  the node is ready
+
+            1 critical, 1 passing
+        "]]
+        .assert_eq(&tables(all, now(), false));
+    }
+
+    #[test]
     fn a_component_is_in_view() {
         let detail = "GET http://10.0.0.1:8080/actuator/health: 503 Service Unavailable; \
                       expected 200-299; reports: redis: DOWN (Unable to connect to Redis)";
@@ -326,10 +378,10 @@ mod tests {
     #[test]
     fn other_statuses_are_dropped_with_what_is_left_empty() {
         let mut services = services();
-        keep(&mut services, &[Status::Critical]);
+        services.retain_mut(|it| keep(it, &[Status::Critical]));
         assert_eq!(services.len(), 1);
         assert_eq!(services[0].name, "redis");
-        keep(&mut services, &[Status::Maintenance]);
+        services.retain_mut(|it| keep(it, &[Status::Maintenance]));
         assert_eq!(table(&services, now(), false), "nothing to show\n");
     }
 
@@ -337,7 +389,7 @@ mod tests {
     fn a_stale_success_is_selected_as_unknown() {
         let ids = |wanted| {
             let mut services = services();
-            keep(&mut services, &[wanted]);
+            services.retain_mut(|it| keep(it, &[wanted]));
             let checks = services.remove(0).instances.remove(0).checks;
             checks.into_iter().map(|check| check.id).collect::<Vec<_>>()
         };

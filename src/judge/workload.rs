@@ -2,7 +2,9 @@
 //!
 //! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/hub.md` has both tables.
 //! `baseline` keeps what a loss is measured against, and `probe` weighs what agents report. `target` judges the
-//! Services, Ingresses and routes in front of workloads.
+//! Services, Ingresses and routes in front of workloads. `cause` and `reason` word the evidence.
+
+use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -13,16 +15,23 @@ mod circumstances;
 pub(crate) mod node;
 pub(crate) mod pod;
 pub(crate) mod probe;
+mod reason;
 mod stopwatch;
 mod survey;
 pub(crate) mod target;
 #[cfg(test)]
 mod tests;
+pub(crate) mod warning;
 
-pub(crate) use self::circumstances::Need;
+pub(crate) use self::circumstances::{Need, Ties};
 use self::{
-    baseline::Baseline, circumstances::Circumstances, node::Nodes, pod::Pod, stopwatch::Stopwatch,
+    baseline::Baseline,
+    circumstances::Circumstances,
+    node::Nodes,
+    pod::{Eviction, Pod},
+    stopwatch::Stopwatch,
     survey::Survey,
+    warning::{Inquiry, Warning},
 };
 use super::service::{self, Counts};
 use crate::model::{Millis, closed_set};
@@ -98,6 +107,8 @@ pub(crate) struct Controller {
     pub(crate) is_past_deadline: bool,
     /// The Job, or the newest that has finished.
     pub(crate) run: Option<Run>,
+    /// The answer to the last [`Evidence::inquiry`].
+    pub(crate) warning: Option<Warning>,
 }
 
 /// A Job that has finished.
@@ -156,17 +167,50 @@ pub(crate) struct Verdict {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Evidence {
+    /// It may [quote](super::quote) other people.
     pub(crate) cause: String,
-    /// The first of the pods that do not serve.
+    /// The first of the pods that do not serve, and the nodes of those that have one.
     pub(crate) pods: Vec<ArcStr>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) nodes: BTreeMap<ArcStr, ArcStr>,
     /// The lost node that has taken pods with it.
     pub(crate) node: Option<ArcStr>,
     pub(crate) serving: usize,
     pub(crate) failing: usize,
     /// Whether agents have found a failure of it.
-    #[serde(default)]
     pub(crate) is_reported: bool,
+    /// Whether its newest revision fails in another way than an older one.
+    pub(crate) has_failed_fix: bool,
+    /// Whether the outage of something that it needs could explain it.
+    pub(crate) may_follow: bool,
+    pub(crate) example: Option<Example>,
+    /// Where to look next. This and the link are only in reports.
+    #[serde(skip)]
+    pub(crate) hint: String,
+    #[serde(skip)]
+    pub(crate) link: Option<Link>,
+    #[serde(skip)]
+    pub(crate) inquiry: Option<Inquiry>,
+}
+
+/// The pod that a cause is said of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Example {
+    pub(crate) pod: ArcStr,
+    pub(crate) node: Option<ArcStr>,
+    /// The container whose log says more, and whether that is the log of its previous run.
+    pub(crate) log: Option<(ArcStr, bool)>,
+}
+
+/// Ties an outage to others, which are then one incident if they are close in time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Link {
+    /// The service that has gone down first, which may be its own, or else a name that no service has.
+    pub(crate) group: ArcStr,
+    /// Such as `redis.shop went down`, if it only follows the others.
+    pub(crate) summary: Option<ArcStr>,
 }
 
 /// A verdict, with what the next one needs to know. A successor of the hub reads it: a new field needs a default.
@@ -199,6 +243,8 @@ pub(crate) struct Memory {
     out: Stopwatch,
     #[serde(default)]
     circumstances: Circumstances,
+    #[serde(default)]
+    eviction: Option<Eviction>,
 }
 
 impl Tally {
@@ -275,7 +321,7 @@ impl Memory {
         if condition == Condition::Fine {
             *verdict = Verdict { pods: tally, ..Verdict::default() };
             if serves_nothing {
-                verdict.evidence.cause = cause::of_start(&survey).unwrap_or_default();
+                verdict.evidence = cause::of_start(&survey);
             }
             memory.circumstances.recover();
         } else if found == condition {
@@ -295,9 +341,11 @@ impl Memory {
     }
 
     /// The verdict, with what happened shortly before it in its cause.
-    pub(crate) fn explained(&mut self, needs: Vec<Need>) -> Verdict {
-        self.circumstances.add_needs(needs);
+    pub(crate) fn explained(&mut self, mut ties: Ties) -> Verdict {
+        ties.needs.retain(|_| self.verdict.evidence.may_follow);
+        self.circumstances.add_ties(ties);
         let mut verdict = self.verdict.clone();
+        verdict.evidence.link.clone_from(&self.circumstances.link);
         // A lost node is cause enough.
         for statement in self.circumstances.statements().filter(|_| verdict.evidence.node.is_none())
         {

@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 
 use super::notices::Latest;
 use crate::{
-    judge::workload::{Condition, Tally, Verdict, node},
+    judge::workload::{Condition, Example, Tally, Verdict, node},
     model::{InstanceId, ServiceName},
 };
 
@@ -52,10 +52,10 @@ pub(crate) struct Subject {
     pub(crate) id: InstanceId,
     pub(crate) service: ServiceName,
     pub(crate) kind: ArcStr,
-    /// Empty for a node, and for a configured service.
+    /// Empty for a node, a network, and a configured service.
     pub(crate) namespace: ArcStr,
     pub(crate) name: ArcStr,
-    /// Whether it is a Service, an Ingress, a route or a configured service.
+    /// Whether it is a Service, an Ingress, a route, a network or a configured service.
     pub(crate) is_target: bool,
     pub(crate) depends_on: Option<String>,
     /// Only a configured service has these.
@@ -95,6 +95,11 @@ impl Subject {
     /// The kind of one of the `services` in the agents' configuration.
     pub(crate) const CONFIGURED: &str = "Configured";
 
+    /// The kind of what agents find of DNS and Services: on the node of its name, or else in the whole cluster.
+    pub(crate) const NETWORK: &str = "Network";
+    pub(crate) const CLUSTER_DNS: &str = "dns.cluster";
+    pub(crate) const CLUSTER_SERVICES: &str = "services.cluster";
+
     /// `None` if the id or the service is no valid name.
     #[cfg(any(test, feature = "kubernetes"))]
     pub(crate) fn new(
@@ -114,12 +119,57 @@ impl Subject {
             notify_after: None,
         })
     }
+
+    /// The owner of a pod may have a kind of the same name.
+    pub(crate) fn is_network(&self) -> bool {
+        self.is_target && self.kind == Self::NETWORK
+    }
 }
 
 impl Report {
     #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) const fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
-        Self { subject, verdict, node: None, follows: Vec::new() }
+    pub(crate) fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
+        let mut report = Self { subject, verdict, node: None, follows: Vec::new() };
+        if let Some(command) = report.command() {
+            let evidence = &mut report.verdict.evidence;
+            evidence.hint = match &evidence.example {
+                Some(Example { pod, node: Some(node), .. }) => {
+                    format!("Pod {pod} is on {node}. See {command}")
+                }
+                Some(_) | None => format!("See {command}"),
+            };
+        }
+        report
+    }
+
+    /// The `kubectl` line that shows more, unless it is fine.
+    pub(crate) fn command(&self) -> Option<String> {
+        let (Subject { kind, namespace, name, service, .. }, Verdict { condition, evidence, .. }) =
+            (&*self.subject, &self.verdict);
+        // People paste it into a shell, and Kubernetes does not check the owner that a pod names.
+        let is_name =
+            |it: &str| it.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
+        if *condition == Condition::Fine || kind == Subject::CONFIGURED {
+            return None;
+        }
+        let arguments = match (&evidence.node, &evidence.example) {
+            (Some(node), _) => format!("describe node {node}"),
+            _ if self.subject.is_network() => match service.as_str() {
+                Subject::CLUSTER_DNS => "-n kube-system get pods -l k8s-app=kube-dns".to_owned(),
+                Subject::CLUSTER_SERVICES => "get daemonsets -A".to_owned(),
+                _ => format!("get pods -A --field-selector spec.nodeName={name}"),
+            },
+            (_, Some(Example { pod, log: Some((container, is_previous)), .. })) => {
+                let previous = if *is_previous { " --previous" } else { "" };
+                format!("-n {namespace} logs {pod} -c {container}{previous}")
+            }
+            (_, Some(Example { pod, .. })) => format!("-n {namespace} describe pod {pod}"),
+            _ if is_name(kind) && is_name(name) => {
+                format!("-n {namespace} describe {} {name}", kind.to_ascii_lowercase())
+            }
+            _ => return None,
+        };
+        Some(format!("kubectl {arguments}"))
     }
 
     /// The output of its check.
@@ -129,6 +179,9 @@ impl Report {
         let Tally { wanted, serving, starting, .. } = *pods;
         match (condition, self.node) {
             (Condition::Fine, Some(node)) => format!("the node is {}", node.as_str()),
+            (Condition::Fine, None) if self.subject.is_network() => {
+                "names resolve, and Services answer".to_owned()
+            }
             (Condition::Fine, None) if self.subject.kind == Subject::CONFIGURED => {
                 format!("{serving} of {wanted} instances pass")
             }

@@ -1,7 +1,7 @@
 //! What an agent tells the hub: its critical checks, as JSON in an annotation of its node's Lease.
 //!
-//! Many operators may read Leases, so it has no text from targets. Agents and hubs of different releases read
-//! each other's: a new field needs a default.
+//! Many operators may read Leases, so it has no text from targets but the names of components. Agents and hubs of
+//! different releases read each other's: a new field needs a default.
 
 use std::time::Duration;
 
@@ -18,6 +18,27 @@ pub(crate) const MAX_SIZE: usize = 128 << 10;
 /// How often one that is not empty is written again, and after how long the hub ignores it.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
 pub(crate) const MAX_AGE: Millis = 3 * 60_000;
+
+/// The [`Entry::uid`] of the checks that are a [`Path`].
+pub(crate) const OWN_NODE: &str = "(node)";
+
+/// Most components of an entry, and most bytes of the name of one.
+pub(crate) const MAX_COMPONENTS: usize = 3;
+const MAX_COMPONENT: usize = 40;
+
+closed_set! {
+    /// What every agent checks for the pods of its node. The first explains the second.
+    pub(crate) Path {
+        Services = "services",
+        Dns = "dns",
+    }
+}
+
+/// Whether this is only a name, and so may be in a report.
+pub(crate) fn is_component(name: &str) -> bool {
+    (1..=MAX_COMPONENT).contains(&name.len())
+        && name.chars().all(|it| it.is_alphanumeric() || " ./_-".contains(it))
+}
 
 /// Of which failures of an agent a hub tells people. The agent tells of the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,9 +69,9 @@ pub(crate) struct NodeReport {
     pub(crate) critical: Vec<Entry>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    /// That of the pod, Service, Ingress or route; or the id of a configured instance.
+    /// That of the pod, Service, Ingress or route; the id of a configured instance; or [`OWN_NODE`].
     pub(crate) uid: ArcStr,
     pub(crate) check: ArcStr,
     pub(crate) since: Millis,
@@ -63,6 +84,9 @@ pub(crate) struct Entry {
     /// Whether the check has ever passed for an agent of this node.
     #[serde(default)]
     pub(crate) has_passed: bool,
+    /// Those that the response calls failing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) components: Vec<ArcStr>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) configured: Option<Configured>,
 }

@@ -1,6 +1,11 @@
-//! Tells the hub of an agent's critical checks, through the Lease of its node. Without any, nothing is written.
+//! Tells the hub of an agent's critical checks and failing paths, through the Lease of its node. Without any, nothing
+//! is written.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -11,25 +16,30 @@ use kube::{
 use serde_json::json;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 use tracing::{info, warn};
 
 mod isolation;
 pub(crate) mod notices;
+pub(crate) mod paths;
 mod presence;
 #[cfg(test)]
 mod tests;
 
-use self::{isolation::is_cut_off, presence::Presence};
+use self::{isolation::Outside, paths::Paths, presence::Presence};
 use crate::{
     judge::{incident::dependencies, workload::probe::is_unconnected},
     model::{Answer, Outcome, Reason, Status, clock},
     monitor::{
         checks::{Check, CheckTable, discovered},
-        node_report::{ANNOTATION, Configured, Coverage, Entry, NodeReport, RENEW_EVERY},
+        node_report::{
+            ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, Path,
+            RENEW_EVERY, is_component,
+        },
         services::NOTIFY_AFTER,
     },
+    probe::http::reported_components,
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
 };
 
@@ -104,7 +114,7 @@ impl Progress {
 
 impl Reporter {
     /// Never returns. `has_listed` says whether a check that the agent lacks is gone.
-    pub(crate) async fn run(self, has_listed: impl Fn() -> bool) {
+    pub(crate) async fn run(self, mut paths: Paths, has_listed: impl Fn() -> bool) {
         let mut changes = self.check_table.changes();
         let mut progress = Progress {
             stored: None,
@@ -118,11 +128,11 @@ impl Reporter {
         let mut wanted = Entries::new();
         loop {
             changes.look();
-            wanted = self.survey(wanted, has_listed());
+            wanted = self.with_paths(wanted, &mut paths, has_listed()).await;
             let is_stored = |key| progress.stored.as_ref().is_some_and(|it| it.contains_key(key));
             let is_behind = wanted.keys().any(|it| progress.has_failed || !is_stored(it));
             // Its failures then say nothing of the targets, and would reach people only after the hub's story has ended.
-            progress.behind.take_if(|_| is_cut_off(&self.check_table));
+            progress.behind.take_if(|_| Outside::of(&self.check_table).is_cut_off());
             progress.behind = is_behind.then(|| progress.behind.unwrap_or_else(Instant::now));
             if wanted.is_empty() {
                 progress.hub.forget();
@@ -137,17 +147,19 @@ impl Reporter {
                 Some(_) | None => Coverage::All,
             });
             let Some(due) = progress.due(&wanted) else {
-                changes.wait().await;
+                while timeout_at(paths.due(), changes.wait()).await.is_err() && !paths.check().await
+                {
+                }
                 sleep(GATHER).await;
                 continue;
             };
             if due <= Instant::now() {
-                self.exchange(&mut progress, &mut wanted).await;
+                self.exchange(&mut progress, &mut wanted, &mut paths).await;
             } else {
                 // The end of the first lists is no change.
                 tokio::select! {
                     () = changes.wait() => sleep(GATHER).await,
-                    () = sleep_until(due.min(Instant::now() + SPACING)) => {}
+                    () = sleep_until(due.min(paths.due()).min(Instant::now() + SPACING)) => {}
                 }
             }
         }
@@ -165,6 +177,28 @@ impl Reporter {
             }
             Coverage::None => warn!("No hub runs; this agent tells of its failures itself"),
         }
+    }
+
+    /// The critical checks, and the paths that fail. These are reported together with what they may explain.
+    async fn with_paths(
+        &self,
+        mut before: Entries,
+        paths: &mut Paths,
+        has_listed: bool,
+    ) -> Entries {
+        before.retain(|key, _| key.0 != OWN_NODE);
+        let known: BTreeSet<_> = before.keys().cloned().collect();
+        let mut entries = self.survey(before, has_listed);
+        if entries.keys().any(|it| !known.contains(it)) {
+            paths.hasten();
+        }
+        paths.check().await;
+        // No Service could work then, and the fault is that of the network between the nodes.
+        let is_moot =
+            |path| path == Path::Services && Outside::of(&self.check_table).has_lost_all_peers();
+        let failing = paths.entries().filter(|it| !is_moot(it.0));
+        entries.extend(failing.map(|(_, it)| ((it.uid.clone(), it.check.clone()), it)));
+        entries
     }
 
     /// The critical checks. Those that were so `before` stay until they have a verdict from this process.
@@ -210,7 +244,7 @@ impl Reporter {
     }
 
     /// Reads the Lease if that has not been done, and otherwise writes it.
-    async fn exchange(&self, progress: &mut Progress, wanted: &mut Entries) {
+    async fn exchange(&self, progress: &mut Progress, wanted: &mut Entries, paths: &mut Paths) {
         let (api, began) = (Api::<Lease>::default_namespaced(self.client.clone()), Instant::now());
         let is_write = progress.stored.is_some();
         let result = if is_write {
@@ -220,7 +254,10 @@ impl Reporter {
             progress.rested = progress.rested.max(began) + SPACING;
             result.map(|()| (wanted.clone(), false))
         } else {
-            self.read(&api).await.inspect(|(found, _)| wanted.extend(found.clone()))
+            self.read(&api).await.inspect(|(found, _)| {
+                found.values().for_each(|it| paths.adopt(it));
+                wanted.extend(found.clone());
+            })
         };
         let is_refused = matches!(&result, Err(Error::Api(kube::Error::Api(it))) if it.code == 403);
         if is_refused || result.is_ok() {
@@ -274,10 +311,19 @@ fn entry(uid: &ArcStr, check: &Check, before: Option<Entry>) -> Option<Entry> {
             reason: Some(reason.as_str().into()),
             code: if let Answer::Http(code) = stats.answer { Some(code) } else { None },
             has_passed: stats.last_success.is_some() || before.is_some_and(|it| it.has_passed),
+            components: components(check),
             configured: None,
         }),
         (Status::Critical | Status::Unknown, _) => before,
         (Status::Passing | Status::Warning, _) if stats.probes == stats.inconclusive => before,
         (Status::Passing | Status::Warning | Status::Maintenance, _) => None,
     }
+}
+
+/// The names of those that the last response has called failing.
+fn components(check: &Check) -> Vec<ArcStr> {
+    let (protocol, stats) = (check.definition.probe.probe_type(), check.slot.read());
+    let all = reported_components(protocol.as_str(), stats.detail.as_deref().unwrap_or_default());
+    let names = all.into_iter().map(|it| it.0).filter(|it| is_component(it));
+    names.take(MAX_COMPONENTS).map(ArcStr::from).collect()
 }

@@ -154,6 +154,7 @@ def least_permissions_of_hub():
         reads("", "pods", "nodes", "namespaces")
         | reads("apps", "deployments", "statefulsets", "daemonsets")
         | reads("batch", "jobs")
+        | {("list", "", "events", "*")}
     )
     services = reads("", "services")
     slices = reads("discovery.k8s.io", "endpointslices")

@@ -6,7 +6,7 @@
 #   tests/kubernetes/hub.sh BINARY              the short scenes, with direct alerts
 #   tests/kubernetes/hub.sh BINARY --workloads  workloads, Services and certificates that fail or change
 #   tests/kubernetes/hub.sh BINARY --reports    agents that are restarted, cut off, forged or without a hub
-#   tests/kubernetes/hub.sh BINARY --nodes      lost nodes, lost hubs, a lost API server; the dashboard
+#   tests/kubernetes/hub.sh BINARY --nodes      lost DNS, nodes and hubs, a lost API server; the dashboard
 #   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/previous.sh builds
 #   tests/kubernetes/hub.sh BINARY SCENE...     these functions of hub_stage.py's modules
 #

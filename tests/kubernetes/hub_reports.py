@@ -248,7 +248,7 @@ def mortal(name):
 
 
 def named():
-    """Redis dies, and two workloads whose env names it follow: three pages, with the variable but no value"""
+    """Redis dies, and two workloads whose env names it follow: one page, with the variable but no value"""
     kill = mortal("named-redis")
     clients = {
         "named-cart": ("REDIS_URL", f"redis://:{PASSWORD}@named-redis:80/0"),
@@ -261,6 +261,9 @@ def named():
     for name, (variable, _) in clients.items():
         paged(name, f"its {variable} names named-redis.shop, which went down")
     paged("named-redis", "crash loop")
+    for release in told.releases:
+        pages = (told.history(release, (PAGE, f"{it}.shop"))[0] for it in CHATS)
+        expect("pages", len({it["labels"]["incident"] for it in pages}), 1)
     state = api("GET", path("configmaps", DIRECT, "rollcall-hub-state"))
     said = [monitoring.messages, told.chats, reports(), hub("incidents", "--json")]
     said.append(told.unpack(state))
@@ -454,10 +457,11 @@ def quiet():
     withdraw("quiet")
 
 
-def answering_503(name, replicas):
+def answering_503(name, replicas, body=""):
     """Its pods answer 503 once they are made to fail."""
     status = "[ -e ../healthz ] || echo 'Status: 503 Unavailable'"
-    cgi = f'mkdir /www/cgi-bin; echo "#!/bin/sh\n{status}\necho; echo" >/www/cgi-bin/up'
+    cgi = f'mkdir /www/cgi-bin; echo "#!/bin/sh\n{status}\necho; cat ../body" >/www/cgi-bin/up'
+    cgi += f"; echo '{body}' >/www/body"
     command = ["sh", "-c", f"{cgi}; chmod +x /www/cgi-bin/up\n{SERVER}"]
     probe = {"httpGet": {"path": "/cgi-bin/up", "port": "http"}}
     pods = serving(name, replicas, command=command, readinessProbe=probe)
@@ -468,7 +472,8 @@ def answering_503(name, replicas):
 def all_503():
     """with a period of 10 s, a Deployment whose pods all answer 503 reaches Alertmanager within 15 s"""
     name = "all-503"
-    pods = answering_503(name, 2)
+    health = {"status": "DOWN", "components": {"redis": {"status": "DOWN"}}}
+    pods = answering_503(name, 2, json.dumps(health))
     began = time.time()
     for pod in pods:
         fail(pod)
@@ -476,7 +481,7 @@ def all_503():
     until("the alert", lambda: f"{name}.shop" in fetch(alerts)[1])
     took = time.time() - began
     print(f"seconds to Alertmanager: {took:.1f}")
-    paged(name, "fails with status 503")
+    paged(name, "fails with status 503", 'a failing component: "redis"')
     expect(f"{took:.1f} s are at most 15", took <= 15)
     for pod in pods:
         mend(pod)

@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 import dashboard
+import hub_networks
 import hub_nodes
 import hub_reports
 import hub_workloads
@@ -39,7 +40,7 @@ AT_ONCE = 3
 # The scenes of a round run side by side. Their workloads are cleared away before the next.
 ROUNDS = hub_workloads.ALL, hub_reports.SIDE_BY_SIDE
 SIDE_BY_SIDE = tuple(scene for scenes in ROUNDS for scene in scenes)
-ALONE = *hub_reports.ALONE, *hub_nodes.SCENES
+ALONE = *hub_reports.ALONE, *hub_networks.SCENES, *hub_nodes.SCENES
 SHORT = *hub_workloads.SHORT, *hub_reports.SHORT
 
 
@@ -48,6 +49,8 @@ def chats():
     names = [it.__name__.replace("_", "-") for it in (*SIDE_BY_SIDE, *ALONE)]
     names = [*(it for it in names if it != "named"), *hub_reports.CHATS]
     nodes = {"lost-node": ["node3.node"], "lost-leader": ["node[12].node"]}
+    nodes |= {"node-dns": ["node3.network"], "node-services": ["node2.network"]}
+    nodes |= {"cluster-dns": ["dns.cluster"]}
     hooks = [
         {"url": told.chat_url(name), "services": [f"{name}*", *nodes.get(name, [])]}
         for name in (*names, "upgrade")
@@ -220,7 +223,7 @@ def choose(arguments):
     choices = {
         "--workloads": SIDE_BY_SIDE,
         "--reports": hub_reports.ALONE,
-        "--nodes": hub_nodes.SCENES,
+        "--nodes": (*hub_networks.SCENES, *hub_nodes.SCENES),
         # The upgraded hub must page, by what kubelet says and by the agents' reports.
         "--upgrade": (upgrade, hub_workloads.all_fail, hub_reports.new_image),
     }

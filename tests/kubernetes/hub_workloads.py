@@ -99,8 +99,9 @@ def all_fail():
     for pod in pods:
         fail(pod)
     paged("all-fail", "readiness probe of container web", *map(name_of, pods))
-    hub_says("ls --status=critical", "all-fail.shop.deployment")
-    hub_says("explain all-fail.shop.deployment", *map(name_of, pods))
+    places = [f"{name_of(it)} on {it['spec']['nodeName']}" for it in pods]
+    hub_says("ls --status=critical", "all-fail.shop.deployment", "0/3", *places)
+    hub_says("explain all-fail.shop.deployment", "can't open", *places)
     hub_says("incidents", "all-fail.shop")
     for pod in pods:
         mend(pod)
@@ -139,8 +140,28 @@ def out_of_memory():
     """the only pod keeps exceeding its memory limit: a page that says so"""
     limit = {"limits": {"memory": "32Mi"}}
     deploy("out-of-memory", resources=limit, **program("sleep 2; exec tail /dev/zero"))
-    paged("out-of-memory", "out of memory")
+    paged("out-of-memory", "out of memory, with a limit of 32Mi", "kubectl -n shop")
     remove("out-of-memory")
+
+
+def last_words():
+    """an init container keeps failing, and its log is its termination message: a page that quotes it"""
+    init = container("migrate", **program("echo no such table: orders; exit 1"))
+    init |= {"terminationMessagePolicy": "FallbackToLogsOnError", "ports": []}
+    deploy("last-words", spec={"initContainers": [init]})
+    paged("last-words", "init container migrate", "no such table", "-c migrate")
+    remove("last-words")
+
+
+def missing_volume():
+    """Recreate with a ConfigMap that does not exist: a page that names it, which only an Event does"""
+    serving("missing-volume", strategy=RECREATE)
+    spec = {"volumes": [{"name": "site", "configMap": {"name": "absent"}}]}
+    mount = {"name": "site", "mountPath": "/site"}
+    spec["containers"] = [{"name": "web", "volumeMounts": [mount]}]
+    change("missing-volume", template={"spec": spec})
+    paged("missing-volume", "a volume cannot be mounted", "'absent' not found")
+    remove("missing-volume")
 
 
 def missing_image():
@@ -262,6 +283,8 @@ ALL = (
     crash_loop,
     startup_probe,
     *SHORT,
+    last_words,
+    missing_volume,
     cron_job,
     bad_rollout,
     one_fails,

@@ -64,9 +64,15 @@ def chat_url(name):
 
 def alerts(release):
     """Every alert in every message, as ((name, service), alert)."""
+    last = {}
     for message in list(messages):
         for alert in message["alerts"] if message["release"] == release else []:
             labels = alert["labels"]
+            # A page that several services share lists them all whenever one changes.
+            is_known = last.get(alert["fingerprint"]) == alert["status"]
+            last[alert["fingerprint"]] = alert["status"]
+            if is_known and "incident" in labels:
+                continue
             if labels["alertname"] != "RollcallWatchdog":
                 about = labels["alertname"], labels.get("service_name")
                 yield about, alert | {"at": message["at"], "to": message["receiver"]}
@@ -99,8 +105,8 @@ def alert(name, service, *words, seconds=300):
         what = f"{name} for {service} from {release}"
         first, *_ = until(what, lambda it=release: history(it, about), seconds=seconds)
         says(what, " ".join(first["annotations"].values()), words)
-        # A configured service has no namespace, and so no team.
-        if name in (PAGE, TICKET) and service != "configured":
+        # A configured service and a network have no namespace, and so no team.
+        if name in (PAGE, TICKET) and ".shop" in service:
             expect(f"the receiver of {what}", first["to"], "team-shop")
     return history(DIRECT, about)[0]
 

@@ -52,6 +52,8 @@ hub:
   grace: 5m
   # Taints and conditions that mark a node as about to be removed, besides those of the usual autoscalers.
   removal_taints: []
+  # Whether causes quote termination messages, Events and the like. These may hold lines of a log.
+  quotes: true
   # An existing account. Empty: the chart creates one.
   serviceAccountName: ""
   resources:

@@ -78,10 +78,8 @@ impl Series {
             .filter(|(it, name)| it.verdict.condition != Condition::Fine && *name != MAINTENANCE);
         let unwell = unwell.map(|(report, condition)| {
             let evidence = &report.verdict.evidence;
-            (
-                labels(report, &[condition, &evidence.cause, &evidence.pods.join(", ")]),
-                since(report),
-            )
+            let pods = evidence.pods.join(", ");
+            (labels(report, &[condition, &evidence.cause, &pods, &evidence.hint]), since(report))
         });
         write(to, &catalogue::WORKLOAD_CONDITION, unwell);
         let pods = all.iter().flat_map(|(report, _)| {

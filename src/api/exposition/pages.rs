@@ -34,7 +34,9 @@ impl Series {
         });
         write(to, &catalogue::SERVICE_NOW_DOWN, updates);
         if self.is_hub {
-            return;
+            let groups = all.filter_map(|(name, it)| Some([name, it.firing.group.as_ref()?]));
+            let groups = groups.map(|both| (both.map(ToString::to_string).to_vec(), 1));
+            return write(to, &catalogue::WORKLOAD_INCIDENT, groups);
         }
         let is_exported = self.present.has_all_pages().then(|| (Vec::new(), 1));
         write(to, &catalogue::PAGES_EXPORTED, is_exported.into_iter());

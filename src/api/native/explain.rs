@@ -8,7 +8,7 @@ use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Event,
+    Event, Workload,
     probe::{Attempt, code},
 };
 use crate::{
@@ -90,6 +90,9 @@ pub(crate) struct Explained {
     /// That of its service, if the service was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) page: Option<page::PageExplanation>,
+    /// What a hub has found of its instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<Workload>,
 }
 
 /// The observed state of a check.
@@ -176,6 +179,7 @@ pub(super) async fn explain(
     let page = page::PageExplanation::of(&app.view, &id, |it| caller.reads(Resource::Services, it));
     let item = |check: Explanation| Explained {
         page: page.clone().filter(|_| check.service == id),
+        workload: Workload::find(&app.view, &check.service, &check.instance),
         check,
     };
     let answer = |all: Vec<Explanation>| Json(all.into_iter().map(item).collect());

@@ -17,7 +17,7 @@ use crate::{
     agent::jobs,
     api::{
         auth::Resource,
-        native::{Attempt, Certificate, Explanation, Holding},
+        native::{Attempt, Certificate, Explanation, Holding, Workload},
         view::DaemonView,
     },
     cluster::shared::Ownership,
@@ -41,6 +41,7 @@ struct InstancePage<'a> {
     can_recheck: bool,
     can_maintain: bool,
     checks: Vec<CheckCard>,
+    workload: Option<Workload>,
 }
 
 /// An explanation, with what the template cannot compute.
@@ -101,6 +102,7 @@ pub(in crate::api) async fn show(
         can_recheck: row::can_recheck(&directory, &listed),
         can_maintain: is_registered && directory.may_operate(Resource::Services, &instance.service),
         checks: listed.checks.iter().map(|check| CheckCard::new(view, check, now)).collect(),
+        workload: row::workload(view, instance),
     });
     view.agent.flushed().await;
     Ok(response)

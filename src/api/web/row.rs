@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     agent::jobs,
-    api::{auth::Resource, view::DaemonView},
+    api::{auth::Resource, native::Workload, view::DaemonView},
     model::{InstanceId, Outcome, Status, Validity, clock::Timestamp},
     monitor::checks::{Check, Instance, InstanceView},
     probe::{Passive, http::components_first},
@@ -30,6 +30,8 @@ pub(super) struct InstanceRow {
     pub(super) checks: Vec<CheckRow>,
     pub(super) more_checks: usize,
     pub(super) can_recheck: bool,
+    /// At a hub, this stands in place of its check.
+    pub(super) workload: Option<Workload>,
 }
 
 #[derive(Debug)]
@@ -97,6 +99,10 @@ pub(super) fn address(listed: &InstanceView) -> String {
     if endpoint.port == 0 && !is_probed(listed) { String::new() } else { format::address(endpoint) }
 }
 
+pub(super) fn workload(view: &DaemonView, instance: &Instance) -> Option<Workload> {
+    Workload::find(view, instance.service.as_str(), instance.id.as_str())
+}
+
 fn is_probed(listed: &InstanceView) -> bool {
     listed.checks.iter().any(|check| check.definition.probe.probe_type().is_probed())
 }
@@ -151,6 +157,7 @@ impl InstanceRow {
             more_checks: listed.checks.len().saturating_sub(MAX_CHECKS),
             can_recheck: can_recheck(directory, &listed),
             address: address(&listed),
+            workload: workload(directory.view(), &listed.instance),
             instance: listed.instance,
         }
     }

@@ -85,19 +85,27 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     let (open, ended) = incidents.split_at(incidents.partition_point(|it| it.ended.is_none()));
     let charts = |window| (Bar::new(view, name, window, now), Chart::new(view, name, window, now));
     let passing = format::number(counts.of(Status::Passing));
+    let (instances, mut rows) =
+        (InstanceRow::all(directory, shown, now), IncidentRow::all(directory, &present, open, now));
+    let mut summary = format!("{passing} of {} passing", format::many(counts.total(), "instance"));
+    // The row of a workload has its pods and its cause.
+    if let [InstanceRow { workload: Some(own), .. }] = &instances[..] {
+        summary.clear();
+        rows.iter_mut().for_each(|row| row.reasons.retain(|it| !own.cause.ends_with(it.as_str())));
+    }
     page::html(&ServicePage {
         frame,
         filter,
         name,
         condition: counts.condition(view, name).as_str(),
-        summary: format!("{passing} of {} passing", format::many(counts.total(), "instance")),
+        summary,
         page: PageExplanation::of(view, name.as_str(), |it| directory.is_visible(it)),
-        incidents: IncidentRow::all(directory, &present, open, now),
+        incidents: rows,
         ended_incidents: ended.len(),
         has_failing: counts.of(Status::Critical) + counts.of(Status::Warning) > 0,
         windows: Window::ALL.map(charts),
         statuses: filter.statuses(&counts),
-        instances: InstanceRow::all(directory, shown, now),
+        instances,
         pager,
         transitions: transitions(view, name, now),
         badge: badge::address(view, name),

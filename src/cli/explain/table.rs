@@ -61,6 +61,19 @@ pub(super) fn transitions(explained: &Explanation, now: Timestamp) -> String {
     format!("\n  {title}\n{}", aligned(header, rows, 0..0))
 }
 
+/// The same for a hub, without the present verdict.
+pub(super) fn earlier_verdicts(explained: &Explanation, now: Timestamp) -> String {
+    let Some((_, earlier @ [_, ..])) = explained.transitions.split_last() else {
+        return String::new();
+    };
+    let rows = earlier.iter().map(|event| {
+        let (at, ago) = (format!("  {}", short(&event.at, now)), age(&event.at, now));
+        let cause = cut(event.detail.clone().unwrap_or_default(), MAX_DETAIL);
+        [at, ago.unwrap_or_default(), event.to.clone(), cause]
+    });
+    format!("\n  before that\n{}", aligned(["  AT", "AGO", "STATUS", "CAUSE"], rows, 0..0))
+}
+
 /// The phases that took time in any attempt, in order, with their protocol's names for them.
 fn phases(explained: &Explanation) -> Vec<(Phase, &'static str)> {
     let spent: BTreeSet<&str> = explained

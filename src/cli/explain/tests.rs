@@ -126,6 +126,28 @@ fn a_check_of_which_little_is_known_is_shown_short() {
 }
 
 #[test]
+fn a_workload_has_its_cause_its_pods_and_nothing_about_probes() {
+    let workload = serde_json::json!({
+        "instance": "web.shop.deployment", "kind": "Deployment", "pods": { "serving": 1, "wanted": 3 },
+        "cause": "container web is in a crash loop", "command": "kubectl -n shop logs web-1 -c web",
+        "not_serving": [{ "name": "web-1", "node": "node1" }, { "name": "web-2" }],
+    });
+    let mut check = critical();
+    (check.instance, check.observed.since) = ("web.shop.deployment".into(), None);
+    check.transitions.truncate(1);
+    expect![[r"
+        web.shop.deployment is CRITICAL: container web is in a crash loop
+
+          kind         Deployment
+          pods         1 of 3 pods serves
+          not serving  web-1 on node1
+                       web-2
+          see          kubectl -n shop logs web-1 -c web
+    "]]
+    .assert_eq(&show_workload(&check, &serde_json::from_value(workload).unwrap(), now(), false));
+}
+
+#[test]
 fn the_arithmetic_of_thresholds_is_in_the_first_line() {
     let says = |(status, successes, failures): (&str, u32, u32)| {
         let mut check = critical();

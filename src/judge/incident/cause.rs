@@ -15,7 +15,8 @@ use super::{
     why::{Why, in_words},
 };
 use crate::judge::{
-    error_rate::Errors, page::Hold, reason::with_reason, service::Counts, workload::Evidence,
+    error_rate::Errors, page::Hold, quote::without_quotes, reason::with_reason, service::Counts,
+    workload::Evidence,
 };
 use crate::model::closed_set;
 
@@ -54,6 +55,11 @@ pub(crate) struct Fact {
 }
 
 impl Fact {
+    /// The text without what a hub quotes of logs and Events.
+    pub(crate) fn public(&self) -> String {
+        if self.kind == Kind::Kubernetes { without_quotes(&self.text) } else { self.text.clone() }
+    }
+
     /// The text up to what a target has written about a component, which may differ at every probe.
     pub(super) fn brief(&self) -> &str {
         if self.kind == Kind::Kubernetes {
@@ -147,6 +153,9 @@ impl Member {
                 why: Some(Why::of_verdict(cause)),
                 is_minor: !counts.pages(),
                 is_node,
+                is_affected: evidence.link.as_ref().is_some_and(|it| it.summary.is_some()),
+                has_failed_fix: evidence.has_failed_fix,
+                hint: evidence.hint.clone(),
                 facts: vec![Fact { kind: Kind::Kubernetes, text }],
                 ..Description::default()
             };
@@ -254,6 +263,7 @@ impl Incident {
         if self.is_widespread {
             independent.sort_by_key(|(_, it)| (!it.description.is_node, it.since));
         }
+        independent.sort_by_key(|(_, it)| it.description.is_affected);
         let has_nodes = self.lost_nodes().len() > 1;
         let is_wide = has_nodes || (self.is_widespread && independent.len() > 1);
         let overall = self.place().or_else(|| is_wide.then(|| self.extent()));
@@ -307,7 +317,7 @@ impl Incident {
         let mut cause = self.cause();
         cause.retain(|it| it.kind != Kind::Dependency || it.text.contains(" although "));
         let first = cause.first();
-        let failure = cause.iter().find(|it| it.kind == Kind::Failure);
+        let failure = cause.iter().find(|it| matches!(it.kind, Kind::Failure | Kind::Kubernetes));
         let both = first.into_iter().chain(failure.filter(|it| Some(*it) != first));
         let followers = self.dependents().next().map(|(dependency, names)| {
             format!("{} {} on {dependency}", list(&names, MAX_NAMED), depend(&names))
@@ -317,8 +327,9 @@ impl Incident {
 
     /// While a place recovers, a smaller one may still be lost. The widest cause stays.
     pub(super) fn note_common_cause(&mut self, found: &CommonCause) {
-        for name in &found.services {
-            if let Some((member, summary)) = self.services.get_mut(name).zip(found.summary.as_ref())
+        let Some((summary, names)) = &found.summary else { return };
+        for name in names {
+            if let Some(member) = self.services.get_mut(name)
                 && member.common_cause.as_ref().is_none_or(|it| it.1 < found.instances)
             {
                 member.common_cause = Some((summary.clone(), found.instances));

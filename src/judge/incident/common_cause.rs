@@ -13,12 +13,15 @@ use super::{
     sample::Sample,
 };
 use crate::{
-    judge::page::timing::{RELAPSE, TOGETHER},
+    judge::{
+        page::timing::{RELAPSE, TOGETHER},
+        workload::Link,
+    },
     model::Millis,
 };
 
 /// Services that have failed because of what they share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CommonCause {
     /// Those that fail only there, sorted.
     pub(super) services: Vec<ArcStr>,
@@ -27,16 +30,69 @@ pub(super) struct CommonCause {
     pub(super) lost_nodes: usize,
     /// `None` for several nodes, which their incident names.
     pub(super) evidence: Option<String>,
-    /// The same in a few words, which name no service.
-    pub(super) summary: Option<ArcStr>,
+    /// The same in a few words, and the services of which that is said.
+    pub(super) summary: Option<(ArcStr, Vec<ArcStr>)>,
 }
 
 /// The common causes of these failing services, which come with the beginnings of their failures. No service
 /// is in two.
 pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
     let mut places = lost_nodes(sample, services);
+    for linked in linked_outages(sample, services) {
+        // What others have followed may have gone with its node.
+        let has_part = |it: &&mut CommonCause| {
+            linked.services.iter().any(|name| it.services.binary_search(name).is_ok())
+        };
+        match places.iter_mut().find(has_part) {
+            Some(lost) => {
+                lost.services.extend(linked.services);
+                lost.services.sort_unstable();
+                lost.services.dedup();
+                lost.summary = linked.summary;
+            }
+            None => places.push(linked),
+        }
+    }
     places.extend(lost_places(sample, services));
     places
+}
+
+/// The outages that a hub has linked: a Service or the cluster's DNS, with the workloads that went down just after it.
+fn linked_outages(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
+    let link = |name: &str| sample.failing.get(name)?.judged.as_ref()?.0.link.as_ref();
+    let mut groups = BTreeMap::<&ArcStr, Vec<_>>::new();
+    for (&service, &since) in services.iter().filter(|it| sample.failing[*it.0].judged.is_some()) {
+        groups.entry(end_of_links(service, link)).or_default().push((since, service));
+    }
+    let mut found = Vec::new();
+    for mut members in groups.into_values() {
+        members.sort_unstable();
+        let together = members.chunk_by(|one, next| one.0 + RELAPSE >= next.0);
+        for together in together.filter(|it| it.len() > 1) {
+            let summary_of = |name: &ArcStr| link(name)?.summary.clone();
+            let mut services: Vec<_> = together.iter().map(|it| it.1.clone()).collect();
+            let summary = services.iter().find_map(summary_of);
+            services.sort_unstable();
+            let followers = services.iter().filter(|it| summary_of(it).is_some());
+            let summary = summary.map(|it| (it, followers.cloned().collect()));
+            let instances = services.iter().map(|name| sample.failing[name].count).sum();
+            found.push(CommonCause { services, instances, summary, ..CommonCause::default() });
+        }
+    }
+    found
+}
+
+/// The group at the end of a chain of links. Workloads that name each other form a cycle, whose first name counts.
+fn end_of_links<'a>(service: &'a ArcStr, link: impl Fn(&str) -> Option<&'a Link>) -> &'a ArcStr {
+    let (mut path, mut last) = (vec![service], service);
+    while let Some(Link { group, .. }) = link(last) {
+        if let Some(at) = path.iter().position(|it| *it == group) {
+            return path[at..].iter().copied().min().unwrap_or(group);
+        }
+        path.push(group);
+        last = group;
+    }
+    last
 }
 
 /// The nodes that a hub has found lost, with the workloads that they have taken down. Nodes that follow each other
@@ -127,7 +183,7 @@ fn lost_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Com
             format!("{instances} instances of {count} services fail at {place}; none passes there")
         };
         taken.extend(services.iter().cloned());
-        let (evidence, summary) = (Some(evidence), Some(summary.into()));
+        let (evidence, summary) = (Some(evidence), Some((summary.into(), services.clone())));
         found.push(CommonCause { services, instances, lost_nodes: 0, evidence, summary });
     }
     found

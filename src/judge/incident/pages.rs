@@ -152,7 +152,9 @@ impl Incident {
                 let may_grow = failing.places.iter().any(|it| it.0.is_cached())
                     || (sample.has_dependencies(name)
                         && matches!(sample.agreement, Agreement::Needless));
-                let group = (is_shared || (root.is_none() && may_grow)).then(|| group.clone());
+                let is_linked = failing.judged.as_ref().is_some_and(|it| it.0.link.is_some());
+                let group = (is_shared || (root.is_none() && (may_grow || is_linked)))
+                    .then(|| group.clone());
                 // A daemon that cannot hear the others learns only later that their instances were down too.
                 let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
                 Firing { since: now, group, was_down, is_tentative: true, ..Firing::default() }

@@ -95,6 +95,7 @@ pub(crate) struct Member {
 
 /// A service at the worst moment of its latest failure.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub(crate) struct Description {
     pub(crate) failing: usize,
     /// Without those in maintenance.
@@ -113,6 +114,15 @@ pub(crate) struct Description {
     pub(super) is_minor: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_node: bool,
+    /// Whether a hub has found it to go down just after something that it needs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_affected: bool,
+    /// Whether its newest revision fails in another way than an older one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_failed_fix: bool,
+    /// Where a hub says to look next.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) hint: String,
     pub(super) facts: Vec<Fact>,
 }
 

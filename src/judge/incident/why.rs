@@ -56,12 +56,15 @@ impl Why {
 
     /// For the cause that a hub has found, without the count of pods or the loss of a node at its beginning.
     pub(super) fn of_verdict(cause: &str) -> Self {
-        let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
-        let rest = cause.split_once("; ").filter(|(first, _)| is_count(first));
-        let rest =
-            rest.or_else(|| cause.split_once(" is lost: ").filter(|it| it.0.starts_with("node ")));
-        Self::Finding(in_words(rest.map_or(cause, |(_, rest)| rest)))
+        let of_node = cause.split_once(" is lost: ").filter(|it| it.0.starts_with("node "));
+        Self::Finding(in_words(of_node.map_or_else(|| without_count(cause), |it| it.1)))
     }
+}
+
+/// The cause that a hub has found, without the count of pods at its beginning.
+pub(crate) fn without_count(cause: &str) -> &str {
+    let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
+    cause.split_once("; ").filter(|it| is_count(it.0)).map_or(cause, |it| it.1)
 }
 
 /// A statement in which a [`Reason`] has its words, and not its name.

@@ -1,14 +1,18 @@
-//! Words why a workload is not fine. Every statement is a fact that Kubernetes or an agent has reported.
+//! Puts together why a workload is not fine: how many pods serve, and the reasons of the others.
 
 use std::time::Duration;
 
 use super::{
-    Evidence, Run, Survey,
+    Evidence, Example, MINUTE, STEADY, Survey,
     node::Nodes,
-    pod::{Exit, Obstacle, Pod, State},
-    probe::Failure,
+    pod::{Eviction, Pod, Readiness, State},
+    reason::{Reason, inquiry_into_creation},
+    warning::Topic,
 };
-use crate::model::duration::Period;
+use crate::{
+    judge::quote::{quoted, without_quotes},
+    model::duration::Period,
+};
 
 /// Most pods that are named.
 const MAX_PODS: usize = 10;
@@ -21,13 +25,18 @@ pub(super) fn evidence(survey: &Survey<'_>, nodes: &Nodes) -> Evidence {
     let out: Vec<_> = troubled.iter().copied().chain(having(|it| it == State::Starting)).collect();
     // Kubernetes cannot finish deleting the pods of a lost node, and a StatefulSet waits for that.
     let awaited = having(|it| it == State::Ignored).filter(|_| out.is_empty() && !survey.is_batch);
-    let node =
-        (troubled.iter().copied().chain(awaited)).find_map(|pod| pod.lost_node(nodes).cloned());
-    let why = match (&node, troubled.iter().find_map(|pod| pod.awaited_node(nodes))) {
-        (Some(node), _) => format!("node {node} is lost"),
-        (None, Some(node)) => format!("node {node} is back, but has not called its pods ready yet"),
-        (None, None) => reason(survey, &out) + &revision(survey, &troubled),
+    let lost = (troubled.iter().copied().chain(awaited))
+        .find_map(|pod| Some((pod, pod.lost_node(nodes)?)));
+    let back = troubled.iter().find_map(|pod| Some((*pod, pod.awaited_node(nodes)?)));
+    let plain = |pod, text| (Reason { text, pod: Some(pod), ..Reason::default() }, false);
+    let (reason, has_failed_fix) = match (lost, back) {
+        (Some((pod, node)), _) => plain(pod, format!("node {node} is lost")),
+        (None, Some((pod, node))) => {
+            plain(pod, format!("node {node} is back, but has not called its pods ready yet"))
+        }
+        (None, None) => of_revisions(survey, &out, &troubled),
     };
+    let Reason { text: why, pod, crash, inquiry, .. } = reason;
     let cause = match (tally.serving, tally.wanted) {
         _ if survey.is_batch => why,
         (0, 1) => format!("the only pod does not serve; {why}"),
@@ -36,99 +45,94 @@ pub(super) fn evidence(survey: &Survey<'_>, nodes: &Nodes) -> Evidence {
     };
     Evidence {
         cause,
-        pods: out.iter().take(MAX_PODS).map(|pod| pod.name.clone()).collect(),
-        node,
+        node: lost.map(|it| it.1.clone()),
         serving: tally.serving,
         failing: (tally.troubled() + if survey.is_batch { 0 } else { tally.starting }).max(1),
         is_reported: out.iter().any(|pod| pod.failure().is_some()),
+        has_failed_fix,
+        may_follow: lost.is_none() && pod.is_some_and(Pod::fails_while_running),
+        example: pod.map(|pod| Example {
+            pod: pod.name.clone(),
+            node: pod.node.clone(),
+            log: crash.map(|it| (it.container.clone(), it.restarts > 0)),
+        }),
+        inquiry,
+        ..naming(&out)
     }
 }
 
-/// What the pods that are starting wait for, if that is known.
-pub(super) fn of_start(survey: &Survey<'_>) -> Option<String> {
+/// What the pods wait for while none serves, as far as that is known.
+pub(super) fn of_start(survey: &Survey<'_>) -> Evidence {
     let out = survey.pods.iter().filter(|it| it.1.is_trouble() || it.1 == State::Starting);
-    known_reason(survey, &out.map(|it| it.0).collect::<Vec<_>>())
+    let out: Vec<_> = out.map(|it| it.0).collect();
+    let reason = Reason::of(survey, &out, survey.controller.warning.as_ref()).unwrap_or_default();
+    // Only these two can change the verdict, and a usual start is over before they are worth a request.
+    let setup = reason.inquiry.filter(|it| it.topic == Topic::Setup);
+    let creation = inquiry_into_creation(survey)
+        .filter(|_| survey.pods.iter().all(|it| it.1 == State::Excused));
+    let inquiry = setup.or(creation).filter(|it| survey.now - it.since >= STEADY);
+    Evidence { cause: reason.text, inquiry, ..naming(&out) }
 }
 
-fn reason(survey: &Survey<'_>, out: &[&Pod]) -> String {
-    let time = Period::from(Duration::from_millis(survey.allowance.unsigned_abs()));
-    known_reason(survey, out).unwrap_or_else(|| match out {
-        _ if survey.tally.troubled() == 0 => {
-            "the rollout has exceeded its progress deadline".to_owned()
-        }
-        [] => format!("pods have not been created within {time}"),
-        _ => "kubelet does not call them ready".to_owned(),
-    })
-}
-
-/// What explains most about the pods that do not serve.
-fn known_reason(survey: &Survey<'_>, out: &[&Pod]) -> Option<String> {
-    let Survey { controller, pods, tally, .. } = survey;
-    if let Some(Run { name, failure: Some(failure), .. }) = &controller.run
-        && tally.blocked == 0
-    {
-        let last = pods.iter().filter_map(|it| it.0.exit.as_ref()).max_by_key(|exit| exit.at);
-        let how = last.map(|exit| format!("; {}", ended(exit))).unwrap_or_default();
-        return Some(format!("Job {name} has failed: {failure}{how}"));
-    }
-    let exits = out.iter().filter(|pod| !pod.may_complete).filter_map(|pod| pod.exit.as_ref());
-    let exit = exits.max_by_key(|exit| (exit.is_out_of_memory, exit.is_loop()));
-    let obstacle = out.iter().filter_map(|pod| pod.obstacle.as_ref()).min();
-    let is_probe = |it: &Obstacle| *it >= Obstacle::StartupProbe(arcstr::literal!(""));
-    // It says how a probe fails.
-    let reported = out.iter().find_map(|pod| pod.failure()).map(Failure::describe);
-    Some(match (exit, obstacle, &controller.replica_failure) {
-        (Some(exit), ..) if exit.is_out_of_memory => ended(exit),
-        (Some(Exit { container, code: Some(0), .. }), ..) if survey.is_idle_by_design() => {
-            format!("container {container} has ended with exit code 0, and waits for its restart")
-        }
-        (Some(exit @ Exit { container, code, .. }), ..) if exit.is_loop() => {
-            let how = code.map(|code| format!(", with exit code {code}")).unwrap_or_default();
-            format!("container {container} is in a crash loop{how}")
-        }
-        (_, Some(obstacle), _) if !is_probe(obstacle) => hindered(obstacle),
-        (.., Some((_, message))) => format!("pods cannot be created: {message}"),
-        (Some(exit), ..) => ended(exit),
-        _ if reported.is_some() => reported.unwrap_or_default(),
-        (_, Some(obstacle), _) => hindered(obstacle),
-        _ => return None,
-    })
-}
-
-fn ended(Exit { container, code, is_out_of_memory, .. }: &Exit) -> String {
-    match code {
-        _ if *is_out_of_memory => format!("container {container} has run out of memory"),
-        Some(code) => format!("container {container} has ended with exit code {code}"),
-        None => format!("container {container} has not been ready since its restart"),
+fn naming(out: &[&Pod]) -> Evidence {
+    let named = out.iter().take(MAX_PODS);
+    Evidence {
+        pods: named.clone().map(|pod| pod.name.clone()).collect(),
+        nodes: named.filter_map(|pod| Some((pod.name.clone(), pod.node.clone()?))).collect(),
+        ..Evidence::default()
     }
 }
 
-fn hindered(obstacle: &Obstacle) -> String {
-    match obstacle {
-        Obstacle::Image(image) => format!("the image {image} cannot be pulled"),
-        Obstacle::Configuration(container, message) => {
-            format!("container {container} cannot be created: {message}")
-        }
-        Obstacle::Waiting(container, reason) => format!("container {container} waits: {reason}"),
-        Obstacle::NoClaim(message)
-        | Obstacle::NoSuchNode(message)
-        | Obstacle::Unschedulable(message) => format!("no node takes the pod: {message}"),
-        Obstacle::StartupProbe(container) => {
-            format!("the startup probe of container {container} fails")
-        }
-        Obstacle::ReadinessProbe(container) => {
-            format!("the readiness probe of container {container} fails")
-        }
-        Obstacle::Init(container) => format!("the init container {container} has not finished"),
-        Obstacle::Gate(name) => format!("the readiness gate {name} is closed"),
-    }
-}
-
-/// Says so if only pods of the newest revision fail, and those of another serve.
-fn revision(survey: &Survey<'_>, troubled: &[&Pod]) -> String {
+/// Also returns whether the newest revision fails in another way than an older one.
+fn of_revisions<'a>(survey: &Survey<'a>, out: &[&'a Pod], troubled: &[&Pod]) -> (Reason<'a>, bool) {
     let newest = survey.pods.iter().map(|it| it.0).max_by_key(|pod| pod.created);
     let is_newest = |pod: &Pod| newest.is_some_and(|it| it.revision == pod.revision);
+    let (new, old): (Vec<_>, Vec<_>) = out.iter().copied().partition(|pod| is_newest(pod));
+    let has_failed = troubled.iter().any(|pod| is_newest(pod))
+        || new.iter().any(|pod| pod.is_stuck() || pod.exit.is_some());
+    let own_words = |pods| Some(without_quotes(&Reason::of(survey, pods, None)?.text));
+    if has_failed
+        && troubled.iter().any(|pod| !is_newest(pod))
+        && let Some(older) = Reason::of(survey, &old, None)
+        && own_words(&new).is_some_and(|it| it != without_quotes(&older.text))
+    {
+        let newer = of_pods(survey, &new);
+        let text = format!("{}; the newest revision fails too: {}", older.text, newer.text);
+        return (Reason { text, ..newer }, true);
+    }
+    let mut reason = of_pods(survey, out);
     let older_serves = survey.pods.iter().any(|(pod, it)| *it == State::Serving && !is_newest(pod));
-    let is_so = older_serves && !troubled.is_empty() && troubled.iter().all(|pod| is_newest(pod));
-    if is_so { "; only the newest revision fails".to_owned() } else { String::new() }
+    if older_serves && !troubled.is_empty() && troubled.iter().all(|pod| is_newest(pod)) {
+        reason.text.push_str("; only the newest revision fails");
+    }
+    (reason, false)
+}
+
+fn of_pods<'a>(survey: &Survey<'a>, out: &[&'a Pod]) -> Reason<'a> {
+    let time = Period::from(Duration::from_millis(survey.allowance.unsigned_abs()));
+    let known = Reason::of(survey, out, survey.controller.warning.as_ref());
+    let mut reason = known.unwrap_or_else(|| {
+        let text = match out {
+            _ if survey.tally.troubled() == 0 => {
+                "the rollout has exceeded its progress deadline".to_owned()
+            }
+            [] => format!("pods have not been created within {time}"),
+            _ => "kubelet does not call them ready".to_owned(),
+        };
+        Reason { text, pod: out.first().copied(), is_vague: true, ..Reason::default() }
+    });
+    if out.is_empty() {
+        reason.inquiry = inquiry_into_creation(survey);
+    }
+    if let Some(Eviction { pod, message, .. }) = &survey.eviction {
+        let (evicted, own) = (format!("pod {pod} was evicted{}", quoted(message)), &reason.text);
+        let is_new =
+            |it: &Pod| it.readiness == Readiness::Never && survey.now - it.created < MINUTE;
+        reason.text = match (reason.is_vague, reason.pod.is_some_and(is_new)) {
+            (true, true) => evicted,
+            (true, false) => format!("{evicted}; {own}"),
+            (false, _) => format!("{own}; {evicted}"),
+        };
+    }
+    reason
 }

@@ -1,11 +1,12 @@
-//! What happened shortly before a workload failed: a rollout of it, or the outage of a Service that it names.
+//! What happened shortly before a workload failed: a rollout of it, or the outage of something that it needs.
 //!
-//! Both only add to the cause. Neither changes a verdict, or withholds a page.
+//! Both add to the cause, and such an outage shares its incident. Neither changes a verdict, or withholds an alert.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{MINUTE, Millis, pod::Pod};
+use super::{Link, MINUTE, Millis, pod::Pod};
+use crate::judge::page::timing::RELAPSE;
 
 /// How long before a failure a rollout is mentioned, and an outage.
 const ROLLOUT_WITHIN: Millis = 30 * MINUTE;
@@ -29,6 +30,8 @@ pub(super) struct Circumstances {
     /// What is said of that moment.
     need: Option<String>,
     change: Option<String>,
+    #[serde(default)]
+    pub(super) link: Option<Link>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,12 +41,20 @@ pub(super) struct Rollout {
     what: String,
 }
 
-/// A Service that a workload names, and behind which nothing serves.
+/// How a workload that has just failed is connected to the rest of its cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Ties {
+    pub(crate) needs: Vec<Need>,
+    /// The [`Link::group`] of its own outage, if it may yet turn out to be one with others.
+    pub(crate) group: Option<ArcStr>,
+}
+
+/// Something that a workload needs, and that is out: a Service that it names, DNS, or the path through Services.
 #[derive(Debug, Clone)]
 pub(crate) struct Need {
-    /// Such as `its REDIS_URL`.
-    pub(crate) by: String,
-    pub(crate) service: ArcStr,
+    /// Such as `its REDIS_URL names redis.shop, which went down`.
+    pub(crate) statement: String,
+    pub(crate) link: Link,
     pub(crate) out_since: Millis,
 }
 
@@ -83,20 +94,23 @@ impl Circumstances {
     }
 
     pub(super) fn recover(&mut self) {
-        (self.began, self.need, self.change) = (None, None, None);
+        (self.began, self.need, self.change, self.link) = (None, None, None, None);
     }
 
     pub(super) fn awaits_needs(&self, now: Millis) -> bool {
         self.began.is_some_and(|it| (now - it).abs() <= NOTICED_WITHIN)
     }
 
-    /// Takes the first of these that went down around the failure.
-    pub(super) fn add_needs(&mut self, needs: Vec<Need>) {
+    /// Takes the first of the needs that went down around the failure.
+    pub(super) fn add_ties(&mut self, Ties { needs, group }: Ties) {
         let Some(began) = self.began else { return };
+        self.link = self.link.take().or(group.map(|group| Link { group, summary: None }));
         let recent = needs.into_iter().filter(|it| began - it.out_since <= OUTAGE_WITHIN);
-        if let Some(Need { by, service, out_since }) = recent.min_by_key(|it| it.out_since) {
-            let when = earlier(began - out_since);
-            self.need = Some(format!("{by} names {service}, which went down {when}"));
+        if let Some(Need { statement, link, out_since }) = recent.min_by_key(|it| it.out_since) {
+            self.need = Some(format!("{statement} {}", earlier(began - out_since)));
+            if began - out_since <= RELAPSE {
+                self.link = Some(link);
+            }
         }
     }
 

@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Evidence, LONG_AGO, Millis, STEADY, Verdict};
-use crate::model::closed_set;
+use crate::{judge::quote::quoted, model::closed_set};
 
 /// How long a node may call itself not ready. A kubelet that starts does so until it has heard from its runtime.
 const KUBELET_START: Millis = 20_000;
@@ -107,9 +107,10 @@ impl Memory {
             Status::Ready => return Self { since: node.since.min(now), ..Self::default() },
             _ if is_joining => return Self { condition: Condition::Joining, ..Self::default() },
             _ if is_lost => return last,
-            Status::NotReady(message) => {
-                (format!("its kubelet reports: {message}"), lasted < KUBELET_START)
-            }
+            Status::NotReady(message) => (
+                format!("its kubelet calls it not ready{}", quoted(message)),
+                lasted < KUBELET_START,
+            ),
             Status::New | Status::Silent => ("its kubelet has stopped reporting".to_owned(), false),
         };
         // A mark that is set after the loss excuses nothing, and neither does one that is taken back.
@@ -156,6 +157,11 @@ impl Nodes {
     pub(crate) fn are_being_lost(&self, now: Millis) -> bool {
         let mut lost = self.0.values().filter(|it| it.condition == Condition::Lost);
         lost.any(|it| (now - it.since).abs() < NEXT_LOSS)
+    }
+
+    /// Whether Kubernetes calls a node ready, and the hub does not take it for lost.
+    pub(crate) fn is_ready(&self, name: &str) -> bool {
+        self.effect_of(name) == Effect::Ready
     }
 
     /// Since when a node that is ready has been so.

@@ -1,6 +1,7 @@
 //! What a pod contributes to the verdict on its workload.
 
 use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
 
 use super::{
     MINUTE, Millis, Setting,
@@ -10,7 +11,7 @@ use super::{
 
 /// A container that has been restarted so often, and ran for less than that, is in a crash loop.
 const LOOP_RESTARTS: u32 = 2;
-const LOOP_RUN: Millis = 10 * MINUTE;
+pub(super) const LOOP_RUN: Millis = 10 * MINUTE;
 
 /// kubelet's longest wait before it restarts a container.
 const BACK_OFF: Millis = 5 * MINUTE;
@@ -71,6 +72,9 @@ pub(crate) struct Pod {
     /// The end of a container that has not been ready since.
     pub(crate) exit: Option<Exit>,
     pub(crate) obstacle: Option<Obstacle>,
+    /// The init container that the others wait for.
+    pub(crate) pending_init: Option<ArcStr>,
+    pub(crate) eviction: Option<Box<Eviction>>,
     /// What its agent reports, and whether that has counted too recently for a recovery to be proved.
     pub(crate) failures: Vec<Failure>,
     pub(crate) has_just_failed: bool,
@@ -95,20 +99,38 @@ pub(crate) struct Exit {
     /// `None` if kubelet has lost its record of the exit. The times are then upper bounds.
     pub(crate) code: Option<i32>,
     pub(crate) is_out_of_memory: bool,
+    pub(crate) memory_limit: Option<ArcStr>,
+    /// Whether its program could not be started.
+    pub(crate) has_not_run: bool,
+    /// Whether it has run for long enough to have been killed for its liveness or startup probe.
+    pub(crate) may_be_killed: bool,
+    /// Its termination message, or that of its runtime.
+    pub(crate) message: ArcStr,
     pub(crate) restarts: u32,
     pub(crate) at: Millis,
     /// For how long it had run.
     pub(crate) run: Millis,
 }
 
+/// That kubelet, the scheduler or a drain has taken a pod away. A successor of the hub reads it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Eviction {
+    pub(crate) pod: ArcStr,
+    pub(crate) at: Millis,
+    pub(crate) message: ArcStr,
+}
+
 /// What keeps a pod from being ready, besides an exit. The first explains most.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Obstacle {
-    Image(ArcStr),
+    /// An image, and why it cannot be pulled if the status says so.
+    Image(ArcStr, ArcStr),
     /// A container, and kubelet's message.
     Configuration(ArcStr, ArcStr),
-    /// A container, and any other reason for which it waits.
+    /// A container that waits for any other reason, and kubelet's message or that reason.
     Waiting(ArcStr, ArcStr),
+    /// No container has started. kubelet mounts volumes, creates the sandbox and pulls images first.
+    Setup,
     /// The scheduler's message, if a volume claim does not exist.
     NoClaim(ArcStr),
     /// The same if no node is of the kind that it asks for.
@@ -121,6 +143,16 @@ pub(crate) enum Obstacle {
     Init(ArcStr),
     /// The type of a condition.
     Gate(ArcStr),
+}
+
+impl Obstacle {
+    /// Whether containers run in spite of it.
+    pub(super) const fn lets_run(&self) -> bool {
+        matches!(
+            self,
+            Self::StartupProbe(_) | Self::ReadinessProbe(_) | Self::Init(_) | Self::Gate(_)
+        )
+    }
 }
 
 impl Exit {
@@ -227,7 +259,15 @@ impl Pod {
     pub(super) const fn is_stuck(&self) -> bool {
         matches!(
             self.obstacle,
-            Some(Obstacle::Image(_) | Obstacle::Configuration(..) | Obstacle::NoClaim(_))
+            Some(Obstacle::Image(..) | Obstacle::Configuration(..) | Obstacle::NoClaim(_))
+        )
+    }
+
+    /// Whether its own program fails, as it would without something that it needs.
+    pub(super) fn fails_while_running(&self) -> bool {
+        self.exit.as_ref().map_or_else(
+            || self.obstacle.as_ref().is_none_or(Obstacle::lets_run),
+            |it| !it.is_out_of_memory && !it.has_not_run,
         )
     }
 

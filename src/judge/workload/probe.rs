@@ -4,7 +4,10 @@ use arcstr::ArcStr;
 
 use super::{MINUTE, Millis, pod::Readiness};
 use crate::{
-    judge::reason::{is_response, with_reason},
+    judge::{
+        quote::quoted,
+        reason::{is_response, with_reason},
+    },
     model::Reason,
 };
 
@@ -39,6 +42,8 @@ pub(crate) struct Failure {
     pub(crate) code: Option<u16>,
     /// Whether it has ever passed for this agent.
     pub(crate) has_passed: bool,
+    /// The names of the components that the response calls failing, separated by commas.
+    pub(crate) components: ArcStr,
 }
 
 /// Whether a network policy could cause this failure.
@@ -84,11 +89,14 @@ impl Failure {
     }
 
     pub(super) fn describe(&self) -> String {
-        let Self { check, role, reason, code, .. } = self;
-        let how = match (reason, code) {
+        let Self { check, role, reason, code, components, .. } = self;
+        let mut how = match (reason, code) {
             (Some(Reason::Status), Some(code)) => format!(" with status {code}"),
             _ => with_reason(*reason),
         };
+        if !components.is_empty() {
+            how.extend([", and reports a failing component", &quoted(components)]);
+        }
         match role {
             Role::Readiness => format!("the readiness probe of container {check} fails{how}"),
             Role::Liveness => format!("the liveness probe of container {check} fails{how}"),

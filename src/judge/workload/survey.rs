@@ -2,7 +2,8 @@
 
 use super::{
     Condition, Controller, Counts, Demand, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
-    pod::{Pod, Readiness, State},
+    pod::{Eviction, Obstacle, Pod, Readiness, State},
+    warning::Finding,
 };
 
 /// The pods of a workload, classified.
@@ -18,6 +19,10 @@ pub(super) struct Survey<'a> {
     pub(super) allowance: Millis,
     /// Whether its pods are meant to end.
     pub(super) is_batch: bool,
+    /// Since when it has been short of pods, and the last eviction since about then.
+    pub(super) short_since: Option<Millis>,
+    pub(super) eviction: Option<Eviction>,
+    pub(super) now: Millis,
 }
 
 /// A pod has no state while that depends on how long it has waited.
@@ -129,12 +134,23 @@ impl Memory {
         let allowance = live.clone().map(|it| it.0.allowance(grace)).max().unwrap_or(grace);
         let is_batch = matches!(controller.kind, Kind::Job | Kind::CronJob)
             || (present > 0 && live.clone().all(|it| it.0.may_complete));
-        let is_stuck = live.clone().any(|it| self.is_stuck(it.0, serving));
+        let is_stuck = live.clone().any(|it| self.is_stuck(it.0, controller, serving));
         self.stuck.follow(is_stuck.then_some(now), STEADY, now);
+        self.follow_evictions(pods);
 
-        let (pods, tally) = (Vec::new(), Tally { wanted, serving, ..Tally::default() });
-        let mut survey =
-            Survey { controller, pods, tally, expected: 0, steady, progress, allowance, is_batch };
+        let mut survey = Survey {
+            controller,
+            pods: Vec::new(),
+            tally: Tally { wanted, serving, ..Tally::default() },
+            expected: 0,
+            steady,
+            progress,
+            allowance,
+            is_batch,
+            short_since: self.shortfall.since(),
+            eviction: self.eviction.clone(),
+            now,
+        };
         self.count_waiting(&mut survey, &states, wanted.saturating_sub(present), now);
         let most = controller.active.into_iter().chain(controller.wanted).min();
         survey.expected = self.baseline.expected(survey.tally, most, survey.is_young(now));
@@ -159,7 +175,7 @@ impl Memory {
             let goes_by_age = pod.may_complete || self.verdict.pods.blocked > 0;
             let is_blocked = (is_overdue && !pod.may_complete)
                 || (goes_by_age && pod.is_late(allowance, now))
-                || (is_stuck && self.is_stuck(pod, serving));
+                || (is_stuck && self.is_stuck(pod, controller, serving));
             if is_blocked { State::Blocked } else { State::Starting }
         };
         let each = states.iter().map(|(pod, state)| (*pod, state.unwrap_or_else(|| waiting(pod))));
@@ -179,9 +195,18 @@ impl Memory {
 
     /// An autoscaler may bring back a kind of node that has gone. But one that only a new release asks for may
     /// never have existed, which is worth no wait while nothing serves.
-    fn is_stuck(&self, pod: &Pod, serving: usize) -> bool {
+    fn is_stuck(&self, pod: &Pod, controller: &Controller, serving: usize) -> bool {
+        let lacks_volume = pod.obstacle == Some(Obstacle::Setup)
+            && controller.warning.as_ref().is_some_and(|it| it.finding == Finding::MissingVolume);
         let is_untried = self.baseline.release.is_some_and(|it| it != pod.release);
-        pod.is_stuck() || (pod.fits_no_node() && is_untried && serving == 0)
+        pod.is_stuck() || lacks_volume || (pod.fits_no_node() && is_untried && serving == 0)
+    }
+
+    /// Some evicted pods are deleted at once, and others stay for days.
+    fn follow_evictions(&mut self, pods: &[&Pod]) {
+        let all = pods.iter().filter_map(|it| it.eviction.as_deref()).chain(&self.eviction);
+        let recent = all.filter(|it| self.shortfall.since().is_some_and(|at| at - it.at <= MINUTE));
+        self.eviction = recent.max_by_key(|it| it.at).cloned();
     }
 
     /// All pods serve, so whatever follows has a whole allowance: a pipeline may begin its next rollout at once.

@@ -22,6 +22,8 @@ const MAX_BACKLOG: Millis = 5 * MINUTE;
 pub(crate) enum Backend {
     #[default]
     Unknown,
+    /// A Service that selects no ready pod, and no workload that is watched.
+    NoEndpoints(ArcStr),
     ScaledToZero(ArcStr),
     Starting,
     /// The name of its service.
@@ -94,7 +96,7 @@ impl Wait {
             }
             Backend::Serving { .. } if failure.is_silence() => MAX_LAG,
             Backend::Serving { lag } => *lag,
-            Backend::Unknown | Backend::ScaledToZero(_) => 0,
+            Backend::Unknown | Backend::NoEndpoints(_) | Backend::ScaledToZero(_) => 0,
         };
         // It may have been away for less time than the agents need to see it come back.
         let lag = lag.max(failure.interval).min(MAX_LAG) + CONFIRMATION;
@@ -181,6 +183,7 @@ fn evidence(failure: &Failure, backend: &Backend) -> Evidence {
     let behind = match backend {
         Backend::Down(service) => format!("; {service} behind it is down"),
         Backend::ScaledToZero(service) => format!("; {service} behind it wants no pod"),
+        Backend::NoEndpoints(service) => format!("; the Service {service} has no endpoints"),
         Backend::Serving { .. } => "; pods behind it serve".to_owned(),
         Backend::Unknown | Backend::Starting => String::new(),
     };

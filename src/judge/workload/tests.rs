@@ -99,7 +99,7 @@ impl World {
     /// Its container ends with the code 3 after so many seconds and restarts.
     fn crash(&mut self, nth: usize, seconds: Millis, restarts: u32) -> &mut Self {
         let (container, at, run) = ("web".into(), self.now, seconds * 1000);
-        let exit = Exit { container, code: Some(3), restarts, at, run, is_out_of_memory: false };
+        let exit = Exit { container, code: Some(3), restarts, at, run, ..Exit::default() };
         self.unready(nth).edit(nth, |pod| (pod.exit, pod.obstacle) = (Some(exit), None))
     }
 
@@ -181,7 +181,7 @@ impl World {
 }
 
 fn missing_image() -> Obstacle {
-    Obstacle::Image("web:2".into())
+    Obstacle::Image("web:2".into(), "".into())
 }
 
 #[test]

@@ -142,8 +142,10 @@ families! {
         "Only at a hub: 1 if this replica sends the notifications, otherwise 0.";
     WORKLOADS = "rollcall_workloads" Gauge Check ["target_namespace", "condition"]
         "Workloads by the hub's verdict: fine, degraded, down or maintenance.";
-    WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods"]
-        "Since when a workload, Service, Ingress or route is not fine, whether it is degraded or down, and why; otherwise absent. At most 10,000 series.";
+    WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods", "hint"]
+        "Since when a workload, Service, Ingress or route is not fine, whether it is degraded or down, why, and where to look next; otherwise absent. At most 10,000 series.";
+    WORKLOAD_INCIDENT = "rollcall_workload_incident" Gauge Check ["service_name", "incident"]
+        "1 while the page of a workload may be [one page with others](../alerts/README.md#one-page-for-an-incident); otherwise absent.";
     WORKLOAD_PODS = "rollcall_workload_pods" Gauge Check ["service_name", "target_namespace", "workload_kind", "state"]
         "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve. A Service, Ingress or route counts as one pod.";
     NODES = "rollcall_nodes" Gauge Process ["condition"]

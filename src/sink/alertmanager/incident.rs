@@ -58,12 +58,12 @@ impl Context<'_> {
     }
 
     /// Gives the pages of services with a common cause the label that groups them. A further page of a service
-    /// joins its first. Those of a hub get none, since its rule has to raise the same alert.
+    /// joins its first. Lost nodes have a route of their own.
     fn label_pages(&self, findings: &mut Findings) {
         let first = self.ledger.pages(self.name).next();
         let incident = first.map_or(&self.service.page.firing.group, |it| &it.incident);
         let pages = findings.firing.iter_mut().filter(|it| it.is_page());
-        for page in pages.filter(|it| it.daemon.is_some() || !it.is_of_hub()) {
+        for page in pages.filter(|it| label(&it.labels, "alertname") == CHECK_DOWN) {
             page.incident.clone_from(incident);
         }
     }

@@ -149,6 +149,8 @@ impl Template {
         } else if kind == Subject::CONFIGURED {
             let what = format!("Service {service} is {}: ", verdict.condition.as_str());
             ("A configured service fails.", what)
+        } else if subject.is_network() {
+            ("Pods cannot resolve names, or connect through Services.", String::new())
         } else {
             own.extend([("namespace", &**namespace), (discovered::NAMESPACE, namespace)]);
             let what =
@@ -175,6 +177,7 @@ impl Template {
             ),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
+            ("hint", Some(verdict.evidence.hint.clone()).filter(|it| !it.is_empty())),
         ];
         Alert {
             labels: Arc::new(labels),

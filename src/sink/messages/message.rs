@@ -110,6 +110,9 @@ pub(super) struct Service {
     pub(super) why: Option<Why>,
     #[serde(skip)]
     pub(super) is_node: bool,
+    /// Whether it is only inferred to follow another of the services.
+    #[serde(skip)]
+    pub(super) is_affected: bool,
 }
 
 /// What decides whether a further message is news.
@@ -183,6 +186,8 @@ impl Message {
                 let title = wording::title(incident, &services, &place);
                 let mut lines = wording::statements(&facts, &services, &title);
                 lines.extend(wording::evidence(&services, more_services, &title));
+                let hint = services.first().map(|it| &incident.services[&it.name].description.hint);
+                lines.extend(hint.filter(|it| !it.is_empty()).cloned());
                 (title, texts.collect(), lines)
             }
             Event::Ended if ended.is_some() => (
@@ -197,7 +202,7 @@ impl Message {
             Event::Ended | Event::Merged => (short(), Vec::new(), Vec::new()),
         };
         let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
-        let independent = services.partition_point(|it| it.follows.is_none());
+        let independent = services.partition_point(Service::leads);
         let troubles = view.troubles().map(|(trouble, ..)| trouble).collect();
         Self {
             key: key.to_owned(),
@@ -339,6 +344,10 @@ impl Service {
         Self { name: name.clone(), ..Self::default() }
     }
 
+    pub(super) const fn leads(&self) -> bool {
+        self.follows.is_none() && !self.is_affected
+    }
+
     fn into_inert(self) -> Self {
         Self { detail: inert(&self.detail), ..self }
     }
@@ -377,6 +386,10 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
     let ongoing = members.clone().filter(|(_, member)| member.ended.is_none());
     let followed: HashSet<_> =
         ongoing.filter_map(|(_, member)| member.dependency.as_ref()).collect();
+    let shown =
+        members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
+    let has_origin =
+        shown.clone().any(|(_, it)| it.dependency.is_none() && !it.description.is_affected);
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
         let standing = standings.get(name).filter(|_| member.ended.is_none());
@@ -396,16 +409,22 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
             verdict: counts.verdict(),
             why: worst.why.clone(),
             is_node: worst.is_node,
+            is_affected: worst.is_affected && has_origin && !incident.is_widespread,
         }
     };
-    let shown =
-        members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
     let mut all: Vec<_> = shown.map(describe).collect();
     all.sort_by_key(|it| {
         // In a burst, those that the title explains must not crowd out the others.
         let in_burst = incident.is_widespread.then(|| &incident.services[&it.name]);
         let order = in_burst.map(|it| (it.common_cause.is_some(), it.since));
-        (it.follows.is_some(), !it.is_node, !it.verdict.pages, order, Reverse(it.failing))
+        (
+            it.follows.is_some(),
+            it.is_affected,
+            !it.is_node,
+            !it.verdict.pages,
+            order,
+            Reverse(it.failing),
+        )
     });
     all
 }

@@ -140,14 +140,21 @@ impl View<'_> {
         each.flatten()
     }
 
-    /// How far the outage has spread beyond its troubles: which of their services are down, and which follow them. Each
-    /// comes with whether it pages.
+    /// How far the outage has spread beyond its troubles: which of their services are down, which follow them, and
+    /// whose fix has failed. Each comes with whether it pages.
     pub(super) fn extent(&self) -> impl Iterator<Item = (FailureKey, bool)> {
-        self.ongoing().filter_map(|(name, member, standing)| {
-            let standing = standing.filter(|it| it.is_down || member.dependency.is_some())?;
+        let each = self.ongoing().filter_map(|(name, member, standing)| {
+            let standing = standing?;
             let pages = self.is_alarming(standing) && self.severity(standing) == Severity::Critical;
-            Some((FailureKey::down(name), pages))
-        })
+            let down =
+                (standing.is_down || member.dependency.is_some()).then(|| FailureKey::down(name));
+            let fix = member
+                .description
+                .has_failed_fix
+                .then(|| FailureKey(hash::check(name, "failed fix")));
+            Some(down.into_iter().chain(fix).map(move |key| (key, pages)))
+        });
+        each.flatten()
     }
 
     /// The pages with the last of which that of the incident closes. Those of dependents count only if no other

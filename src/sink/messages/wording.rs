@@ -59,8 +59,9 @@ fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
     let earliest =
         incident.first_failure().and_then(|name| own.clone().find(|it| it.name == *name));
     let earliest = earliest.map(|it| (names_of(std::slice::from_ref(it)), it.reason()));
-    let count = own.count();
-    match (incident.common_cause(), incident.known_cause().filter(|_| count > 1), earliest) {
+    let is_explained = own.clone().any(|it| incident.services[&it.name].common_cause.is_some());
+    let (common, count) = (incident.common_cause().filter(|_| is_explained), own.count());
+    match (common, incident.known_cause().filter(|_| count > 1), earliest) {
         (Some((cause, affected)), ..) if affected == count => Some(cause.to_string()),
         _ if leading.iter().filter(|it| it.is_node).count() > 1 => None,
         (_, Some(known), Some((name, _))) => Some(format!("{known}; {name} failed first")),
@@ -73,7 +74,7 @@ fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
 /// Why the services fail that follow no other: a line for each of the first reasons, and what else is known.
 pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> {
     let mut groups = Vec::<(String, Vec<ArcStr>)>::new();
-    let roots = services.iter().filter(|it| it.follows.is_none());
+    let roots = services.iter().filter(|it| it.leads());
     for (reason, name) in roots.filter_map(|it| Some((it.reason()?, it.name.clone()))) {
         match groups.iter().position(|(known, _)| *known == reason) {
             Some(at) => groups[at].1.push(name),
@@ -86,7 +87,10 @@ pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> 
     if groups.is_empty() {
         return cause.iter().take(MAX_NAMED).map(|it| why::in_words(&it.text)).collect();
     }
-    let place = cause.iter().filter(|it| it.kind == FactKind::Place).map(|it| it.text.clone());
+    // What the affected have in common is in the title.
+    let is_titled = services.iter().any(|it| it.is_affected);
+    let place = cause.iter().filter(|it| it.kind == FactKind::Place && !is_titled);
+    let place = place.map(|it| it.text.clone());
     let own = groups.into_iter().map(|(reason, who)| match services {
         [_] => reason,
         _ => format!("{}: {reason}", names(&who)),
@@ -102,7 +106,7 @@ fn what(services: &[Service], is_past: bool, is_widespread: bool) -> (String, &[
     let leading = match services.partition_point(|it| it.is_node) {
         1 if !is_widespread => 1,
         nodes @ 2.. => return (lost_nodes(nodes, &services[nodes..], is_past), &[]),
-        _ => services.partition_point(|it| it.follows.is_none()),
+        _ => services.partition_point(Service::leads),
     };
     let (independent, dependent) = services.split_at(leading);
     let name = names_of(independent);

@@ -1,6 +1,9 @@
 //! An agent and its Lease, in paused time.
 
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
+use std::{
+    future::ready,
+    sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+};
 
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
@@ -15,9 +18,14 @@ use crate::{
         node_report::MAX_SIZE,
     },
     runtime::metrics::Daemon,
-    sink::testing::{FAILS, World},
+    sink::{
+        report::paths::Finding,
+        testing::{FAILS, World},
+    },
     source::{SourceId, testing::discovered},
 };
+
+mod network;
 
 #[derive(Default)]
 struct Server {
@@ -38,6 +46,24 @@ struct Rig {
     metrics: Metrics,
     coverage: watch::Sender<Coverage>,
     has_listed: AtomicBool,
+    network: Arc<Network>,
+}
+
+/// What the probes of the paths find.
+#[derive(Default)]
+struct Network {
+    /// Of so many probes of a path, only the last passes; none does for 0.
+    losses: Mutex<BTreeMap<Path, u16>>,
+    probes: AtomicU16,
+}
+
+impl Network {
+    fn probe(&self, path: Path) -> Finding {
+        let (count, every) =
+            (self.probes.fetch_add(1, Relaxed), self.losses.lock().get(&path).copied());
+        let passes = every.is_none_or(|it| it > 0 && count % it == 0);
+        if passes { Finding::Passes } else { Finding::Fails }
+    }
 }
 
 impl Server {
@@ -88,7 +114,7 @@ impl Rig {
         }
         let (metrics, coverage) =
             (Metrics::register(&Daemon::new()), watch::Sender::new(Coverage::All));
-        Self { world, server, metrics, coverage, has_listed: true.into() }
+        Self { world, server, metrics, coverage, has_listed: true.into(), network: Arc::default() }
     }
 
     /// Returns the writes during the script.
@@ -106,8 +132,10 @@ impl Rig {
             metrics: self.metrics.clone(),
             coverage: self.coverage.clone(),
         };
+        let network = Arc::clone(&self.network);
+        let paths = Paths::new(Box::new(move |path| Box::pin(ready(network.probe(path)))));
         tokio::select! {
-            () = Box::pin(reporter.run(|| self.has_listed.load(Relaxed))) => {}
+            () = Box::pin(reporter.run(paths, || self.has_listed.load(Relaxed))) => {}
             () = script => {}
         }
         std::mem::take(&mut self.server.writes.lock())
@@ -310,13 +338,10 @@ async fn a_refusal_is_not_reported_of_a_pod_that_only_kubelet_reaches() {
 #[test]
 fn a_report_that_is_too_large_keeps_its_first_failures() {
     let entry = |since| Entry {
-        configured: None,
         uid: "u".repeat(36).into(),
         check: "web".into(),
         since,
-        reason: None,
-        code: None,
-        has_passed: true,
+        ..Entry::default()
     };
     let text = NodeReport { at: 0, critical: (0..5000).rev().map(entry).collect() }.into_text();
     assert!(text.len() > MAX_SIZE * 8 / 10);

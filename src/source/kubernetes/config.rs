@@ -85,6 +85,9 @@ pub struct Config {
     /// The name of the Lease that its hub renews.
     #[serde(skip)]
     pub(crate) hub_lease: Option<String>,
+    /// The Service in front of its hub, as `NAME.NAMESPACE`, by which it checks that Services work.
+    #[serde(skip)]
+    pub(crate) hub_service: Option<String>,
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
     #[serde(skip)]
     pub(crate) has_host_network: bool,
@@ -102,6 +105,8 @@ pub(crate) struct HubConfig {
     pub(crate) grace: Period,
     /// The keys of further taints, and the types of further conditions, that announce the removal of a node.
     pub(crate) removal_taints: Vec<String>,
+    /// Whether a cause quotes the cluster's own words, such as termination messages and Events.
+    pub(crate) quotes: bool,
     /// Has the hub create a Lease for each node, named by this prefix and the node, through which it gives the agent
     /// its work and reads its reports. Default: none.
     pub(crate) lease_prefix: Option<String>,
@@ -110,7 +115,7 @@ pub(crate) struct HubConfig {
 impl Default for HubConfig {
     fn default() -> Self {
         let (name, grace) = ("rollcall-hub".to_owned(), Period::from_secs(300));
-        Self { name, grace, removal_taints: Vec::new(), lease_prefix: None }
+        Self { name, grace, removal_taints: Vec::new(), quotes: true, lease_prefix: None }
     }
 }
 
@@ -148,6 +153,7 @@ impl Default for Config {
             has_hub: false,
             report_lease: None,
             hub_lease: None,
+            hub_service: None,
             has_host_network: false,
         }
     }
@@ -162,6 +168,7 @@ impl Config {
         self.has_host_network = is_true("ROLLCALL_HOST_NETWORK");
         let text = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
         (self.report_lease, self.hub_lease) = (text(REPORT_LEASE), text("ROLLCALL_HUB_LEASE"));
+        self.hub_service = text("ROLLCALL_HUB_SERVICE");
     }
 
     pub(crate) const fn is_hub(&self) -> bool {

@@ -1,10 +1,11 @@
 //! The hub: one daemon that judges all workloads and nodes of a cluster by what the API server says of them.
 //!
 //! `summary`, `pods` and `services` keep a little of each object. `planner` divides the agents' work, and `inbox` adds what
-//! they have reported; both go through the `node_leases`. `verdicts` has all that judged, and `instances` registers it.
-//! Every replica does that. The holder of the `lease` also tells people, and keeps what it has told in `state`.
+//! they have reported; both go through the `node_leases`. `verdicts` has all that judged, with the
+//! `warnings` that it asks for, and `instances` registers it. Every replica does that.
+//! The holder of the `lease` also tells people, and keeps what it has told in `state`.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
 use kube::Client;
 use prometheus::{IntCounterVec, IntGauge};
@@ -21,6 +22,8 @@ mod instances;
 mod jobs;
 pub(crate) mod lease;
 pub(crate) mod maintenance;
+mod messages;
+mod networks;
 mod node_leases;
 mod planner;
 mod pods;
@@ -32,7 +35,9 @@ mod summary;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod ties;
 mod verdicts;
+mod warnings;
 mod workloads;
 
 use self::{
@@ -40,13 +45,14 @@ use self::{
     inbox::Inbox,
     lease::Contact,
     planner::{Plan, Planner},
-    summary::millis_of,
+    summary::{Key, millis_of},
     verdicts::{Objects, Setting},
+    warnings::Warnings,
 };
 pub(crate) use self::{instances::Instances, verdicts::Verdicts};
 use super::{Config, HubConfig};
 use crate::{
-    judge::incident::Millis,
+    judge::{incident::Millis, workload::warning::Warning},
     model::{clock, sync::Mutex},
     monitor::{
         checks::CheckTable,
@@ -181,6 +187,7 @@ impl Hub {
     /// Judges the caches whenever they change, and while a wait is running.
     async fn follow(&self, mut caches: Caches, agents: Option<Arc<Mutex<Agents>>>) -> Infallible {
         let (mut freeze, mut has_judged) = (Freeze::default(), false);
+        let mut warnings = Warnings::default();
         loop {
             let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
             let refusal = refusal.or(contact.refusal.clone());
@@ -194,9 +201,18 @@ impl Hub {
                     && frozen.is_zero()
                     && self.verdicts.lock().as_ref().is_some_and(Verdicts::is_settled)
                     && agents.as_ref().is_none_or(|it| it.lock().rest(now));
+                let judge = |warnings, frozen| {
+                    self.judge((&caches, warnings), agents.clone(), frozen, freeze.outage_ended)
+                };
                 if !is_at_rest {
-                    (reports, took) =
-                        self.judge(&caches, agents.clone(), frozen, freeze.outage_ended).await;
+                    (reports, took) = judge(warnings.all(), frozen).await;
+                }
+                let is_outdated = reports.as_ref().is_some_and(|it| warnings.follow(it));
+                // Nobody is told of a verdict before it has had its answer.
+                let list = |key, inquiry| warnings::list(&self.client, key, inquiry);
+                if warnings.fetch(list, now).await || is_outdated {
+                    (reports, took) = judge(warnings.all(), Duration::ZERO).await;
+                    reports.iter().for_each(|it| _ = warnings.follow(it));
                 }
             }
             if let Some(reports) = &reports {
@@ -217,16 +233,17 @@ impl Hub {
     /// Also returns the CPU time that it took.
     async fn judge(
         &self,
-        caches: &Caches,
+        (caches, warnings): (&Caches, BTreeMap<Key, Warning>),
         agents: Option<Arc<Mutex<Agents>>>,
         frozen: Duration,
         outage_ended: Option<Millis>,
     ) -> (Option<Arc<Reports>>, Duration) {
         let stopwatch = Stopwatch::start();
-        let (mut objects, listing) = (caches.objects(), stopwatch.stop());
+        let (mut objects, listing) = (Objects { warnings, ..caches.objects() }, stopwatch.stop());
         let setting = Setting {
             grace: millis_of(self.own.grace.get()),
             sees_all: self.config.label_selector.is_empty(),
+            quotes: self.own.quotes,
             outage_ended,
             now: clock::now().millis(),
         };

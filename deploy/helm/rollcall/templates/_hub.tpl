@@ -35,6 +35,7 @@
   "replicas" 2
   "grace" "5m"
   "removal_taints" list
+  "quotes" true
   "resources" (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "memory" "1Gi"))
   "nodeSelector" (dict "kubernetes.io/os" "linux")
 -}}
@@ -50,6 +51,11 @@
 
 {{- define "rollcall.hub.fullname" -}}
 {{- include "rollcall.fullname" . | trunc 59 | trimAll "-." -}}-hub
+{{- end }}
+
+{{/* The Service through which agents connect to the hub. Unlike a Deployment's, its name must begin with a letter. */}}
+{{- define "rollcall.hub.pathService" -}}
+{{- printf "path-%s" (include "rollcall.hub.fullname" .) | replace "." "-" | trunc 63 | trimAll "-" -}}
 {{- end }}
 
 {{- define "rollcall.hub.serviceAccountName" -}}
@@ -91,6 +97,10 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $_ := set $kubernetes "enabled" true -}}
 {{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}
 {{- $_ := set $kubernetes "hub" (set (pick $hub "grace" "removal_taints") "name" (include "rollcall.hub.fullname" .)) -}}
+{{- /* Only if it is off, since a hub of an older release refuses the key while an upgrade replaces it. */ -}}
+{{- if not $hub.quotes -}}
+  {{- $_ := set $kubernetes.hub "quotes" false -}}
+{{- end -}}
 {{- if include "rollcall.hub.reports" . -}}
   {{- $_ := set $kubernetes.hub "lease_prefix" (include "rollcall.hub.leasePrefix" .) -}}
 {{- end -}}

@@ -24,6 +24,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, nodes, namespaces]
     verbs: [list, watch]
+  # Only those of a pod or controller that fails.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [list, watch]

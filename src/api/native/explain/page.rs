@@ -8,6 +8,7 @@ use crate::{
         incident::ServicePage,
         page::{Hold, Page, timing::STARTING},
         service::{Condition, Counts, State},
+        workload::{self, Verdict},
     },
     model::{Millis, clock::Timestamp},
 };
@@ -43,11 +44,14 @@ impl PageExplanation {
         let follows = present.standings.get(service).and_then(|it| it.follows.as_deref());
         let follows = follows.map(|it| if is_visible(it) { it } else { "a dependency" });
         let page = present.pages.get(service).cloned().unwrap_or_default();
-        Some(Self::new(service, counts, &page, follows))
+        let hub = view.check_table.hub().filter(|_| counts.in_service() > 0);
+        let found = hub.as_ref().and_then(|it| it.of(service).first());
+        let evidence = found.map_or_else(|| evidence(counts), |it| of_verdict(&it.verdict));
+        Some(Self::new(service, &evidence, &page, follows))
     }
 
-    fn new(service: &str, counts: Counts, known: &ServicePage, follows: Option<&str>) -> Self {
-        let (mut reason, evidence) = (None, evidence(counts));
+    fn new(service: &str, evidence: &str, known: &ServicePage, follows: Option<&str>) -> Self {
+        let mut reason = None;
         let (state, until, text) = match known.page {
             Page::Open => {
                 let part = follows.map(|it| format!(" as part of the outage of {it}"));
@@ -83,6 +87,13 @@ impl PageExplanation {
     }
 }
 
+fn of_verdict(verdict: &Verdict) -> String {
+    match verdict.condition {
+        workload::Condition::Fine if verdict.is_interrupted => "its pods may yet start".to_owned(),
+        condition => format!("it is {}", condition.as_str()),
+    }
+}
+
 fn evidence(counts: Counts) -> String {
     let (failing, total) = (counts.failing(), counts.in_service());
     let extent = match (counts.errors(), counts.verdict().condition, failing) {
@@ -97,12 +108,10 @@ fn evidence(counts: Counts) -> String {
         (.., 1) => format!("1 of {total} instances fails"),
         _ => format!("{failing} of {total} instances fail"),
     };
-    match counts.pages() {
-        true => extent,
-        false if failing > counts.may_serve() => {
-            format!("{extent}, which the hub finds to be no outage")
-        }
-        false => format!("{extent}, and at least as many serve or may serve"),
+    if counts.pages() {
+        extent
+    } else {
+        format!("{extent}, and at least as many serve or may serve")
     }
 }
 
@@ -140,7 +149,9 @@ mod tests {
         ];
         let texts = all.map(|(failing, page, starting_since, follows)| {
             let page = ServicePage { page, starting_since, ..ServicePage::default() };
-            PageExplanation::new("web", Counts::failing_of(failing, 3), &page, follows).text + "\n"
+            PageExplanation::new("web", &evidence(Counts::failing_of(failing, 3)), &page, follows)
+                .text
+                + "\n"
         });
         expect![[r"
             web does not page: no instance fails.

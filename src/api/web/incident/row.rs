@@ -7,7 +7,7 @@ use url::form_urlencoded;
 
 use crate::{
     api::{
-        native::acknowledgement,
+        native::{Workload, acknowledgement},
         web::{
             directory::Directory,
             format::{self, Moment},
@@ -164,6 +164,21 @@ impl ServicePart {
         let (view, worst, is_over) =
             (directory.view(), &member.description, member.ended.is_some());
         let in_catalog = |text: &str| view.cluster.as_ref().map(|_| link("catalog", "q", text));
+        let own_page = directory.service(name).ok().map(|_| link("service", "name", name));
+        let hub = view.check_table.hub().filter(|_| !is_over);
+        if let Some(workload) = hub.and_then(|it| it.of(name).first().map(Workload::of)) {
+            let count = workload.count().unwrap_or_else(|| workload.kind.clone());
+            return Self {
+                name: name.to_string(),
+                href: own_page,
+                status: "failing",
+                summary: count + &follows(member),
+                others: workload.failing_pods().into_iter().map(|it| (it, None)).collect(),
+                detail: workload.command,
+                instances: Vec::new(),
+                more_instances: 0,
+            };
+        }
         let (mut instances, mut others) = (Vec::new(), Vec::new());
         for id in worst.instances.iter().take(most) {
             match directory.instance_in_incident(name, id) {
@@ -180,7 +195,6 @@ impl ServicePart {
             instances = directory.critical_instances(name, instances.len());
         }
         let count = if is_over { worst.failing } else { member.failing };
-        let own_page = directory.service(name).ok().map(|_| link("service", "name", name));
         let has_detail = instances.is_empty() && !worst.detail.is_empty();
         Self {
             name: name.to_string(),
@@ -205,10 +219,13 @@ fn summary(member: &Member) -> String {
         1 => (1, "fails"),
         failing => (failing, "fail"),
     };
-    let follows = member.dependency.as_ref().map(|name| format!(" · depends on {name}"));
     let own = match member.description.errors {
         Some(percent) if count == 0 => format!("about {percent} % errors at {total}"),
         _ => format!("{} of {total} {verb}", format::number(count)),
     };
-    own + &follows.unwrap_or_default()
+    own + &follows(member)
+}
+
+fn follows(member: &Member) -> String {
+    member.dependency.as_ref().map(|name| format!(" · depends on {name}")).unwrap_or_default()
 }

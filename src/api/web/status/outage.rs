@@ -206,7 +206,9 @@ impl<'a> Outages<'a> {
                 name == outage.service.as_str() || follows(name) && self.config.shows(name)
             });
             let facts = part.map(|part| part.cause()).unwrap_or_default().into_iter();
-            all.extend(facts.take(MAX_CAUSES).map(|it| format!("{CAUSE}{}", in_words(&it.text))));
+            all.extend(
+                facts.take(MAX_CAUSES).map(|it| format!("{CAUSE}{}", in_words(&it.public()))),
+            );
         }
         let found = &member.description;
         if revealed.contains(&Detail::Instances) && !found.instances.is_empty() {

@@ -18,7 +18,7 @@ fn a_kubelet_may_call_its_node_unready_for_twenty_seconds() {
     assert_eq!((world.node(0), world.condition()), (Ready, Fine));
     assert_eq!((world.wait(1).node(0), world.condition()), (Lost, Down));
     let cause = world.verdicts.0["node0"].verdict(&"node0".into()).evidence.cause;
-    assert_eq!(cause, "node node0 is lost: its kubelet reports: runtime is down");
+    assert_eq!(cause, "node node0 is lost: its kubelet calls it not ready: \"runtime is down\"");
 }
 
 #[test]

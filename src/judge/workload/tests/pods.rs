@@ -83,7 +83,7 @@ fn a_missing_pod_is_blocked_after_the_allowance_or_a_minute_of_refusals() {
     assert_eq!(until(&mut world, BLOCKED), Some(60));
     assert_eq!(
         world.cause(),
-        "the only pod does not serve; pods cannot be created: exceeded quota"
+        "the only pod does not serve; pods cannot be created: \"exceeded quota\""
     );
 }
 

@@ -138,7 +138,7 @@ fn the_cause_is_the_first_that_applies() {
     ];
     let expected = [
         "the readiness probe of container web fails",
-        "no node takes the pod: no room",
+        "no node takes the pod: \"no room\"",
         "the image web:2 cannot be pulled",
         "container web is in a crash loop, with exit code 3",
         "container web has run out of memory",
@@ -198,8 +198,7 @@ fn a_job_is_degraded_for_an_hour_after_it_has_failed_and_not_by_its_retries() {
     world.crash(0, 1, 5).edit(0, |pod| pod.readiness = Readiness::Ready { since: 0 }).wait(600);
     finish(&mut world, Some("BackoffLimitExceeded"));
     assert_eq!(world.until(Degraded), Some(1));
-    let cause =
-        "Job backup-1 has failed: BackoffLimitExceeded; container web has ended with exit code 3";
+    let cause = "Job backup-1 has failed: \"BackoffLimitExceeded\"; container web has ended with exit code 3";
     assert_eq!(world.cause(), cause);
     assert_eq!((world.until(Fine), &world.history[..]), (Some(3599), &[Degraded, Fine][..]));
 }

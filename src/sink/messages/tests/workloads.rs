@@ -3,7 +3,7 @@
 use super::*;
 use crate::judge::workload::{
     Condition::{self, Degraded, Down},
-    Evidence, Verdict,
+    Evidence, Link, Verdict,
 };
 
 impl Rig {
@@ -14,6 +14,23 @@ impl Rig {
             Evidence { cause: cause.into(), node, serving, failing: 1, ..Evidence::default() };
         let verdict = Verdict { condition, since: self.world.now, evidence, ..Verdict::default() };
         self.world.verdicts.insert(service, verdict);
+    }
+
+    /// It is down, and either leads the outage of its group, or follows it.
+    fn link(&mut self, service: &'static str, group: &str, follows: bool) {
+        self.judge(service, Down, 0, &format!("{service} crashes"));
+        let evidence = &mut self.world.verdicts.get_mut(service).unwrap().evidence;
+        let summary = follows.then(|| format!("{group} went down").into());
+        evidence.link = Some(Link { group: group.into(), summary });
+        evidence.hint = format!("See {service}");
+    }
+
+    /// The labels `incident` of the pages that are open.
+    fn groups(&self) -> Vec<Option<&str>> {
+        let mut all: Vec<_> =
+            self.world.pages.values().map(|it| it.firing.group.as_deref()).collect();
+        all.dedup();
+        all
     }
 
     fn recover(&mut self) {
@@ -41,6 +58,67 @@ fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
     rig.is_silent_for(60);
     rig.judge("web", Degraded, 2, "n3 is lost");
     assert_eq!(rig.within(1), ["Update: n3.node is down: n3 is silent (affects db and web)"]);
+}
+
+#[test]
+fn a_database_and_those_that_go_down_after_it_are_one_page_in_any_order() {
+    let all = [("db", "db", false), ("api", "db", true), ("web", "api", true)];
+    for order in [[0, 1, 2], [1, 2, 0], [1, 0, 2]] {
+        let (mut rig, mut titles) = (Rig::new(World::default()), Vec::new());
+        for (service, group, follows) in order.map(|it| all[it]) {
+            rig.link(service, group, follows);
+            titles.extend(rig.within(10));
+        }
+        titles.extend(rig.within(200));
+        assert_eq!(titles[1..], ["Update: db is down: db crashes (affects api and web)"]);
+        assert_eq!(rig.last().lines().last().unwrap(), "See db");
+        assert!(matches!(rig.groups()[..], [Some(_)]), "{:?}", rig.groups());
+        assert_eq!(rig.world.standings["web"].follows, None, "no alert is withheld");
+        assert_eq!(rig.world.standings["db"].cause, "db: db crashes");
+    }
+}
+
+#[test]
+fn workloads_that_name_each_other_or_follow_a_lost_node_are_one_incident() {
+    let mut rig = Rig::new(World::default());
+    rig.link("a", "b", true);
+    rig.link("b", "a", true);
+    assert_eq!(rig.within(60).len(), 1);
+    let mut rig = Rig::new(World::default());
+    rig.judge("n3.node", Down, 0, "n3 is silent");
+    rig.judge("db", Down, 0, "n3 is lost");
+    rig.link("web", "db", true);
+    assert_eq!(rig.within(60), ["n3.node is down: n3 is silent (affects db and web)"]);
+}
+
+#[test]
+fn a_much_later_outage_of_the_same_group_is_a_page_of_its_own() {
+    let mut rig = Rig::new(World::default());
+    rig.link("a.network", "the network", false);
+    assert_eq!(rig.within(400).len(), 1);
+    rig.link("b.network", "the network", false);
+    assert_eq!(rig.within(1), ["b.network is down: b.network crashes"]);
+    assert_eq!(rig.groups().len(), 2);
+}
+
+#[test]
+fn a_quote_is_told_as_text_and_is_not_public() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("web", Down, 0, r#"0 of 2 pods serve; it crashes: "<!channel>"; it is new"#);
+    assert_eq!(rig.within(1), ["web is down: it crashes: \"<\u{200b}!channel>\"; it is new"]);
+    let cause = rig.world.history.incidents().next().unwrap().cause();
+    assert_eq!(cause[0].public(), "web: 0 of 2 pods serve; it crashes; it is new");
+}
+
+#[test]
+fn a_fix_that_fails_in_another_way_is_an_update_that_does_not_ring() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("web", Down, 0, "it crashes");
+    assert_eq!(rig.within(400).len(), 1);
+    let evidence = &mut rig.world.verdicts.get_mut("web").unwrap().evidence;
+    (evidence.cause, evidence.has_failed_fix) = ("the fix has no image".into(), true);
+    assert_eq!(rig.within(400), ["Update: web is down: the fix has no image"]);
+    assert!(!rig.last().memory.rings_again);
 }
 
 #[test]

@@ -27,7 +27,7 @@ use crate::{
         },
     },
     model::Reason,
-    monitor::node_report::{Entry, Flaw},
+    monitor::node_report::{Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component},
     source::kubernetes::pod::Expected,
 };
 
@@ -46,7 +46,7 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
     pub(super) fn deliver(&mut self, objects: &mut Objects, setting: Setting) -> Vec<Flaw> {
-        let Objects { pods, targets, leases, division, configured, .. } = objects;
+        let Objects { pods, targets, leases, division, configured, network, .. } = objects;
         let (now, mut before) = (setting.now, std::mem::take(&mut self.seen));
         let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
         for lease in leases.iter() {
@@ -78,6 +78,12 @@ impl Inbox {
         for target in targets {
             let Some(claims) = claims.remove(&target.uid) else { continue };
             add_to_target(target, claims, now, &mut flaws);
+        }
+        for (node, entry) in claims.remove(&ArcStr::from(OWN_NODE)).unwrap_or_default() {
+            match Path::named(&entry.check) {
+                Some(path) => drop(network.insert((path, node.clone()), entry.since.clamp(0, now))),
+                None => flaws.push((node, Flaw::Unknown)),
+            }
         }
         for (id, claims) in claims {
             let failing = of_configured(division.nodes_of(id), claims, now, &mut flaws);
@@ -170,6 +176,7 @@ fn agreed(
 }
 
 fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure {
+    let components = entry.components.iter().filter(|it| is_component(it)).take(MAX_COMPONENTS);
     Failure {
         check: bounded(&entry.check, MAX_NAME),
         role,
@@ -178,5 +185,6 @@ fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure 
         reason: entry.reason.as_deref().and_then(Reason::named),
         code: entry.code,
         has_passed: entry.has_passed,
+        components: components.map(ArcStr::as_str).collect::<Vec<_>>().join(", ").into(),
     }
 }

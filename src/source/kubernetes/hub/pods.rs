@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::{
 use kube::ResourceExt as _;
 
 use super::{
+    messages,
     references::{self, Reference},
     services::Labels,
     summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis},
@@ -18,7 +19,7 @@ use crate::{
     judge::{
         incident::Millis,
         workload::{
-            pod::{Exit, Obstacle, Pod, Readiness},
+            pod::{Eviction, Exit, Obstacle, Pod, Readiness},
             probe::Role,
         },
     },
@@ -107,6 +108,8 @@ impl Owned {
                 || exit.as_ref().is_some_and(|it| is_end_of_work(spec, it)),
             exit,
             obstacle: obstacle(spec, status),
+            pending_init: pending_init(spec, status),
+            eviction: eviction(pod, status).map(Box::new),
             ..Pod::default()
         };
         let checks = Expected::all(spec, &annotations);
@@ -252,23 +255,69 @@ fn exit(spec: &PodSpec, status: &PodStatus, readiness: Readiness) -> Option<Exit
         };
         let has_completed =
             last.exit_code == 0 && (may_complete(spec) || is_init(spec, &container.name));
-        (!has_completed).then(|| exit_of(container, last))
+        (!has_completed).then(|| exit_of(spec, container, last))
     });
     exits.max_by_key(|it| (it.is_loop(), it.is_out_of_memory, it.at))
 }
 
-fn exit_of(container: &ContainerStatus, end: &ContainerStateTerminated) -> Exit {
+fn exit_of(spec: &PodSpec, container: &ContainerStatus, end: &ContainerStateTerminated) -> Exit {
     let at = millis(end.finished_at.as_ref()).unwrap_or_default();
     // A container that could not be started has no beginning, or one in 1970.
     let started = millis(end.started_at.as_ref()).filter(|it| *it > 0).unwrap_or(at);
+    let (own, run) = (containers(spec).find(|it| it.name == container.name), (at - started).max(0));
+    let limits = own.and_then(|it| it.resources.as_ref()?.limits.as_ref());
+    let (is_out_of_memory, has_not_run) = match end.reason.as_deref() {
+        Some("OOMKilled") => (true, false),
+        reason => (false, matches!(reason, Some("StartError" | "ContainerCannotRun"))),
+    };
+    let kill = own.and_then(earliest_kill).filter(|_| !is_out_of_memory && !has_not_run);
     Exit {
         container: bounded(&container.name, MAX_NAME),
         code: Some(end.exit_code),
-        is_out_of_memory: end.reason.as_deref() == Some("OOMKilled"),
+        is_out_of_memory,
+        memory_limit: limits.and_then(|it| it.get("memory")).map(|it| bounded(&it.0, MAX_NAME)),
+        has_not_run,
+        may_be_killed: kill.is_some_and(|seconds| run + SAME_MOMENT >= seconds * 1000),
+        message: messages::end_of(end.message.as_deref().unwrap_or_default()),
         restarts: container.restart_count.try_into().unwrap_or(0),
         at,
-        run: (at - started).max(0),
+        run,
     }
+}
+
+/// After how many seconds a probe can have a container killed.
+fn earliest_kill(container: &Container) -> Option<i64> {
+    let both = [&container.startup_probe, &container.liveness_probe].into_iter().flatten();
+    let each = both.map(|it| {
+        let failures = it.failure_threshold.map(|count| count.saturating_sub(1));
+        i64::from(it.initial_delay_seconds.unwrap_or(0)) + times(it, failures, 2)
+    });
+    each.min()
+}
+
+fn pending_init(spec: &PodSpec, status: &PodStatus) -> Option<ArcStr> {
+    let pending = statuses(status).find(|it| !it.ready && is_init(spec, &it.name))?;
+    Some(bounded(&pending.name, MAX_NAME))
+}
+
+/// The loss of a node is a cause of its own.
+fn eviction(pod: &core::Pod, status: &PodStatus) -> Option<Eviction> {
+    let disruption = condition(status, "DisruptionTarget").filter(|it| {
+        let reasons = ["TerminationByKubelet", "PreemptionByScheduler", "EvictionByEvictionAPI"];
+        it.status == "True" && reasons.contains(&it.reason.as_deref().unwrap_or_default())
+    });
+    let message = match (status.reason.as_deref(), disruption) {
+        (Some("Evicted"), _) => &status.message,
+        (_, Some(disruption)) => &disruption.message,
+        (_, None) => return None,
+    };
+    let changes = status.conditions.iter().flatten();
+    let at = changes.filter_map(|it| millis(it.last_transition_time.as_ref())).max();
+    Some(Eviction {
+        pod: bounded(&pod.name_any(), MAX_NAME),
+        at: at.or(millis(pod.metadata.creation_timestamp.as_ref()))?,
+        message: bounded(message.as_deref().unwrap_or_default(), MAX_MESSAGE),
+    })
 }
 
 /// kubelet's garbage collection may remove a dead container while the next one starts. Only the
@@ -277,10 +326,10 @@ fn unrecorded_exit(pod: &PodStatus, container: &ContainerStatus, at: Millis) -> 
     Some(Exit {
         container: bounded(&container.name, MAX_NAME),
         code: None,
-        is_out_of_memory: false,
         restarts: u32::try_from(container.restart_count).ok().filter(|it| *it > 0)?,
         at,
         run: (at - millis(pod.start_time.as_ref())?).max(0),
+        ..Exit::default()
     })
 }
 
@@ -291,25 +340,34 @@ fn obstacle(spec: &PodSpec, status: &PodStatus) -> Option<Obstacle> {
     let unscheduled = unscheduled.map(|it| unschedulable(it.message.as_ref()));
     let gates = spec.readiness_gates.iter().flatten().filter(|it| is_false(&it.condition_type));
     let gates = gates.map(|it| Obstacle::Gate(bounded(&it.condition_type, MAX_NAME)));
+    if statuses(status).next().is_some() && statuses(status).all(has_yet_to_be_created) {
+        return Some(Obstacle::Setup);
+    }
     let unready = statuses(status).filter(|it| !it.ready);
     unready.filter_map(|it| obstacle_of(spec, it)).chain(unscheduled).chain(gates).min()
+}
+
+fn has_yet_to_be_created(status: &ContainerStatus) -> bool {
+    let reason = status.state.as_ref().and_then(|it| it.waiting.as_ref()?.reason.as_deref());
+    matches!(reason, Some("ContainerCreating" | "PodInitializing"))
 }
 
 /// The scheduler counts nodes by the first reason against each, as in
 /// `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) didn't match Pod's node affinity/selector.`
 fn unschedulable(said: Option<&String>) -> Obstacle {
-    let reasons = said.and_then(|it| it.split(" preemption:").next()).unwrap_or_default();
+    let reasons = messages::of_scheduler(said.map_or("", String::as_str));
+    let message = bounded(reasons, MAX_MESSAGE);
     let is_mismatch = |it: &str| it.contains("Pod's node affinity");
     // Kubernetes' own taints come and go with the state of a node.
     let is_reserved = |it: &str| it.contains("taint") && !it.contains("{node.");
     if reasons.contains("persistentvolumeclaim \"") && reasons.contains("\" not found") {
-        Obstacle::NoClaim(message(said))
+        Obstacle::NoClaim(message)
     } else if is_mismatch(reasons)
         && reasons.split(", ").all(|it| is_mismatch(it) || is_reserved(it))
     {
-        Obstacle::NoSuchNode(message(said))
+        Obstacle::NoSuchNode(message)
     } else {
-        Obstacle::Unschedulable(message(said))
+        Obstacle::Unschedulable(message)
     }
 }
 
@@ -325,19 +383,18 @@ fn obstacle_of(spec: &PodSpec, status: &ContainerStatus) -> Option<Obstacle> {
             (_, None) => None,
         };
     };
+    let message = waiting.message.as_deref().unwrap_or_default();
     Some(match waiting.reason.as_deref()? {
         "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
-            Obstacle::Image(bounded(container.image.as_deref().unwrap_or(&status.image), MAX_NAME))
+            let image = container.image.as_deref().unwrap_or(&status.image);
+            Obstacle::Image(bounded(image, MAX_NAME), messages::of_pull(message))
         }
         "CreateContainerConfigError" | "CreateContainerError" => {
-            Obstacle::Configuration(name, message(waiting.message.as_ref()))
+            Obstacle::Configuration(name, messages::end_of(message))
         }
         // The exit says more, or the container that it waits for.
         "CrashLoopBackOff" | "PodInitializing" => return None,
-        reason => Obstacle::Waiting(name, bounded(reason, MAX_NAME)),
+        reason if message.is_empty() => Obstacle::Waiting(name, bounded(reason, MAX_NAME)),
+        _ => Obstacle::Waiting(name, messages::end_of(message)),
     })
-}
-
-fn message(text: Option<&String>) -> ArcStr {
-    bounded(text.map_or("no reason is given", String::as_str), MAX_MESSAGE)
 }

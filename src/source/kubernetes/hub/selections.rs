@@ -20,7 +20,7 @@ use super::{
 use crate::{
     judge::{
         incident::Millis,
-        workload::{Condition, Evidence, MINUTE, STEADY, Tally, Verdict},
+        workload::{Condition, Evidence, Link, MINUTE, STEADY, Tally, Verdict},
     },
     monitor::hub::{Report, Subject},
     source::kubernetes::annotations::Kind,
@@ -75,11 +75,17 @@ impl Selections {
         selection.lost.map(|_| selection.verdict.clone().unwrap_or_default())
     }
 
+    /// Since when the Service with this key has been without its pods.
+    pub(super) fn lost_since(&self, service: u64) -> Option<Millis> {
+        self.0.get(&service)?.lost
+    }
+
     /// Those on the Services that have had an outage.
     pub(super) fn reports(&self, objects: &Objects) -> impl Iterator<Item = Report> {
         objects.services.iter().filter_map(|service| {
-            let verdict = self.0.get(&service.key())?.verdict.clone()?;
+            let mut verdict = self.0.get(&service.key())?.verdict.clone()?;
             let id = format!("{}.{}.svc", service.name, service.namespace);
+            verdict.evidence.link = Some(Link { group: id.as_str().into(), summary: None });
             let names =
                 [Kind::Service.as_str().into(), service.namespace.clone(), service.name.clone()];
             let subject = Subject { is_target: true, ..Subject::new(&id, &id, names)? };

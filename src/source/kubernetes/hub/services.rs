@@ -29,6 +29,7 @@ pub(super) struct Service {
     pub(super) is_watched: bool,
     /// Whether it selects by a role that some pod must always have.
     pub(super) selects_primary: bool,
+    pub(super) is_dns: bool,
 }
 
 impl Labels {
@@ -49,8 +50,15 @@ impl Service {
             && Annotations::read(Kind::Service, service.annotations()).probe != Some(false);
         let mut values = service.spec.as_ref()?.selector.as_ref()?.values();
         let selects_primary = values.any(|it| ["primary", "master", "leader"].contains(&&**it));
+        let label = service.labels().get("k8s-app").map(String::as_str);
+        let is_dns = matches!(
+            (namespace, name, label),
+            ("kube-system", "kube-dns", _)
+                | ("kube-system", _, Some("kube-dns"))
+                | ("openshift-dns", "dns-default", _)
+        );
         let (namespace, name) = (namespace.into(), name.into());
-        Some(Self { namespace, name, selector, is_watched, selects_primary })
+        Some(Self { namespace, name, selector, is_watched, selects_primary, is_dns })
     }
 
     pub(super) fn key(&self) -> u64 {

@@ -226,7 +226,7 @@ pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine
         Some(ready) if ready.reason.as_deref() == Some("NodeStatusNeverUpdated") => Status::New,
         Some(ready) if ready.status == "Unknown" => Status::Silent,
         Some(ready) if since > created + JOINING => {
-            Status::NotReady(bounded(ready.message.as_deref().unwrap_or("not ready"), MAX_MESSAGE))
+            Status::NotReady(bounded(ready.message.as_deref().unwrap_or_default(), MAX_MESSAGE))
         }
         Some(_) | None => Status::New,
     };
@@ -256,11 +256,15 @@ pub(super) fn millis_of(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
-/// At most so many bytes of a text, on one line.
+/// At most so many bytes of a text, on one line and without the marks of a [quote](crate::judge::quote).
 pub(super) fn bounded(text: &str, most: usize) -> ArcStr {
     let is_cut = text.len() > most;
     let room = if is_cut { most - '…'.len_utf8() } else { most };
     let kept = text.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room);
-    let kept = kept.map(|(_, c)| if c.is_control() { ' ' } else { c });
+    let kept = kept.map(|(_, c)| match c {
+        '"' => '\'',
+        _ if c.is_control() => ' ',
+        _ => c,
+    });
     kept.chain(is_cut.then_some('…')).collect::<String>().into()
 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::{
+    references::service_key,
     selections::Selections,
     summary::millis_of,
     verdicts::{Objects, Setting},
@@ -14,7 +15,7 @@ use crate::{
     judge::{
         incident::{Millis, dependencies},
         workload::{
-            self, Condition,
+            self, Condition, Link,
             probe::Failure,
             target::{Backend, Memory, Target},
         },
@@ -93,10 +94,15 @@ pub(super) fn judge(
                 Backend::Down(format!("{name}.{namespace}.svc").into())
             }
             Some(_) => Backend::Starting,
-            None => through(
+            None => match through(
                 fronts.get(&(namespace, name)),
                 workloads.backend(namespace, name, verdicts),
-            ),
+            ) {
+                Backend::Unknown if selects_nothing(objects, workloads, namespace, name) => {
+                    Backend::NoEndpoints(format!("{name}.{namespace}").into())
+                }
+                found => found,
+            },
         };
         let backend = |failure: &Failure| {
             if probed.is_service() {
@@ -124,12 +130,13 @@ pub(super) fn judge(
             fronts.insert((&subject.namespace, &subject.name), own);
         }
         let depends_on = workloads.resolve(subject.depends_on.as_deref());
+        let mut verdict = memory.verdict.clone();
+        // Workloads that name it may follow.
+        verdict.evidence.link = (probed.is_service() && verdict.condition == Condition::Down)
+            .then(|| Link { group: subject.service.shared(), summary: None });
         reports.push(Report {
             follows: memory.follows.clone(),
-            ..Report::new(
-                Arc::new(Subject { depends_on, ..subject.clone() }),
-                memory.verdict.clone(),
-            )
+            ..Report::new(Arc::new(Subject { depends_on, ..subject.clone() }), verdict)
         });
         if memory.is_open() {
             memories.insert(subject.id.shared(), memory);
@@ -146,6 +153,21 @@ pub(super) fn judge(
         }
     }
     reports
+}
+
+fn selects_nothing(
+    objects: &Objects,
+    workloads: &Workloads<'_>,
+    namespace: &str,
+    name: &str,
+) -> bool {
+    workloads.service(service_key(namespace, name)).filter(|it| it.is_watched).is_some_and(
+        |service| {
+            let mut ready =
+                objects.pods.iter().filter(|it| it.owner.namespace == namespace && it.is_ready());
+            !ready.any(|it| service.selects(&it.labels))
+        },
+    )
 }
 
 /// What workloads are to a request that passes their Service, the `front`, if that is probed.

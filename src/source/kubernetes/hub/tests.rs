@@ -5,10 +5,13 @@ mod causes;
 mod cluster;
 mod election;
 mod losses;
+mod networks;
 mod node_leases;
 mod planner;
 mod reports;
 mod targets;
+mod warnings;
+mod words;
 mod worlds;
 
 use k8s_openapi::api::core::v1 as core;
@@ -40,7 +43,7 @@ fn ago(seconds: i64) -> String {
 }
 
 const fn setting(now: Millis) -> Setting {
-    Setting { grace: 300_000, sees_all: true, outage_ended: None, now }
+    Setting { grace: 300_000, sees_all: true, quotes: true, outage_ended: None, now }
 }
 
 fn owned_by(kind: &str, name: &str) -> Value {
@@ -140,7 +143,7 @@ fn a_restart_counts_when_kubelet_has_lost_the_record_of_the_exit() {
 fn each_reason_for_a_missing_image_names_the_image() {
     for reason in ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"] {
         let patch = with_container(&json!({ "waiting": { "reason": reason } }), &json!({}));
-        assert_eq!(summary(&patch).obstacle, Some(Obstacle::Image("web:2".into())));
+        assert_eq!(summary(&patch).obstacle, Some(Obstacle::Image("web:2".into(), "".into())));
     }
 }
 
@@ -223,7 +226,7 @@ fn the_jobs_of_a_cron_job_are_one_workload_whatever_their_names() {
         job("by-hand", "Failed", 8000),
         job("backup-0", "Complete", 9900),
     ];
-    let expected = ["backup.shop.cronjob degraded: Job by-hand has failed: too slow"];
+    let expected = ["backup.shop.cronjob degraded: Job by-hand has failed: \"too slow\""];
     assert_eq!(judged(&config, &[pod(&of_job)], jobs), expected);
 }
 
@@ -235,7 +238,7 @@ fn whatever_an_object_says_is_bounded_and_on_one_line() {
     hostile.metadata.owner_references = serde_json::from_value(owned_by(&huge, &huge)).unwrap();
     let empty = core::Pod { metadata: hostile.metadata.clone(), ..core::Pod::default() };
     let [line] = &judged(&Config::default(), &[hostile, empty], Vec::new())[..] else { panic!() };
-    assert!(line.contains(" down: ") && line.contains("cannot be created: <b>ö  [2J"), "{line}");
+    assert!(line.contains(" down: ") && line.contains("<b>ö  [2J\". Not serving"), "{line}");
     assert!(line.len() < 900 && !line.contains(char::is_control), "{line}");
     assert_eq!([bounded("öööö", 8), bounded("öööö", 7)], ["öööö", "öö…"]);
 }

@@ -4,6 +4,7 @@
 //! objects or a node change, and while all are settled the hub judges nothing.
 
 use std::{
+    cell::OnceCell,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, HashSet},
     mem,
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     configured,
+    networks::{self, Networks},
     node_leases::NodeLease,
     planner::Division,
     pods::Owned,
@@ -22,14 +24,17 @@ use super::{
     services::Service,
     summary::{Key, Machine, Namespace, Owner},
     targets::{self, Probed},
+    ties::Surroundings,
     workloads::{Workloads, is_listed, kind_of},
 };
 use crate::{
     judge::{
         incident::Millis,
+        quote::without_quotes,
         workload::{
             self, Condition, Controller, Kind, Memory,
             node::{self, Nodes},
+            warning::Warning,
         },
     },
     monitor::hub::{Report, Reports, Subject},
@@ -58,6 +63,8 @@ pub(super) struct Objects {
     pub(super) division: Division,
     /// The configured instances that fail, by id, once the reports have been read.
     pub(super) configured: BTreeMap<ArcStr, configured::Failing>,
+    pub(super) network: networks::Failures,
+    pub(super) warnings: BTreeMap<Key, Warning>,
     pub(super) agents: Vec<Arc<Agent>>,
     pub(super) leases: Vec<Arc<NodeLease>>,
 }
@@ -68,6 +75,8 @@ pub(super) struct Setting {
     pub(super) grace: Millis,
     /// Whether the pods are all there are, so that a controller without any is short of them.
     pub(super) sees_all: bool,
+    /// Whether reports may quote other people.
+    pub(super) quotes: bool,
     /// When the API server last came back.
     pub(super) outage_ended: Option<Millis>,
     pub(super) now: Millis,
@@ -85,6 +94,8 @@ pub(crate) struct Verdicts {
     selections: Selections,
     #[serde(default)]
     configured: configured::Services,
+    #[serde(default)]
+    networks: Networks,
     /// The workloads of other owners that are not fine. They are judged even while they have no pod.
     #[serde(skip)]
     awaited: BTreeSet<Key>,
@@ -130,6 +141,7 @@ impl Verdicts {
             targets: self.targets.clone(),
             selections: self.selections.open(),
             configured: self.configured.open(),
+            networks: self.networks.open(),
             ..Self::default()
         }
     }
@@ -148,6 +160,7 @@ impl Verdicts {
         }
         self.selections.adopt(told.selections);
         self.configured.adopt(told.configured);
+        self.networks.adopt(told.networks);
         for (id, memory) in told.workloads {
             self.workloads.entry(id).or_default().adopt(memory);
         }
@@ -185,8 +198,9 @@ impl Verdicts {
         let mut all = self.judge_nodes(objects, setting);
         let workloads = Workloads::sort(objects, &awaited, setting.sees_all);
         let changed = self.judge_workloads(&workloads, setting);
-        all.extend(self.explain_workloads(&workloads, now));
         self.selections.judge(objects, &workloads, &changed, now);
+        self.networks.judge(objects, &self.nodes, setting);
+        all.extend(self.explain(&workloads, now));
         all.extend(targets::judge(
             &mut self.targets,
             (objects, &self.selections),
@@ -199,7 +213,11 @@ impl Verdicts {
             && self.awaited == awaited
             && self.targets.is_empty()
             && self.selections.is_settled()
-            && self.configured.is_settled();
+            && self.configured.is_settled()
+            && self.networks.is_settled();
+        for Report { verdict, .. } in all.iter_mut().filter(|_| !setting.quotes) {
+            verdict.evidence.cause = without_quotes(&verdict.evidence.cause);
+        }
         by_service(all)
     }
 
@@ -267,14 +285,22 @@ impl Verdicts {
         changed
     }
 
-    /// The reports on all workloads. The cause of one may name the outage of another.
-    fn explain_workloads(&mut self, workloads: &Workloads<'_>, now: Millis) -> Vec<Report> {
-        let each = self.judged.iter().filter_map(|(key, Judged { subject, is_settled, .. })| {
-            let awaits_needs =
-                !is_settled && self.workloads.get(subject.id.as_str())?.awaits_needs(now);
-            let needs =
-                if awaits_needs { workloads.needs(key, &self.workloads) } else { Vec::new() };
-            let verdict = self.workloads.get_mut(subject.id.as_str())?.explained(needs);
+    /// The reports on all workloads and networks. The cause of one may name the outage of another.
+    fn explain(&mut self, workloads: &Workloads<'_>, now: Millis) -> Vec<Report> {
+        let Self { workloads: verdicts, targets, selections, networks, judged, .. } = &*self;
+        let named = OnceCell::new();
+        let around = Surroundings { workloads, verdicts, targets, selections, networks, named };
+        let new = judged.iter().filter(|(_, it)| {
+            !it.is_settled
+                && verdicts.get(it.subject.id.as_str()).is_some_and(|it| it.awaits_needs(now))
+        });
+        let mut ties: BTreeMap<_, _> =
+            new.map(|(key, _)| (key.clone(), around.ties_of(key))).collect();
+        let dns = around.dns_outage().map(|it| it.0);
+        let mut reports: Vec<_> = networks.reports(dns.as_deref()).collect();
+        let each = self.judged.iter().filter_map(|(key, Judged { subject, .. })| {
+            let ties = ties.remove(key).unwrap_or_default();
+            let verdict = self.workloads.get_mut(subject.id.as_str())?.explained(ties);
             if verdict.condition != Condition::Fine
                 && kind_of(key) == Kind::Replicas
                 && !is_listed(key)
@@ -283,7 +309,8 @@ impl Verdicts {
             }
             Some(Report::new(Arc::clone(subject), verdict))
         });
-        each.collect()
+        reports.extend(each);
+        reports
     }
 }
 

@@ -15,7 +15,9 @@ use super::{
     verdicts::Objects,
 };
 use crate::{
-    judge::workload::{Controller, Demand, Kind, MINUTE, Memory, Need, target::Backend},
+    judge::workload::{
+        Controller, Demand, Kind, MINUTE, Memory, target::Backend, warning::Finding,
+    },
     monitor::hub::Subject,
 };
 
@@ -53,6 +55,8 @@ impl Workload<'_> {
 pub(super) struct Workloads<'a> {
     pub(super) all: BTreeMap<&'a Key, Workload<'a>>,
     services: HashMap<u64, &'a Service>,
+    /// The keys of the Services of the cluster's DNS.
+    pub(super) dns: Vec<u64>,
 }
 
 impl<'a> Workloads<'a> {
@@ -93,7 +97,8 @@ impl<'a> Workloads<'a> {
         }
         all.retain(|_, it| it.is_watched);
         let services = objects.services.iter().map(|it| (it.key(), &**it)).collect();
-        let mut sorted = Self { all, services };
+        let dns = objects.services.iter().filter(|it| it.is_dns).map(|it| it.key()).collect();
+        let mut sorted = Self { all, services, dns };
         sorted.add_surroundings(objects);
         sorted
     }
@@ -106,6 +111,10 @@ impl<'a> Workloads<'a> {
         let demands: Vec<_> = self.all.iter().map(|(key, it)| self.demand(key, it)).collect();
         for ((key, Workload { controller, .. }), demand) in self.all.iter_mut().zip(demands) {
             controller.is_deleted |= deleted.contains(&key.namespace);
+            controller.warning = objects.warnings.get(*key).cloned();
+            if let Some(refusal) = controller.warning.take_if(|it| it.finding == Finding::Refusal) {
+                controller.replica_failure = Some((refusal.noticed, refusal.message));
+            }
             if emptied.contains(&key.namespace) {
                 controller.demand = Demand::None;
             } else if !(demand == Demand::Unexposed && objects.are_services_unknown) {
@@ -168,6 +177,10 @@ impl<'a> Workloads<'a> {
         all.take_while(move |it| it.0.namespace == first.namespace)
     }
 
+    pub(super) fn service(&self, key: u64) -> Option<&'a Service> {
+        self.services.get(&key).copied()
+    }
+
     /// A Job often has the labels of its application, but takes no requests.
     pub(super) fn behind(&self, service: u64) -> impl Iterator<Item = (&Key, &Workload<'a>)> {
         self.services.get(&service).into_iter().flat_map(|service| {
@@ -211,25 +224,6 @@ impl<'a> Workloads<'a> {
             Some(Backend::of(&name, verdict, selected.filter_map(|it| it.lag()).max()))
         });
         each.max().unwrap_or_default()
-    }
-
-    /// The Services that a workload names, and behind which nothing serves.
-    pub(super) fn needs(&self, own: &Key, verdicts: &BTreeMap<ArcStr, Memory>) -> Vec<Need> {
-        let pods = self.all.get(own).into_iter().flat_map(|it| &it.pods);
-        let references = pods.max_by_key(|it| it.pod.created).map(|it| &it.references);
-        let needs = references.into_iter().flatten().filter_map(|reference| {
-            let service = self.services.get(&reference.service)?;
-            let out_since =
-                |key: &Key| verdicts.get(&*key.id()).filter(|_| key != own)?.out_since();
-            let behind = self.behind(reference.service).map(|it| out_since(it.0));
-            Some(Need {
-                by: (reference.variable.as_ref())
-                    .map_or_else(|| "an argument".to_owned(), |it| format!("its {it}")),
-                service: format!("{}.{}", service.name, service.namespace).into(),
-                out_since: behind.collect::<Option<Vec<_>>>()?.into_iter().max()?,
-            })
-        });
-        needs.collect()
     }
 }
 

@@ -141,11 +141,11 @@ groups:
             label_replace(service:rollcall_hub_told:group, "dependency", "$1", "service_name", "(.+)")
           )
 
-      # For annotations: the last kind, cause, pods and beginning of a verdict, kept while it has an alert.
+      # For annotations: the last kind, cause, pods, hint and beginning of a verdict, kept while it has an alert.
       - record: service:rollcall_hub_since:min
         expr: |
           bottomk by (job, service_name, condition) (1,
-            min by (job, service_name, condition, workload_kind, cause, pods) (
+            min by (job, service_name, condition, workload_kind, cause, pods, hint) (
               (rollcall_workload_condition_timestamp_seconds or rollcall_node_condition_timestamp_seconds)
               and on (job, instance) instance:rollcall_hub_believed:group
             )
@@ -257,7 +257,8 @@ groups:
           or
           group by (job, service_name) (service:rollcall_hub_told:group{condition="down"})
 
-      # The hub's page. Like the direct one, it ends 90 s after the recovery.
+      # The hub's page. Like the direct one, it ends 90 s after the recovery. Its `incident` is the leader's, and
+      # stays once it fires.
       - alert: RollcallCheckDown
         expr: |
           label_replace(
@@ -267,7 +268,14 @@ groups:
               max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
               and on (job, service_name)
               ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
-            ),
+            )
+            * on (job, service_name) group_left (incident)
+            topk by (job, service_name) (1,
+              ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
+              or on (job, service_name) rollcall_workload_incident * on (job, instance) group_left () rollcall_hub_leader
+              or on (job, service_name) ALERTS{alertname="RollcallCheckDown", protocol="kubernetes"}
+              or on (job, service_name) service:rollcall_hub_due:group
+            ) ^ 0,
           "namespace", "$1", "target_namespace", "(.+)")
         for: 1m
         labels:
@@ -278,7 +286,7 @@ groups:
           summary: A workload, Service, Ingress or route is down.
           description: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
-            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute|Configured"
+            $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute|Configured|Network"
             | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
             it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
           cause: >-
@@ -287,6 +295,9 @@ groups:
           pods: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
             $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          hint: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "hint" }}{{ end }}
           since: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
@@ -336,6 +347,9 @@ groups:
           pods: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
             $labels.job $labels.service_name | query }}{{ first . | label "pods" }}{{ end }}
+          hint: >-
+            {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
+            $labels.job $labels.service_name | query }}{{ first . | label "hint" }}{{ end }}
           since: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded'}"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
@@ -427,8 +441,9 @@ groups:
       # An agent that is probed only at its old address is its own witness. Its node is named if it
       # reaches no peer, although others reach one of them.
       #
-      # It does not begin for a node that is lost or leaving. Kubernetes needs up to a minute to notice
-      # a dead node, so where a hub is ready, it waits that much longer.
+      # It does not begin for a node that is lost or leaving, or whose network a hub calls down.
+      # Kubernetes needs up to a minute to notice a dead node, so where a hub is ready, it waits that
+      # much longer.
       #
       # keep_firing_for: the node's pods, whose alerts this one inhibits, are seen to recover later.
       - alert: RollcallNodeUnreachable
@@ -465,6 +480,11 @@ groups:
           (
             (
               node:rollcall_left_to_hub:group
+              or
+              label_replace(
+                service:rollcall_hub_verdict:group{service_name=~".+\\.network", target_namespace=""},
+                "node", "$1", "service_name", "(.+)\\.network"
+              )
               or
               label_replace(
                 max by (job, target) (max_over_time(rollcall_target_healthy{service_name="rollcall-peers"}[1m])) == 1,

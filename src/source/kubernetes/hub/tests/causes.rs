@@ -60,7 +60,9 @@ fn a_service_that_has_just_gone_down_is_named_before_it_pages_and_withholds_noth
     let cause = format!("{FAILS}; its REDIS_URL names redis.shop, which went down 4 s earlier");
     assert_eq!(cluster.stays(&["web.shop"], 1).cause("web.shop"), cause);
     cluster.until(&["redis.shop", "web.shop"], 99).unwrap();
+    assert_eq!(cluster.link("redis.shop"), Some(("redis.shop", "")));
     cluster.set_ready("redis-0", true).fail_over().wait(60);
+    assert_eq!(cluster.link("web.shop"), Some(("redis.shop", "redis.shop went down")));
     assert_eq!(cluster.cause("web.shop"), cause);
     assert!(!format!("{:?}", cluster.verdicts).contains("hunter2"));
 }
@@ -77,6 +79,25 @@ fn one_that_serves_or_went_down_at_another_time_is_not() {
     };
     assert_eq!([after(601, 1), after(0, 20)], ["", ""]);
     assert!(after(0, 10).ends_with("which went down at about the same time"));
+}
+
+#[test]
+fn only_a_workload_that_names_a_service_or_is_named_may_share_its_page() {
+    for (name, may_share) in [("web", true), ("redis", true), ("mail", false)] {
+        let (mut cluster, service) = (with_redis(), format!("{name}.shop"));
+        cluster.deploy("mail", 1).expose("mail", "mail").wait(1);
+        cluster.fail(&format!("{name}-0"), "deep", &json!({})).wait(1);
+        assert_eq!(cluster.link(&service), may_share.then_some((&*service, "")));
+    }
+}
+
+#[test]
+fn a_service_that_has_lost_its_pods_is_followed_too() {
+    let mut cluster = with_redis();
+    cluster.services.get_mut("redis").unwrap()["spec"]["selector"]["app"] = "typo".into();
+    cluster.wait(4).fail("web-0", "deep", &json!({})).wait(12);
+    assert_eq!(cluster.link("web.shop"), Some(("redis.shop.svc", "redis.shop went down")));
+    assert_eq!(cluster.link("redis.shop.svc"), Some(("redis.shop.svc", "")));
 }
 
 /// What the cause says of a rollout so many seconds before the failure.

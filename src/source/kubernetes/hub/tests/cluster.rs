@@ -1,11 +1,13 @@
 //! A cluster of three nodes with agents, whose objects the hub judges once a second.
 
-use std::collections::BTreeMap;
+use std::{cell::Cell, collections::BTreeMap, future::ready};
 
 use arcstr::ArcStr;
+use futures_util::FutureExt as _;
 
 use super::*;
 use crate::{
+    judge::workload::warning::Inquiry,
     monitor::{hub::Report, node_report::ANNOTATION},
     source::kubernetes::{
         agents::Agent,
@@ -24,6 +26,7 @@ pub(super) struct Cluster {
     pub(super) now: Millis,
     pub(super) pods: BTreeMap<String, Value>,
     pub(super) deployments: BTreeMap<String, Value>,
+    pub(super) stateful_sets: BTreeMap<String, Value>,
     pub(super) services: BTreeMap<String, Value>,
     pub(super) ingresses: BTreeMap<String, Value>,
     /// The UID of the ready agent of each node.
@@ -36,6 +39,12 @@ pub(super) struct Cluster {
     pub(super) outage_ended: Option<Millis>,
     pub(super) flaws: Vec<Flaw>,
     pub(super) verdicts: Verdicts,
+    pub(super) quotes: bool,
+    pub(super) events: Vec<core::Event>,
+    pub(super) may_list_events: bool,
+    /// How often the hub has asked for Events.
+    pub(super) requests: usize,
+    warnings: Warnings,
     inbox: Inbox,
     planner: Planner,
     written: Plan,
@@ -60,6 +69,7 @@ impl Cluster {
             now: NOW,
             pods: BTreeMap::new(),
             deployments: BTreeMap::new(),
+            stateful_sets: BTreeMap::new(),
             services: BTreeMap::new(),
             ingresses: BTreeMap::new(),
             agents: NODES.map(|it| (it, it)).into(),
@@ -69,6 +79,11 @@ impl Cluster {
             outage_ended: None,
             flaws: Vec::new(),
             verdicts: Verdicts::default(),
+            quotes: true,
+            events: Vec::new(),
+            may_list_events: true,
+            requests: 0,
+            warnings: Warnings::default(),
             inbox: Inbox::default(),
             planner: Planner::new(&Config::default()),
             written: Plan::new(),
@@ -215,9 +230,14 @@ impl Cluster {
         let targets = each(services(), |it| Shared::of_service(it, &[], config))
             .into_iter()
             .chain(each(self.ingresses.values().cloned(), |it| Shared::of_ingress(it, config)));
+        let sets =
+            each(self.stateful_sets.values().cloned(), |it| Owner::of_stateful_set(it, config));
+        let deployments =
+            each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config));
         Objects {
+            warnings: self.warnings.all(),
             pods: each(self.pods.values().cloned(), |it| Owned::of(it, config)),
-            owners: each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config)),
+            owners: [deployments, sets].concat(),
             nodes: each(nodes.into_iter().chain(lost), |it| summary::node(it, &[])),
             services: each(services(), |it| Service::of(it, config)),
             shared: targets.collect(),
@@ -230,7 +250,11 @@ impl Cluster {
     pub(super) fn wait(&mut self, seconds: u32) -> &mut Self {
         for _ in 0..seconds {
             self.now += 1000;
-            let setting = Setting { outage_ended: self.outage_ended, ..setting(self.now) };
+            let setting = Setting {
+                outage_ended: self.outage_ended,
+                quotes: self.quotes,
+                ..setting(self.now)
+            };
             let mut objects = self.objects();
             let plan = self.planner.plan(&mut objects, setting);
             if !self.is_writer_stuck {
@@ -242,14 +266,34 @@ impl Cluster {
             }
             self.flaws.extend(self.inbox.deliver(&mut objects, setting));
             self.reports = self.verdicts.judge(&objects, setting);
+            if self.warnings.follow(&self.reports) | self.fetch_events() {
+                objects.warnings = self.warnings.all();
+                self.reports = self.verdicts.judge(&objects, setting);
+            }
         }
         self
+    }
+
+    fn fetch_events(&mut self) -> bool {
+        let requests = Cell::from_mut(&mut self.requests);
+        let list = |key: Key, inquiry: Inquiry| {
+            requests.set(requests.get() + 1);
+            let name = inquiry.pod.unwrap_or(key.name).to_string();
+            let own =
+                self.events.iter().filter(|it| it.involved_object.name.as_ref() == Some(&name));
+            ready(if self.may_list_events {
+                Ok(own.cloned().collect())
+            } else {
+                Err("forbidden".to_owned())
+            })
+        };
+        self.warnings.fetch(list, self.now).now_or_never().unwrap()
     }
 
     /// Has a new hub take over from the state.
     pub(super) fn fail_over(&mut self) -> &mut Self {
         let state = State::new(self.verdicts.open(), Arc::default(), [].into());
-        (self.verdicts, self.inbox) = Default::default();
+        (self.verdicts, self.inbox, self.warnings) = Default::default();
         self.planner = Planner::new(&Config::default());
         self.verdicts.adopt(State::unpack(&state.pack(1 << 20)).unwrap().verdicts);
         self

@@ -106,9 +106,10 @@ fn a_workload_without_a_pod_reads_as_down_at_once_and_pages_early_if_waiting_can
         pod["status"] = json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "message": message }] });
         pod["spec"]["containers"][0]["image"] = image.into();
         let report = cluster.wait(1).report("web.shop");
+        let said = message.trim_end_matches(" preemption: a, b").replace('"', "'");
         assert_eq!(
             report.output(),
-            format!("0 of 2 pods serve, 2 starting; no node takes the pod: {message}")
+            format!("0 of 2 pods serve, 2 starting; no node takes the pod: \"{said}\"")
         );
         assert_eq!(report.verdict.shown_counts().verdict().condition, service::Condition::Down);
         assert_eq!(cluster.until(&["web.shop"], 70), seconds, "{message}");

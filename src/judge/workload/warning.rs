@@ -1,0 +1,65 @@
+//! What only Events tell. A verdict says which one would explain more, and the next verdict gets it.
+
+use arcstr::ArcStr;
+
+use super::Millis;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Pull,
+    /// Why no container has started.
+    Setup,
+    /// Whether a probe has had a container killed.
+    Kill,
+    /// How a readiness or startup probe fails.
+    Probe,
+    /// Why a pod does not exist.
+    Creation,
+}
+
+/// Which Event is wanted. It never depends on the [`Warning`] that answers it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Inquiry {
+    pub(crate) topic: Topic,
+    /// `None` for the controller.
+    pub(crate) pod: Option<ArcStr>,
+    pub(crate) container: Option<ArcStr>,
+    /// Older Events are about something else.
+    pub(crate) since: Millis,
+}
+
+/// The newest Warning Event on a topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Warning {
+    pub(crate) finding: Finding,
+    pub(crate) message: ArcStr,
+    /// When the hub first had one with this finding.
+    pub(crate) noticed: Millis,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Finding {
+    Pull,
+    /// A `ConfigMap` or a Secret that is to be mounted does not exist.
+    MissingVolume,
+    Mount,
+    Sandbox,
+    /// Anything else that keeps containers from starting.
+    Setup,
+    LivenessKill,
+    StartupKill,
+    Probe,
+    Refusal,
+}
+
+impl Finding {
+    pub(crate) const fn topic(self) -> Topic {
+        match self {
+            Self::Pull => Topic::Pull,
+            Self::MissingVolume | Self::Mount | Self::Sandbox | Self::Setup => Topic::Setup,
+            Self::LivenessKill | Self::StartupKill => Topic::Kill,
+            Self::Probe => Topic::Probe,
+            Self::Refusal => Topic::Creation,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The probes of the paths: one query to the pod's name server, and one connection through a Service of the hub.
+//!
+//! The Service `kubernetes` would do too, but the API server logs every connection that is closed unused.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use futures_util::FutureExt as _;
+use serde_json::json;
+
+use super::{Finding, Paths};
+use crate::{
+    model::{Observation, Outcome, Reason, sync::Mutex},
+    monitor::node_report::Path,
+    probe::{Endpoint, Host, Network, Probe, ProbeSpec, Prober as _, Target, egress::Policy, tcp},
+    runtime::tasks::blocking,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+const DNS_PORT: u16 = 53;
+
+/// That of the Service, whatever the hub's own is.
+const SERVICE_PORT: u16 = 80;
+
+struct Probes {
+    network: Network,
+    dns: Target,
+    connection: Arc<Probe>,
+    /// The full name of the Service, and the address that it has had. That keeps its path apart from DNS.
+    service: Option<Host>,
+    address: Mutex<Option<IpAddr>>,
+}
+
+/// The checks of this pod. `service` is the hub's, as `NAME.NAMESPACE`.
+pub(crate) async fn of_pod(service: Option<String>) -> Paths {
+    let text = blocking(|| std::fs::read("/etc/resolv.conf")).await.unwrap_or_default();
+    let probes = Probes::new(&text, service.as_deref()).map(Arc::new);
+    Paths::new(Box::new(move |path| {
+        let probes = probes.clone();
+        async move {
+            match (probes, path) {
+                (None, _) => Finding::Absent,
+                (Some(it), Path::Dns) => finding(&it.network.probe(&it.dns, TIMEOUT).await),
+                (Some(it), Path::Services) => it.connect().await,
+            }
+        }
+        .boxed()
+    }))
+}
+
+impl Probes {
+    /// `None` unless this `resolv.conf` is that of a pod which uses the cluster's DNS.
+    fn new(resolv_conf: &[u8], service: Option<&str>) -> Option<Self> {
+        let (config, _) = resolv_conf::Config::parse_with_errors(resolv_conf);
+        let domain = config.get_search()?.iter().find(|it| it.starts_with("svc."))?;
+        let (domain, server) =
+            (domain.trim_end_matches('.'), IpAddr::from(config.nameservers.first()?));
+        // The Service may have an address of only the other family.
+        let query = json!({ "name": format!("kubernetes.default.{domain}"), "min_answers": 0 });
+        let query = Probe::new(&ProbeSpec::Dns(serde_json::from_value(query).ok()?)).ok()?;
+        Some(Self {
+            // A node's own DNS cache usually has a link-local address.
+            network: Network::new(Policy::unrestricted()),
+            dns: Target::new(Arc::new(query), Endpoint::new(Host::Ip(server), DNS_PORT)),
+            connection: Arc::new(Probe::new(&ProbeSpec::Tcp(tcp::Spec::default())).ok()?),
+            service: service.and_then(|it| format!("{it}.{domain}.").parse().ok()),
+            address: Mutex::new(None),
+        })
+    }
+
+    async fn connect(&self) -> Finding {
+        let known = *self.address.lock();
+        if let Some(address) = known {
+            let found = finding(&self.connect_to(Host::Ip(address)).await);
+            if found != Finding::Fails {
+                return found;
+            }
+        }
+        // It may have been deleted, or created again with another address.
+        let Some(service) = self.service.clone() else { return Finding::Absent };
+        let found = self.connect_to(service).await;
+        match (found.peer, found.outcome) {
+            (Some(peer), _) => *self.address.lock() = Some(peer.ip()),
+            (None, Outcome::Failure(Reason::Dns)) if self.resolves().await => {
+                return Finding::Absent;
+            }
+            (None, _) => return if known.is_some() { Finding::Fails } else { Finding::Unknown },
+        }
+        finding(&found)
+    }
+
+    async fn connect_to(&self, host: Host) -> Observation {
+        let target = Target::new(Arc::clone(&self.connection), Endpoint::new(host, SERVICE_PORT));
+        self.network.probe(&target, TIMEOUT).await
+    }
+
+    async fn resolves(&self) -> bool {
+        finding(&self.network.probe(&self.dns, TIMEOUT).await) == Finding::Passes
+    }
+}
+
+const fn finding(found: &Observation) -> Finding {
+    match found.outcome {
+        Outcome::Success | Outcome::Warning(_) => Finding::Passes,
+        Outcome::Failure(_) => Finding::Fails,
+        Outcome::Inconclusive(_) => Finding::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_server_and_the_domain_are_those_that_kubelet_has_given_the_pod() {
+        let text = b"search own.svc.k8s.test svc.k8s.test k8s.test\nnameserver 169.254.20.10\noptions ndots:5 new";
+        let probes = Probes::new(text, Some("hub.own")).unwrap();
+        let query = probes.dns.url();
+        assert!(
+            query.contains("169.254.20.10") && query.contains("kubernetes.default.svc.k8s.test"),
+            "{query}"
+        );
+        assert!(probes.service.unwrap().to_string().starts_with("hub.own.svc.k8s.test"));
+        assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", None).is_none());
+    }
+}

@@ -1,0 +1,59 @@
+//! Cuts the messages of kubelet, runtimes and containers down to what says most.
+
+use arcstr::ArcStr;
+
+use super::summary::{MAX_MESSAGE, bounded};
+use crate::judge::workload::warning::Finding;
+
+/// What these come after only lists the layers that an error has passed.
+const WRAPPERS: [&str; 4] = [
+    "unable to start container process: ",
+    "error during container init: ",
+    "rpc error: code = Unknown desc = ",
+    "rpc error: code = NotFound desc = ",
+];
+
+/// The end of a log, or of an error that is wrapped in others.
+pub(super) fn end_of(text: &str) -> ArcStr {
+    let text = WRAPPERS.iter().fold(text, |text, it| text.split_once(it).map_or(text, |it| it.1));
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if text.len() <= MAX_MESSAGE {
+        return bounded(&text, MAX_MESSAGE);
+    }
+    let start = text.ceil_char_boundary(text.len() - MAX_MESSAGE + "...".len());
+    bounded(&format!("...{}", &text[start..]), MAX_MESSAGE)
+}
+
+/// Why an image cannot be pulled, without its name. While kubelet backs off, only some versions say that.
+pub(super) fn of_pull(mut text: &str) -> ArcStr {
+    let wrappers = [
+        "Back-off pulling image \"",
+        "Failed to pull image \"",
+        "failed to pull and unpack image \"",
+        "failed to resolve reference \"",
+    ];
+    for wrapper in wrappers {
+        if let Some((_, rest)) = text.split_once(wrapper) {
+            text = rest.split_once("\": ").map_or("", |it| it.1);
+        }
+    }
+    end_of(text.strip_prefix("ErrImagePull: ").unwrap_or(text))
+}
+
+/// The scheduler's message, without its repetition for preemption.
+pub(super) fn of_scheduler(text: &str) -> &str {
+    text.split(" preemption:").next().unwrap_or_default()
+}
+
+pub(super) fn of_event(finding: Finding, text: &str) -> ArcStr {
+    let after = |mark| text.split_once(mark).map_or(text, |it| it.1).trim();
+    match finding {
+        Finding::Pull => of_pull(text),
+        Finding::Sandbox => end_of(text),
+        Finding::LivenessKill | Finding::StartupKill | Finding::Probe => {
+            bounded(after(" probe failed:"), MAX_MESSAGE)
+        }
+        Finding::Refusal => bounded(after(" failed error: "), MAX_MESSAGE),
+        Finding::MissingVolume | Finding::Mount | Finding::Setup => bounded(text, MAX_MESSAGE),
+    }
+}
