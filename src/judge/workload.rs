@@ -23,7 +23,9 @@ pub(crate) mod target;
 mod tests;
 pub(crate) mod warning;
 
-pub(crate) use self::circumstances::{Need, Ties};
+#[cfg(feature = "kubernetes")]
+pub(crate) use self::circumstances::Need;
+pub(crate) use self::circumstances::Ties;
 use self::{
     baseline::Baseline,
     circumstances::Circumstances,
@@ -346,9 +348,9 @@ impl Memory {
         self.circumstances.add_ties(ties);
         let mut verdict = self.verdict.clone();
         verdict.evidence.link.clone_from(&self.circumstances.link);
+        let statements = self.circumstances.statements(verdict.evidence.has_failed_fix);
         // A lost node is cause enough.
-        for statement in self.circumstances.statements().filter(|_| verdict.evidence.node.is_none())
-        {
+        for statement in statements.filter(|_| verdict.evidence.node.is_none()) {
             verdict.evidence.cause.extend(["; ", statement]);
         }
         verdict

@@ -255,7 +255,7 @@ impl Reporter {
             result.map(|()| (wanted.clone(), false))
         } else {
             self.read(&api).await.inspect(|(found, _)| {
-                found.values().for_each(|it| paths.adopt(it));
+                paths.adopt(found.values());
                 wanted.extend(found.clone());
             })
         };

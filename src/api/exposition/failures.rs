@@ -175,7 +175,7 @@ fn open<'a>(all: impl Iterator<Item = &'a Incident>, standings: &FailingServices
 fn summary(incident: &Incident, standings: &FailingServices) -> Line {
     let mut members: Vec<_> =
         incident.services.iter().filter(|(_, member)| member.ended.is_none()).collect();
-    members.sort_by_key(|(_, member)| member.dependency.is_some());
+    members.sort_by_key(|(_, member)| member.follows_another());
     let names: Vec<_> = members.into_iter().map(|(name, _)| name.clone()).collect();
     let fitting =
         (2..=MAX_NAMED).rev().map(|most| list(&names, most)).find(|it| it.len() <= COLUMN);

@@ -147,7 +147,7 @@ impl Incident {
         most_services: usize,
     ) -> Self {
         let mut services: Vec<_> = incident.services.iter().collect();
-        services.sort_by_key(|(_, member)| member.dependency.is_some());
+        services.sort_by_key(|(_, member)| member.follows_another());
         let status = match incident.ended {
             None => "open",
             Some(_) if incident.is_closed => "closed",

@@ -113,7 +113,9 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         Problem::not_found(format!("There is no incident “{id}”. They are kept for 30 days."))
     })?;
     let acknowledged = Acknowledged::of(directory, &present, whole, now);
-    let row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
+    let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
+    // The statements of a hub, which the page lists, have them word for word.
+    row.reasons.retain(|_| view.check_table.hub().is_none());
     let form = Form { by: (!directory.caller.is_checked()).then_some(MAX_BY), note: MAX_NOTE };
     let members = row::members(&incident);
     let (shown, pager) = filter.page(&members);

@@ -19,7 +19,7 @@ use super::{
     tally::Tally,
 };
 use crate::{
-    api::view::DaemonView,
+    api::{native::Workload, view::DaemonView},
     judge::{
         incident::Incident,
         self_health::{Confidence, Symptom},
@@ -70,6 +70,8 @@ struct ServiceRow {
     condition: &'static str,
     /// The statuses that occur, with their numbers of instances.
     counts: Vec<(Status, usize)>,
+    /// At a hub, this stands in their place.
+    workload: Option<Workload>,
     /// Such as `depends on redis`, while it follows that.
     note: Option<String>,
     /// The first of its certificates to expire, if that is soon.
@@ -103,12 +105,17 @@ impl ServiceRow {
         let follows = present.standings.get(name.as_str()).and_then(|it| it.follows.as_ref());
         let follows = follows.filter(|root| directory.is_visible(root));
         let not_due = is_not_due(view, name.as_str(), condition).then(|| "not due yet".to_owned());
+        let hub = view
+            .check_table
+            .hub()
+            .filter(|_| counts.total() == 1 && counts.of(Status::Maintenance) == 0);
         let counts = BY_URGENCY.into_iter().map(|of| (of, counts.of(of)));
         Self {
             name: name.clone(),
             href: format!("service{}", filter.with("name", name.as_str())),
             condition: condition.as_str(),
             counts: counts.filter(|(_, n)| *n > 0).collect(),
+            workload: hub.and_then(|it| it.of(name.as_str()).first().map(Workload::of)),
             note: not_due.or_else(|| follows.map(|root| format!("depends on {root}"))),
             certificate: expiring.map(|(_, expiry)| expiry),
             latency: latency::mean(view, name, window, now)

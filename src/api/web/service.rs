@@ -91,7 +91,9 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     // The row of a workload has its pods and its cause.
     if let [InstanceRow { workload: Some(own), .. }] = &instances[..] {
         summary.clear();
-        rows.iter_mut().for_each(|row| row.reasons.retain(|it| !own.cause.ends_with(it.as_str())));
+        for row in &mut rows {
+            row.reasons.retain(|it| !own.cause.ends_with(it.as_str()));
+        }
     }
     page::html(&ServicePage {
         frame,

@@ -327,8 +327,7 @@ impl Incident {
 
     /// While a place recovers, a smaller one may still be lost. The widest cause stays.
     pub(super) fn note_common_cause(&mut self, found: &CommonCause) {
-        let Some((summary, names)) = &found.summary else { return };
-        for name in names {
+        for (name, summary) in &found.summaries {
             if let Some(member) = self.services.get_mut(name)
                 && member.common_cause.as_ref().is_none_or(|it| it.1 < found.instances)
             {

@@ -30,8 +30,8 @@ pub(super) struct CommonCause {
     pub(super) lost_nodes: usize,
     /// `None` for several nodes, which their incident names.
     pub(super) evidence: Option<String>,
-    /// The same in a few words, and the services of which that is said.
-    pub(super) summary: Option<(ArcStr, Vec<ArcStr>)>,
+    /// The same in a few words, for each service that it explains.
+    pub(super) summaries: Vec<(ArcStr, ArcStr)>,
 }
 
 /// The common causes of these failing services, which come with the beginnings of their failures. No service
@@ -48,7 +48,7 @@ pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec
                 lost.services.extend(linked.services);
                 lost.services.sort_unstable();
                 lost.services.dedup();
-                lost.summary = linked.summary;
+                lost.summaries.extend(linked.summaries);
             }
             None => places.push(linked),
         }
@@ -69,14 +69,12 @@ fn linked_outages(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<
         members.sort_unstable();
         let together = members.chunk_by(|one, next| one.0 + RELAPSE >= next.0);
         for together in together.filter(|it| it.len() > 1) {
-            let summary_of = |name: &ArcStr| link(name)?.summary.clone();
             let mut services: Vec<_> = together.iter().map(|it| it.1.clone()).collect();
-            let summary = services.iter().find_map(summary_of);
             services.sort_unstable();
-            let followers = services.iter().filter(|it| summary_of(it).is_some());
-            let summary = summary.map(|it| (it, followers.cloned().collect()));
+            let summary = |name: &ArcStr| Some((name.clone(), link(name)?.summary.clone()?));
+            let summaries = services.iter().filter_map(summary).collect();
             let instances = services.iter().map(|name| sample.failing[name].count).sum();
-            found.push(CommonCause { services, instances, summary, ..CommonCause::default() });
+            found.push(CommonCause { services, instances, summaries, ..CommonCause::default() });
         }
     }
     found
@@ -131,7 +129,7 @@ fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Comm
             instances,
             lost_nodes: together.len(),
             evidence,
-            summary: None,
+            summaries: Vec::new(),
         })
     });
     places.collect()
@@ -176,15 +174,16 @@ fn lost_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<Com
             continue;
         }
         let symptom = all.map(|it| it.symptom).reduce(|a, b| a.filter(|_| a == b)).flatten();
-        let summary = place.summary(symptom);
+        let summary = ArcStr::from(place.summary(symptom));
         let evidence = if place.is_cached() || place.is_everywhere() {
             format!("{instances} instances of {count} services fail; {summary}")
         } else {
             format!("{instances} instances of {count} services fail at {place}; none passes there")
         };
         taken.extend(services.iter().cloned());
-        let (evidence, summary) = (Some(evidence), Some((summary.into(), services.clone())));
-        found.push(CommonCause { services, instances, lost_nodes: 0, evidence, summary });
+        let summaries = services.iter().map(|it| (it.clone(), summary.clone())).collect();
+        let evidence = Some(evidence);
+        found.push(CommonCause { services, instances, lost_nodes: 0, evidence, summaries });
     }
     found
 }

@@ -126,6 +126,13 @@ pub(crate) struct Description {
     pub(super) facts: Vec<Fact>,
 }
 
+impl Member {
+    /// Whether the outage of another explains it, be that declared or inferred.
+    pub(crate) const fn follows_another(&self) -> bool {
+        self.dependency.is_some() || self.description.is_affected
+    }
+}
+
 impl Description {
     pub(crate) fn counts(&self) -> Counts {
         let counts =

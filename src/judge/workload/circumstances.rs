@@ -114,8 +114,9 @@ impl Circumstances {
         }
     }
 
-    pub(super) fn statements(&self) -> impl Iterator<Item = &String> {
-        self.need.iter().chain(&self.change)
+    /// After a failed fix, the rollout that began the outage would read as that of the fix.
+    pub(super) fn statements(&self, has_failed_fix: bool) -> impl Iterator<Item = &String> {
+        self.need.iter().chain(self.change.as_ref().filter(|_| !has_failed_fix))
     }
 }
 

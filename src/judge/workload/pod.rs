@@ -218,6 +218,14 @@ impl Pod {
         Failure::of_pod(&self.failures, self.readiness).filter(|_| counts)
     }
 
+    /// Since when it is ready, unless its agent has only just found it failing.
+    pub(super) const fn sound_since(&self) -> Option<Millis> {
+        match self.readiness {
+            Readiness::Ready { since } if !self.has_just_failed => Some(since),
+            Readiness::Ready { .. } | Readiness::Lost { .. } | Readiness::Never => None,
+        }
+    }
+
     /// How long kubelet may take to call it ready once it is.
     pub(super) const fn readiness_lag(&self) -> Millis {
         self.probe_period + REPORT

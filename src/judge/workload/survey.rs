@@ -2,7 +2,7 @@
 
 use super::{
     Condition, Controller, Counts, Demand, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
-    pod::{Eviction, Obstacle, Pod, Readiness, State},
+    pod::{Eviction, Obstacle, Pod, State},
     warning::Finding,
 };
 
@@ -106,12 +106,8 @@ impl Memory {
             self.probation = run + MINUTE - STEADY;
         }
         let recovery = STEADY + self.probation;
-        let steady = having(State::Serving).filter_map(|pod| match pod.readiness {
-            Readiness::Ready { since } => {
-                (now - since >= recovery && !pod.has_just_failed).then_some(since)
-            }
-            Readiness::Lost { .. } | Readiness::Never => None,
-        });
+        let steady =
+            having(State::Serving).filter_map(Pod::sound_since).filter(|it| now - it >= recovery);
         let (steady, progress) = (steady.clone().count(), steady.max());
         self.has_served |= steady > 0;
         if steady > 0 {

@@ -2,7 +2,7 @@
 
 use arcstr::ArcStr;
 
-use super::Millis;
+use crate::model::Millis;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Topic {

@@ -186,8 +186,7 @@ impl Message {
                 let title = wording::title(incident, &services, &place);
                 let mut lines = wording::statements(&facts, &services, &title);
                 lines.extend(wording::evidence(&services, more_services, &title));
-                let hint = services.first().map(|it| &incident.services[&it.name].description.hint);
-                lines.extend(hint.filter(|it| !it.is_empty()).cloned());
+                lines.extend(wording::hint(incident, &services));
                 (title, texts.collect(), lines)
             }
             Event::Ended if ended.is_some() => (
@@ -203,7 +202,6 @@ impl Message {
         };
         let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
         let independent = services.partition_point(Service::leads);
-        let troubles = view.troubles().map(|(trouble, ..)| trouble).collect();
         Self {
             key: key.to_owned(),
             incident: incident.id.clone(),
@@ -228,7 +226,7 @@ impl Message {
             memory: Memory {
                 at: now,
                 lead,
-                troubles,
+                troubles: view.troubles().map(|(trouble, ..)| trouble).collect(),
                 extent: Some(view.extent().map(|(key, _)| key).collect()),
                 is_widespread: incident.is_widespread,
                 ..Memory::default()
@@ -388,8 +386,7 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
         ongoing.filter_map(|(_, member)| member.dependency.as_ref()).collect();
     let shown =
         members.filter(|(name, it)| is_over || it.ended.is_none() || followed.contains(name));
-    let has_origin =
-        shown.clone().any(|(_, it)| it.dependency.is_none() && !it.description.is_affected);
+    let has_origin = shown.clone().any(|(_, it)| !it.follows_another());
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
         let standing = standings.get(name).filter(|_| member.ended.is_none());

@@ -82,7 +82,7 @@ pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> 
             None => {}
         }
     }
-    let cause = incident.cause();
+    let mut cause = incident.cause();
     // Release 0.2.0 has stored no reasons.
     if groups.is_empty() {
         return cause.iter().take(MAX_NAMED).map(|it| why::in_words(&it.text)).collect();
@@ -96,6 +96,8 @@ pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> 
         _ => format!("{}: {reason}", names(&who)),
     });
     let mut lines: Vec<_> = place.chain(own).collect();
+    // Of a hub's statement, only the count of pods would be left.
+    cause.retain(|it| it.kind != FactKind::Kubernetes);
     let further = statements(&cause, services, &lines.join("\n"));
     lines.extend(further.into_iter().take(1));
     lines
@@ -228,6 +230,12 @@ pub(super) fn evidence(services: &[Service], more: usize, title: &str) -> Vec<St
     };
     let lines = services.iter().take(MAX_SERVICES).filter_map(line);
     lines.chain((more > 0).then(|| format!("and {more} more"))).collect()
+}
+
+/// Where to look next, for the service that explains most.
+pub(super) fn hint(incident: &Incident, services: &[Service]) -> Option<String> {
+    let hint = &incident.services[&services.first()?.name].description.hint;
+    (!hint.is_empty()).then(|| hint.clone())
 }
 
 /// What stands below the title of an incident that has ended.

@@ -84,10 +84,12 @@ impl Paths {
     }
 
     /// Goes on from what an earlier agent of this node has reported.
-    pub(super) fn adopt(&mut self, entry: &Entry) {
-        let is_its = |it: &&mut State| entry.uid == OWN_NODE && entry.check == it.path.as_str();
-        if let Some(state) = self.states.iter_mut().find(is_its).filter(|it| !it.has_passed) {
-            (state.has_passed, state.failing_since) = (true, Some(entry.since));
+    pub(super) fn adopt<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) {
+        for entry in entries.filter(|it| it.uid == OWN_NODE) {
+            let state = self.states.iter_mut().find(|it| entry.check == it.path.as_str());
+            if let Some(state) = state.filter(|it| !it.has_passed) {
+                (state.has_passed, state.failing_since) = (true, Some(entry.since));
+            }
         }
     }
 

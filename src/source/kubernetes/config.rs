@@ -86,6 +86,7 @@ pub struct Config {
     #[serde(skip)]
     pub(crate) hub_lease: Option<String>,
     /// The Service in front of its hub, as `NAME.NAMESPACE`, by which it checks that Services work.
+    /// Without it, the agent does not check DNS either.
     #[serde(skip)]
     pub(crate) hub_service: Option<String>,
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.

@@ -212,7 +212,7 @@ impl Hub {
                 let list = |key, inquiry| warnings::list(&self.client, key, inquiry);
                 if warnings.fetch(list, now).await || is_outdated {
                     (reports, took) = judge(warnings.all(), Duration::ZERO).await;
-                    reports.iter().for_each(|it| _ = warnings.follow(it));
+                    _ = reports.as_ref().map(|it| warnings.follow(it));
                 }
             }
             if let Some(reports) = &reports {

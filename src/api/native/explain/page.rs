@@ -88,10 +88,10 @@ impl PageExplanation {
 }
 
 fn of_verdict(verdict: &Verdict) -> String {
-    match verdict.condition {
-        workload::Condition::Fine if verdict.is_interrupted => "its pods may yet start".to_owned(),
-        condition => format!("it is {}", condition.as_str()),
+    if verdict.is_interrupted && verdict.condition == workload::Condition::Fine {
+        return "its pods may yet start".to_owned();
     }
+    format!("it is {}", verdict.condition)
 }
 
 fn evidence(counts: Counts) -> String {

@@ -73,7 +73,7 @@ pub(in crate::api::web) struct ServicePart {
 /// The services of an incident: those that fail first, and of these the ones that follow no other.
 pub(super) fn members(incident: &Incident) -> Vec<Named<'_>> {
     let mut members: Vec<_> = incident.services.iter().collect();
-    members.sort_by_key(|(_, it)| (it.ended.is_some(), it.dependency.is_some(), Reverse(it.peak)));
+    members.sort_by_key(|(_, it)| (it.ended.is_some(), it.follows_another(), Reverse(it.peak)));
     members
 }
 

@@ -26,14 +26,14 @@ struct Probes {
     dns: Target,
     connection: Arc<Probe>,
     /// The full name of the Service, and the address that it has had. That keeps its path apart from DNS.
-    service: Option<Host>,
+    service: Host,
     address: Mutex<Option<IpAddr>>,
 }
 
-/// The checks of this pod. `service` is the hub's, as `NAME.NAMESPACE`.
+/// The checks of this pod. `service` is the hub's, as `NAME.NAMESPACE`; without it, nothing is probed.
 pub(crate) async fn of_pod(service: Option<String>) -> Paths {
     let text = blocking(|| std::fs::read("/etc/resolv.conf")).await.unwrap_or_default();
-    let probes = Probes::new(&text, service.as_deref()).map(Arc::new);
+    let probes = service.and_then(|it| Probes::new(&text, &it)).map(Arc::new);
     Paths::new(Box::new(move |path| {
         let probes = probes.clone();
         async move {
@@ -49,7 +49,7 @@ pub(crate) async fn of_pod(service: Option<String>) -> Paths {
 
 impl Probes {
     /// `None` unless this `resolv.conf` is that of a pod which uses the cluster's DNS.
-    fn new(resolv_conf: &[u8], service: Option<&str>) -> Option<Self> {
+    fn new(resolv_conf: &[u8], service: &str) -> Option<Self> {
         let (config, _) = resolv_conf::Config::parse_with_errors(resolv_conf);
         let domain = config.get_search()?.iter().find(|it| it.starts_with("svc."))?;
         let (domain, server) =
@@ -62,7 +62,7 @@ impl Probes {
             network: Network::new(Policy::unrestricted()),
             dns: Target::new(Arc::new(query), Endpoint::new(Host::Ip(server), DNS_PORT)),
             connection: Arc::new(Probe::new(&ProbeSpec::Tcp(tcp::Spec::default())).ok()?),
-            service: service.and_then(|it| format!("{it}.{domain}.").parse().ok()),
+            service: format!("{service}.{domain}.").parse().ok()?,
             address: Mutex::new(None),
         })
     }
@@ -76,8 +76,7 @@ impl Probes {
             }
         }
         // It may have been deleted, or created again with another address.
-        let Some(service) = self.service.clone() else { return Finding::Absent };
-        let found = self.connect_to(service).await;
+        let found = self.connect_to(self.service.clone()).await;
         match (found.peer, found.outcome) {
             (Some(peer), _) => *self.address.lock() = Some(peer.ip()),
             (None, Outcome::Failure(Reason::Dns)) if self.resolves().await => {
@@ -113,13 +112,13 @@ mod tests {
     #[test]
     fn the_name_server_and_the_domain_are_those_that_kubelet_has_given_the_pod() {
         let text = b"search own.svc.k8s.test svc.k8s.test k8s.test\nnameserver 169.254.20.10\noptions ndots:5 new";
-        let probes = Probes::new(text, Some("hub.own")).unwrap();
+        let probes = Probes::new(text, "hub.own").unwrap();
         let query = probes.dns.url();
         assert!(
             query.contains("169.254.20.10") && query.contains("kubernetes.default.svc.k8s.test"),
             "{query}"
         );
-        assert!(probes.service.unwrap().to_string().starts_with("hub.own.svc.k8s.test"));
-        assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", None).is_none());
+        assert!(probes.service.to_string().starts_with("hub.own.svc.k8s.test"));
+        assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", "hub.own").is_none());
     }
 }

@@ -88,7 +88,7 @@ impl Networks {
             let due = self.of(path).filter(|it| now >= it.1.due).count();
             let was_down = self.is_down(service_of(path));
             if self.is_most(if was_down { self.of(path).count() } else { due }) {
-                causes.insert(service_of(path).into(), (None, self.cause_of_cluster(path)));
+                causes.insert(service_of(path).into(), (None, self.evidence_of_cluster(path)));
             }
             // Nodes recover one by one.
             if was_down {
@@ -107,7 +107,10 @@ impl Networks {
             let unable: Vec<_> = Path::ALL.iter().filter(counts).map(|it| words(*it).1).collect();
             if !unable.is_empty() {
                 let cause = format!("{node} is Ready, but its pods cannot {}", unable.join(" or "));
-                causes.insert(service, (Some(node.clone()), cause));
+                causes.insert(
+                    service,
+                    (Some(node.clone()), Evidence { cause, failing: 1, ..Evidence::default() }),
+                );
             }
         }
         for (service, (node, _)) in &causes {
@@ -162,14 +165,16 @@ impl Networks {
         self.outages.get(service).is_some_and(|it| it.verdict.condition == Condition::Down)
     }
 
-    fn cause_of_cluster(&self, path: Path) -> String {
-        let (what, unable) = words(path);
-        let nodes = match (self.of(path).count(), self.nodes.unwrap_or_default()) {
+    /// It counts the nodes, so that an incident keeps its worst moment.
+    fn evidence_of_cluster(&self, path: Path) -> Evidence {
+        let ((what, unable), failing) = (words(path), self.of(path).count());
+        let nodes = match (failing, self.nodes.unwrap_or_default()) {
             (1, 1) => "the only node".to_owned(),
             (count, all) if count == all => format!("all {all} nodes"),
             (count, all) => format!("{count} of {all} nodes"),
         };
-        format!("the cluster's {what} fails; pods on {nodes} cannot {unable}")
+        let cause = format!("the cluster's {what} fails; pods on {nodes} cannot {unable}");
+        Evidence { cause, failing, ..Evidence::default() }
     }
 
     /// The first path that fails for pods on one of these nodes.
@@ -220,17 +225,17 @@ impl Networks {
 }
 
 impl Outage {
-    /// It has a `cause` while it is reported.
-    fn follow(&mut self, cause: Option<String>, now: Millis) {
+    /// It has `evidence` while it is reported.
+    fn follow(&mut self, evidence: Option<Evidence>, now: Millis) {
         let (was_down, pods) =
             (self.verdict.condition == Condition::Down, Tally { wanted: 1, ..Tally::default() });
-        self.absent = (was_down && cause.is_none()).then(|| self.absent.unwrap_or(now));
-        match (cause, self.absent) {
-            (Some(cause), _) => {
+        self.absent = (was_down && evidence.is_none()).then(|| self.absent.unwrap_or(now));
+        match (evidence, self.absent) {
+            (Some(evidence), _) => {
                 self.verdict = Verdict {
                     condition: Condition::Down,
                     since: if was_down { self.verdict.since } else { now },
-                    evidence: Evidence { cause, failing: 1, ..Evidence::default() },
+                    evidence,
                     pods: Tally { failing: 1, ..pods },
                     ..Verdict::default()
                 };

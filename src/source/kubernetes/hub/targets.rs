@@ -94,15 +94,15 @@ pub(super) fn judge(
                 Backend::Down(format!("{name}.{namespace}.svc").into())
             }
             Some(_) => Backend::Starting,
-            None => match through(
-                fronts.get(&(namespace, name)),
-                workloads.backend(namespace, name, verdicts),
-            ) {
-                Backend::Unknown if selects_nothing(objects, workloads, namespace, name) => {
-                    Backend::NoEndpoints(format!("{name}.{namespace}").into())
+            None => {
+                let own = workloads.backend(namespace, name, verdicts);
+                let found = through(fronts.get(&(namespace, name)), own);
+                if found == Backend::Unknown {
+                    unwatched(objects, workloads, namespace, name)
+                } else {
+                    found
                 }
-                found => found,
-            },
+            }
         };
         let backend = |failure: &Failure| {
             if probed.is_service() {
@@ -155,19 +155,16 @@ pub(super) fn judge(
     reports
 }
 
-fn selects_nothing(
-    objects: &Objects,
-    workloads: &Workloads<'_>,
-    namespace: &str,
-    name: &str,
-) -> bool {
-    workloads.service(service_key(namespace, name)).filter(|it| it.is_watched).is_some_and(
-        |service| {
-            let mut ready =
-                objects.pods.iter().filter(|it| it.owner.namespace == namespace && it.is_ready());
-            !ready.any(|it| service.selects(&it.labels))
-        },
-    )
+/// What is behind a Service that leads to no workload with a verdict.
+fn unwatched(objects: &Objects, workloads: &Workloads<'_>, namespace: &str, name: &str) -> Backend {
+    let service = workloads.service(service_key(namespace, name)).filter(|it| it.is_watched);
+    let mut ready =
+        objects.pods.iter().filter(|it| it.owner.namespace == namespace && it.is_ready());
+    if service.is_some_and(|service| !ready.any(|it| service.selects(&it.labels))) {
+        Backend::NoEndpoints(format!("{name}.{namespace}").into())
+    } else {
+        Backend::Unknown
+    }
 }
 
 /// What workloads are to a request that passes their Service, the `front`, if that is probed.
