@@ -79,7 +79,7 @@ spec:
             - name: ROLLCALL_HUB_LEASE
               value: rollcall-hub
             - name: ROLLCALL_HUB_SERVICE
-              value: path-rollcall-hub.rollcall
+              value: rollcall-hub-path.rollcall
             # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
             - name: MIMALLOC_PURGE_DELAY
               value: "0"

@@ -39,7 +39,7 @@ metadata:
 apiVersion: v1
 kind: Service
 metadata:
-  name: path-rollcall-hub
+  name: rollcall-hub-path
   namespace: "rollcall"
   labels:
     app.kubernetes.io/name: rollcall-hub

@@ -300,7 +300,7 @@ def leases_of_nodes():
 
 
 def agents_with_reports():
-    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add two variables, a Role and a policy"""
+    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add three variables, a Role and a policy"""
     reporting = of_agents(**AGENTS, hub={"reports": True})
     for kind, name in ("Role", "rollcall"), (ADMISSION, "rollcall-reports.rollcall"):
         reporting.remove(named(kind, name, reporting))
@@ -308,11 +308,32 @@ def agents_with_reports():
     env = workload(reporting)["template"]["spec"]["containers"][0]["env"]
     env.remove({"name": "ROLLCALL_REPORT_LEASE", "value": "node-$(NODE_NAME)"})
     env.remove({"name": "ROLLCALL_HUB_LEASE", "value": "rollcall-hub"})
+    env.remove({"name": "ROLLCALL_HUB_SERVICE", "value": "rollcall-hub-path.rollcall"})
     silent = of_agents(**AGENTS, **NO_REPORTS)
     # chart.least_permissions compares these.
     for objects in reporting, silent:
         del only("ClusterRole", objects)["rules"]
     expect("the rest is the same", reporting == silent)
+
+
+def path_service():
+    """agents are told of a Service of the hub, whose name is valid whatever the release's is"""
+    for fullname in "rollcall", "1.rollcall", "r" * 58:
+        values = {"fullnameOverride": fullname}
+        service = only("Service", of_hub(**values))["metadata"]
+        name = service["name"]
+        expect(name, len(name) <= 63 and name[0].isalpha() and "." not in name)
+        told = {"name": "ROLLCALL_HUB_SERVICE", "value": f"{name}.rollcall"}
+        expect(f"{told} is set", told in container(**values)["env"])
+
+
+def quotes():
+    """hub.quotes reaches the hub only if it is off, since an older hub would refuse the key"""
+    for is_on in True, False:
+        files = [it.get("data", {}) for it in of_hub(hub={"quotes": is_on})]
+        text = "".join(it.get("rollcall.yml", "") for it in files)
+        expect(f"with {is_on}", "quotes: false" in text, not is_on)
+        expect("the default is set", "quotes: true" in text, False)
 
 
 def host_network():
@@ -541,6 +562,8 @@ SCENARIOS = (
     reports_on_and_off,
     leases_of_nodes,
     agents_with_reports,
+    path_service,
+    quotes,
     host_network,
     allocator,
     agents_beside_hub,

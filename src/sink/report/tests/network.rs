@@ -12,8 +12,9 @@ impl Rig {
 #[tokio::test(start_paused = true)]
 async fn what_passes_has_never_passed_or_loses_some_probes_is_not_reported() {
     let rig = Rig::new("", Arc::default());
+    rig.network.losses.lock().insert(Path::Services, 0);
     let script = async {
-        rig.lose(Path::Services, 0, 595).await;
+        sleep(Duration::from_secs(595)).await;
         assert_eq!(rig.network.probes.load(Relaxed), 60 + 13);
         rig.lose(Path::Dns, 2, 600).await;
     };
@@ -29,8 +30,9 @@ async fn a_failure_is_reported_and_outlasts_its_agent() {
     };
     assert_eq!(first.run(script).await, ["10:(node)"]);
     let rig = Rig::new("", Arc::clone(&first.server));
+    rig.network.losses.lock().insert(Path::Dns, 0);
     let script = async {
-        rig.lose(Path::Dns, 0, 95).await;
+        sleep(Duration::from_secs(95)).await;
         rig.lose(Path::Dns, 1, 600).await;
     };
     let writes = rig.run(script).await;
