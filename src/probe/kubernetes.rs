@@ -100,6 +100,12 @@ impl Action {
     }
 }
 
+/// A query that passes if a name server knows this name, although its address may be of the other family.
+pub(crate) fn query_for(name: &str) -> Option<Probe> {
+    let spec = serde_json::from_value(serde_json::json!({ "name": name, "min_answers": 0 }));
+    Probe::new(&ProbeSpec::Dns(spec.ok()?)).ok()
+}
+
 impl HttpGet {
     fn spec(&self) -> Result<http::HttpSpec, Box<dyn std::error::Error>> {
         let host = self.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));

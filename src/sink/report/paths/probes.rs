@@ -5,13 +5,16 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
-use serde_json::json;
 
 use super::{Finding, Paths};
 use crate::{
     model::{Observation, Outcome, Reason, sync::Mutex},
     monitor::node_report::Path,
-    probe::{Endpoint, Host, Network, Probe, ProbeSpec, Prober as _, Target, egress::Policy, tcp},
+    probe::{
+        Endpoint, Host, Network, Probe, Prober as _, Target,
+        egress::Policy,
+        kubernetes::{Action, Destination, query_for},
+    },
     runtime::tasks::blocking,
 };
 
@@ -54,14 +57,12 @@ impl Probes {
         let domain = config.get_search()?.iter().find(|it| it.starts_with("svc."))?;
         let (domain, server) =
             (domain.trim_end_matches('.'), IpAddr::from(config.nameservers.first()?));
-        // The Service may have an address of only the other family.
-        let query = json!({ "name": format!("kubernetes.default.{domain}"), "min_answers": 0 });
-        let query = Probe::new(&ProbeSpec::Dns(serde_json::from_value(query).ok()?)).ok()?;
+        let query = query_for(&format!("kubernetes.default.{domain}"))?;
         Some(Self {
             // A node's own DNS cache usually has a link-local address.
             network: Network::new(Policy::unrestricted()),
             dns: Target::new(Arc::new(query), Endpoint::new(Host::Ip(server), DNS_PORT)),
-            connection: Arc::new(Probe::new(&ProbeSpec::Tcp(tcp::Spec::default())).ok()?),
+            connection: Arc::new(Action::Tcp.prepare(Destination::Assigned).ok()?),
             service: format!("{service}.{domain}.").parse().ok()?,
             address: Mutex::new(None),
         })
