@@ -112,7 +112,8 @@ def names_and_labels():
 
     expect("names", names(of_agents, "agent"), {"agent", "agent-reports.elsewhere"})
     for name, hub in ("agent", "agent-hub"), ("a" * 58 + "-long", "a" * 58 + "-hub"):
-        expect("the hub's names", names(of_hub, name), {hub, f"{hub}-state"})
+        wanted = {hub, f"{hub}-state", f"{hub[:58]}-path"}
+        expect("the hub's names", names(of_hub, name), wanted)
     labels = workload(of_hub(nameOverride="a" * 63))["selector"]["matchLabels"]
     expect("the hub's label", labels["app.kubernetes.io/name"], "a" * 59 + "-hub")
 
