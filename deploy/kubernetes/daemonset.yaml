@@ -78,8 +78,8 @@ spec:
               value: node-$(NODE_NAME)
             - name: ROLLCALL_HUB_LEASE
               value: rollcall-hub
-            - name: ROLLCALL_HUB_SERVICE
-              value: rollcall-hub-path.rollcall
+            - name: ROLLCALL_LOCAL_SERVICE
+              value: rollcall-local.rollcall
             # Returns free memory to the system at once. A quiet process would otherwise keep it for long.
             - name: MIMALLOC_PURGE_DELAY
               value: "0"

@@ -35,25 +35,6 @@ metadata:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall-hub
 ---
-# Each agent connects through this, to check that Services work on its node.
-apiVersion: v1
-kind: Service
-metadata:
-  name: rollcall-hub-path
-  namespace: "rollcall"
-  labels:
-    app.kubernetes.io/name: rollcall-hub
-    app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.3.0"
-spec:
-  selector:
-    app.kubernetes.io/name: rollcall-hub
-    app.kubernetes.io/instance: "rollcall"
-  ports:
-    - name: tcp
-      port: 80
-      targetPort: metrics
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:

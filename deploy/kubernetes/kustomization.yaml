@@ -12,6 +12,7 @@ resources:
   - daemonset.yaml
   - hub-rbac.yaml
   - hub.yaml
+  - local-service.yaml
   - reports-policy.yaml
 configurations:
   - namespace-fields.yaml

@@ -78,7 +78,7 @@ pub(super) async fn start(
             coverage: coverage.clone(),
         };
         let readiness = core.readiness.subscribe();
-        let paths = report::paths::probes::of_pod(config.kubernetes.hub_service.clone()).await;
+        let paths = report::paths::probes::of_pod(config.kubernetes.local_service.clone()).await;
         let reporting = reporter.run(paths, move || *readiness.borrow() == Readiness::Ready);
         tasks.spawn_until(&sources.stop, "reports", reporting);
     }

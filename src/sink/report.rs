@@ -193,7 +193,7 @@ impl Reporter {
             paths.hasten();
         }
         paths.check().await;
-        // No Service could work then, and the fault is that of the network between the nodes.
+        // Agents do not answer without a Service either, as when a new network policy denies all ingress.
         let is_moot =
             |path| path == Path::Services && Outside::of(&self.check_table).has_lost_all_peers();
         let failing = paths.entries().filter(|it| !is_moot(it.0));

@@ -345,7 +345,8 @@ def rules_and_dashboards():
         yaml.safe_load(files["rollcall.yml"])["blackbox"],
         {"modules_file": "/etc/rollcall/blackbox.yml", "listeners": ["metrics"]},
     )
-    expect("its port", only("Service", probing)["spec"]["ports"][0]["port"], 9115)
+    service = named("Service", "rollcall-probe", probing)
+    expect("its port", service["spec"]["ports"][0]["port"], 9115)
 
 
 def without_links():

@@ -3,10 +3,11 @@
 from contextlib import contextmanager
 
 import told
+from hub_nodes import HUBS
 from hub_reports import await_clients, reports
 from hub_workloads import deploy, remove, serving
-from lab import CLUSTER, expect, run, until
-from told import PAGE
+from lab import CLUSTER, expect, items, run, throughout, until
+from told import DIRECT, PAGE
 from workloads import SERVER, create_service
 
 DNS = "meta l4proto { udp, tcp } th dport 53"
@@ -44,6 +45,14 @@ def node_services():
         told.message("node-services", f"node2.network is down: {cause}")
 
 
+def fenced_hubs():
+    """no pod reaches a hub any more, as under a new NetworkPolicy: nothing is reported"""
+    hubs = ", ".join(it["status"]["podIP"] for it in items("pods", DIRECT, HUBS))
+    packets = f"ip saddr 10.244.0.0/16 ip daddr {{ {hubs} }} tcp dport 9850"
+    with dropping(packets, "node1", "node2", "node3"):
+        throughout("reports", reports, {}, 45)
+
+
 def cluster_dns():
     """no pod can resolve names, and three workloads follow: one page, which names DNS"""
     server, clients = "cluster-dns-server", [f"cluster-dns-{it}" for it in "abc"]
@@ -68,4 +77,4 @@ def cluster_dns():
     remove(server, "services")
 
 
-SCENES = node_dns, node_services, cluster_dns
+SCENES = node_dns, node_services, fenced_hubs, cluster_dns

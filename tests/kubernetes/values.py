@@ -110,10 +110,10 @@ def names_and_labels():
         objects = part(**overrides, fullnameOverride=name)
         return {each["metadata"]["name"] for each in objects}
 
-    expect("names", names(of_agents, "agent"), {"agent", "agent-reports.elsewhere"})
+    wanted = {"agent", "agent-local", "agent-reports.elsewhere"}
+    expect("names", names(of_agents, "agent"), wanted)
     for name, hub in ("agent", "agent-hub"), ("a" * 58 + "-long", "a" * 58 + "-hub"):
-        wanted = {hub, f"{hub}-state", f"{hub[:58]}-path"}
-        expect("the hub's names", names(of_hub, name), wanted)
+        expect("the hub's names", names(of_hub, name), {hub, f"{hub}-state"})
     labels = workload(of_hub(nameOverride="a" * 63))["selector"]["matchLabels"]
     expect("the hub's label", labels["app.kubernetes.io/name"], "a" * 59 + "-hub")
 
@@ -301,15 +301,16 @@ def leases_of_nodes():
 
 
 def agents_with_reports():
-    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add three variables, a Role and a policy"""
+    """reports change nothing in the agents' ConfigMap, narrow their ClusterRole, and add three variables, a Service, a Role and a policy"""
     reporting = of_agents(**AGENTS, hub={"reports": True})
     for kind, name in ("Role", "rollcall"), (ADMISSION, "rollcall-reports.rollcall"):
         reporting.remove(named(kind, name, reporting))
         reporting.remove(named(f"{kind}Binding", name, reporting))
+    reporting.remove(named("Service", "rollcall-local", reporting))
     env = workload(reporting)["template"]["spec"]["containers"][0]["env"]
     env.remove({"name": "ROLLCALL_REPORT_LEASE", "value": "node-$(NODE_NAME)"})
     env.remove({"name": "ROLLCALL_HUB_LEASE", "value": "rollcall-hub"})
-    env.remove({"name": "ROLLCALL_HUB_SERVICE", "value": "rollcall-hub-path.rollcall"})
+    env.remove({"name": "ROLLCALL_LOCAL_SERVICE", "value": "rollcall-local.rollcall"})
     silent = of_agents(**AGENTS, **NO_REPORTS)
     # chart.least_permissions compares these.
     for objects in reporting, silent:
@@ -317,14 +318,17 @@ def agents_with_reports():
     expect("the rest is the same", reporting == silent)
 
 
-def path_service():
-    """agents are told of a Service of the hub, whose name is valid whatever the release's is"""
+def local_service():
+    """agents are told of a Service that leads back to each, whose name is valid whatever the release's is"""
+    spec = only("Service", of_agents())["spec"]
+    keys = "selector", "internalTrafficPolicy", "publishNotReadyAddresses"
+    expect("where it leads", [spec[it] for it in keys], [SELECTOR, "Local", True])
     for fullname in "rollcall", "1.rollcall", "r" * 58:
         values = {"fullnameOverride": fullname}
-        service = only("Service", of_hub(**values))["metadata"]
+        service = only("Service", of_agents(**values))["metadata"]
         name = service["name"]
         expect(name, len(name) <= 63 and name[0].isalpha() and "." not in name)
-        told = {"name": "ROLLCALL_HUB_SERVICE", "value": f"{name}.rollcall"}
+        told = {"name": "ROLLCALL_LOCAL_SERVICE", "value": f"{name}.rollcall"}
         expect(f"{told} is set", told in container(**values)["env"])
 
 
@@ -563,7 +567,7 @@ SCENARIOS = (
     reports_on_and_off,
     leases_of_nodes,
     agents_with_reports,
-    path_service,
+    local_service,
     quotes,
     host_network,
     allocator,

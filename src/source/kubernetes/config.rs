@@ -85,10 +85,10 @@ pub struct Config {
     /// The name of the Lease that its hub renews.
     #[serde(skip)]
     pub(crate) hub_lease: Option<String>,
-    /// The Service in front of its hub, as `NAME.NAMESPACE`, by which it checks that Services work.
+    /// The Service that leads back to it, as `NAME.NAMESPACE`, by which it checks that Services work.
     /// Without it, the agent does not check DNS either.
     #[serde(skip)]
-    pub(crate) hub_service: Option<String>,
+    pub(crate) local_service: Option<String>,
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
     #[serde(skip)]
     pub(crate) has_host_network: bool,
@@ -154,7 +154,7 @@ impl Default for Config {
             has_hub: false,
             report_lease: None,
             hub_lease: None,
-            hub_service: None,
+            local_service: None,
             has_host_network: false,
         }
     }
@@ -169,7 +169,7 @@ impl Config {
         self.has_host_network = is_true("ROLLCALL_HOST_NETWORK");
         let text = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
         (self.report_lease, self.hub_lease) = (text(REPORT_LEASE), text("ROLLCALL_HUB_LEASE"));
-        self.hub_service = text("ROLLCALL_HUB_SERVICE");
+        self.local_service = text("ROLLCALL_LOCAL_SERVICE");
     }
 
     pub(crate) const fn is_hub(&self) -> bool {

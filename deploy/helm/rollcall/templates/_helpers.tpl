@@ -193,3 +193,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- toYaml $ports -}}
 {{- end }}
+
+{{/* The Service that leads to the agent of the caller's node. Unlike a DaemonSet's, its name has no dot and begins with a letter. */}}
+{{- define "rollcall.localService" -}}
+{{- $name := include "rollcall.fullname" . | replace "." "-" -}}
+{{- regexReplaceAll "^[0-9]" $name "x${0}" | trunc 57 | trimAll "-" -}}-local
+{{- end }}

@@ -53,12 +53,6 @@
 {{- include "rollcall.fullname" . | trunc 59 | trimAll "-." -}}-hub
 {{- end }}
 
-{{/* The Service through which agents connect to the hub. Unlike a Deployment's, its name has no dot and begins with a letter. */}}
-{{- define "rollcall.hub.pathService" -}}
-{{- $name := include "rollcall.hub.fullname" . | replace "." "-" -}}
-{{- regexReplaceAll "^[0-9]" $name "x${0}" | trunc 58 | trimAll "-" -}}-path
-{{- end }}
-
 {{- define "rollcall.hub.serviceAccountName" -}}
 {{- (.Values.hub).serviceAccountName | default (include "rollcall.hub.fullname" .) -}}
 {{- end }}

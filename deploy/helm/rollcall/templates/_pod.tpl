@@ -127,8 +127,8 @@ spec:
           value: {{ include "rollcall.hub.leasePrefix" . }}$(NODE_NAME)
         - name: ROLLCALL_HUB_LEASE
           value: {{ include "rollcall.hub.fullname" . }}
-        - name: ROLLCALL_HUB_SERVICE
-          value: {{ include "rollcall.hub.pathService" . }}.{{ include "rollcall.namespace" . }}
+        - name: ROLLCALL_LOCAL_SERVICE
+          value: {{ include "rollcall.localService" . }}.{{ include "rollcall.namespace" . }}
         {{- if .Values.hostNetwork }}
         - name: ROLLCALL_HOST_NETWORK
           value: "true"

@@ -32,24 +32,6 @@ metadata:
   namespace: {{ $namespace }}
   labels:
     {{- $lastingLabels | nindent 4 }}
-{{- if include "rollcall.hub.reports" . }}
----
-# Each agent connects through this, to check that Services work on its node.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ include "rollcall.hub.pathService" . }}
-  namespace: {{ $namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-spec:
-  selector:
-    {{- include "rollcall.hub.selectorLabels" . | nindent 4 }}
-  ports:
-    - name: tcp
-      port: 80
-      targetPort: metrics
-{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment

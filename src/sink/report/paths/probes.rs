@@ -1,6 +1,6 @@
-//! The probes of the paths: one query to the pod's name server, and one connection through a Service of the hub.
+//! The probes of the paths: one query to the pod's name server, and one connection through a Service.
 //!
-//! The Service `kubernetes` would do too, but the API server logs every connection that is closed unused.
+//! That Service leads back to the agent, so that the failure of a backend is never taken for one of the path.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
 
-/// That of the Service, whatever the hub's own is.
+/// That of the Service, whatever the agent's own is.
 const SERVICE_PORT: u16 = 80;
 
 struct Probes {
@@ -33,7 +33,7 @@ struct Probes {
     address: Mutex<Option<IpAddr>>,
 }
 
-/// The checks of this pod. `service` is the hub's, as `NAME.NAMESPACE`; without it, nothing is probed.
+/// The checks of this pod. `service` is `NAME.NAMESPACE`; without it, nothing is probed.
 pub(crate) async fn of_pod(service: Option<String>) -> Paths {
     let text = blocking(|| std::fs::read("/etc/resolv.conf")).await.unwrap_or_default();
     let probes = service.and_then(|it| Probes::new(&text, &it)).map(Arc::new);
@@ -113,13 +113,13 @@ mod tests {
     #[test]
     fn the_name_server_and_the_domain_are_those_that_kubelet_has_given_the_pod() {
         let text = b"search own.svc.k8s.test svc.k8s.test k8s.test\nnameserver 169.254.20.10\noptions ndots:5 new";
-        let probes = Probes::new(text, "hub.own").unwrap();
+        let probes = Probes::new(text, "local.own").unwrap();
         let query = probes.dns.url();
         assert!(
             query.contains("169.254.20.10") && query.contains("kubernetes.default.svc.k8s.test"),
             "{query}"
         );
-        assert!(probes.service.to_string().starts_with("hub.own.svc.k8s.test"));
-        assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", "hub.own").is_none());
+        assert!(probes.service.to_string().starts_with("local.own.svc.k8s.test"));
+        assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", "local.own").is_none());
     }
 }

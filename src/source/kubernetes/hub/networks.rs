@@ -41,9 +41,9 @@ pub(super) struct Networks {
     /// The failures on nodes that are ready and meant to stay.
     #[serde(skip)]
     suspicions: BTreeMap<(Path, ArcStr), Suspicion>,
-    /// How many such nodes have an agent; `None` before the first verdicts.
+    /// How many such nodes have an agent.
     #[serde(skip)]
-    nodes: Option<usize>,
+    nodes: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,8 +124,8 @@ impl Networks {
 
     fn follow(&mut self, objects: &Objects, nodes: &Nodes, setting: Setting) {
         let Setting { now, outage_ended, .. } = setting;
-        let (last, is_first) = (std::mem::take(&mut self.suspicions), self.nodes.is_none());
-        self.nodes = Some(0);
+        let last = std::mem::take(&mut self.suspicions);
+        self.nodes = 0;
         if objects.network.is_empty() {
             return;
         }
@@ -133,9 +133,8 @@ impl Networks {
         let staying: BTreeSet<_> =
             staying.map(|it| &it.name).filter(|it| nodes.is_ready(it)).collect();
         for (key, &since) in objects.network.iter().filter(|it| staying.contains(&it.0.1)) {
-            // The Service that agents check leads to the hub, and they may not have seen it return.
-            let is_old =
-                last.get(key).map_or(is_first || now - since > CONFIRMATION, |it| it.is_old);
+            // The agent of a node that has just returned may not have probed again yet.
+            let is_old = last.get(key).map_or(now - since > CONFIRMATION, |it| it.is_old);
             let wait = if is_old { MINUTE } else { CONFIRMATION };
             let due = last.get(key).map_or(now + wait, |it| it.due.min(now + MINUTE));
             // Without the API server, they could not withdraw a report.
@@ -146,7 +145,7 @@ impl Networks {
         let ready = objects.agents.iter().filter(|it| it.is_ready).map(|it| &it.node);
         let all =
             ready.filter(|it| staying.contains(it)).chain(self.suspicions.keys().map(|it| &it.1));
-        self.nodes = Some(all.collect::<BTreeSet<_>>().len());
+        self.nodes = all.collect::<BTreeSet<_>>().len();
     }
 
     fn of(&self, path: Path) -> impl Iterator<Item = (&ArcStr, &Suspicion)> {
@@ -154,7 +153,7 @@ impl Networks {
     }
 
     fn is_most(&self, count: usize) -> bool {
-        2 * count > self.nodes.unwrap_or_default()
+        2 * count > self.nodes
     }
 
     fn is_wide(&self, path: Path) -> bool {
@@ -168,7 +167,7 @@ impl Networks {
     /// It counts the nodes, so that an incident keeps its worst moment.
     fn evidence_of_cluster(&self, path: Path) -> Evidence {
         let ((what, unable), failing) = (words(path), self.of(path).count());
-        let nodes = match (failing, self.nodes.unwrap_or_default()) {
+        let nodes = match (failing, self.nodes) {
             (1, 1) => "the only node".to_owned(),
             (count, all) if count == all => format!("all {all} nodes"),
             (count, all) => format!("{count} of {all} nodes"),

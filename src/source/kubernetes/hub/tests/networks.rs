@@ -14,6 +14,12 @@ impl Cluster {
         self
     }
 
+    /// As the agent of a node does that was cut off for a minute.
+    fn report_late(&mut self, node: &str) -> &mut Self {
+        let patch = json!({ "since": self.now - 60_000 });
+        self.claim(node, OWN_NODE, "dns", &patch)
+    }
+
     /// The group of an outage, and what it follows.
     pub(super) fn link(&self, service: &str) -> Option<(&str, &str)> {
         let link = self.report(service).verdict.evidence.link.as_ref()?;
@@ -58,17 +64,23 @@ fn a_failure_on_all_nodes_is_one_page_although_they_notice_it_and_its_end_one_by
 }
 
 #[test]
-fn agents_have_a_minute_to_see_that_the_hub_or_the_api_server_is_back() {
+fn agents_have_a_minute_to_see_that_their_node_or_the_api_server_is_back() {
     let mut cluster = Cluster::of(1);
-    cluster.block("services", &NODES).fail_over().stays(&[], 59).mend(OWN_NODE).wait(1);
+    cluster.report_late("node0").stays(&[], 59).mend(OWN_NODE).wait(1);
     cluster.outage_ended = Some(cluster.block("dns", &NODES).wait(5).now);
     assert_eq!(cluster.until(&["dns.cluster"], 99), Some(60));
 }
 
 #[test]
-fn what_agents_have_reported_before_the_hub_explains_no_workload() {
+fn a_new_hub_waits_no_longer_than_another_for_a_new_failure() {
     let mut cluster = Cluster::of(1);
-    cluster.block("services", &NODES).fail_over().fail("web-0", "deep", &json!({})).wait(20);
+    assert_eq!(cluster.block("dns", &NODES).fail_over().until(&["dns.cluster"], 99), Some(21));
+}
+
+#[test]
+fn a_failure_that_is_reported_late_explains_no_workload() {
+    let mut cluster = Cluster::of(1);
+    cluster.report_late("node0").fail("web-0", "deep", &json!({})).wait(20);
     assert_eq!((cluster.pages(), cluster.link("web.shop")), (vec!["web.shop"], None));
 }
 
