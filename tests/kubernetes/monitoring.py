@@ -144,9 +144,6 @@ def running(namespace="rollcall", shift=0, keep_firing=False):
     ]
     shipped, routes = ROOT / "alerts", WORK / namespace / "alertmanager.yml"
     text = (shipped / "alertmanager.yml").read_text()
-    # Alerts that join a page would otherwise be seen only with its next notification.
-    shared = "group_by: [alertname, incident]"
-    text = text.replace(shared, f"{shared}\n      group_interval: 2s")
     routes.write_text(text.replace("127.0.0.1:9099", f"127.0.0.1:{receiving}"))
     shutil.copy(shipped / "alertmanager.tmpl", routes.parent)
     alertmanager = [

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from lab import ADDRESS, WORK, expect, until
-from monitoring import messages
+from lab import ADDRESS, WORK, expect, fetch, until
+from monitoring import ALERTMANAGER, messages
 
 PAGE, TICKET, NODE = "RollcallCheckDown", "RollcallWorkloadDegraded", "RollcallNodeLost"
 CHAT_PORT = 9100
@@ -31,6 +31,8 @@ due_direct = set()
 # By chat, the services that fail with the first one. An update may name those that were found later.
 followers = {}
 chats = []
+# When each alert has reached the Alertmanager of the direct release, by its fingerprint.
+arrivals = {}
 # Until when `keep_firing_for` holds an alert whose cause has gone.
 held_until = 0
 
@@ -46,8 +48,18 @@ class Chat(BaseHTTPRequestHandler):
         pass
 
 
+def note_arrivals():
+    while True:
+        status, text = fetch(f"http://{ALERTMANAGER}/api/v2/alerts")
+        for each in json.loads(text) if status == 200 else []:
+            at = datetime.fromisoformat(each["updatedAt"]).timestamp()
+            arrivals.setdefault(each["fingerprint"], at)
+        time.sleep(1)
+
+
 @contextmanager
 def listening():
+    threading.Thread(target=note_arrivals, daemon=True).start()
     with ThreadingHTTPServer((ADDRESS, CHAT_PORT), Chat) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
@@ -63,19 +75,26 @@ def chat_url(name):
 
 
 def alerts(release):
-    """Every alert in every message, as ((name, service), alert)."""
+    """What each message has to say, as ((name, service), alert).
+
+    A page that several services share lists them all whenever one changes, and only those count. If none has
+    changed, the page has come twice, and all count.
+    """
     last = {}
-    for message in list(messages):
-        for alert in message["alerts"] if message["release"] == release else []:
+    for message in [it for it in messages if it["release"] == release]:
+        before = last.get(message["groupKey"], {})
+        listed = message["alerts"]
+        last[message["groupKey"]] = {it["fingerprint"]: it["status"] for it in listed}
+        if "incident" in message["groupLabels"]:
+            news = [it for it in listed if before.get(it["fingerprint"]) != it["status"]]
+            listed = news or listed
+        delivery = {"at": message["at"], "to": message["receiver"]}
+        delivery["joins"] = "firing" in before.values()
+        for alert in listed:
             labels = alert["labels"]
-            # A page that several services share lists them all whenever one changes.
-            is_known = last.get(alert["fingerprint"]) == alert["status"]
-            last[alert["fingerprint"]] = alert["status"]
-            if is_known and "incident" in labels:
-                continue
             if labels["alertname"] != "RollcallWatchdog":
                 about = labels["alertname"], labels.get("service_name")
-                yield about, alert | {"at": message["at"], "to": message["receiver"]}
+                yield about, alert | delivery
 
 
 def history(release, about):
@@ -120,9 +139,15 @@ def message(name, *words, events=("opened", "ended")):
 
 
 def delays(page, first_message):
-    """Seconds from the verdict to both. The time of the verdict is cut to a whole second."""
+    """Seconds from the verdict to both. The time of the verdict is cut to a whole second.
+
+    Alertmanager keeps an alert that joins an open page for its `group_interval`, so its arrival there counts.
+    """
     since = datetime.fromisoformat(page["annotations"]["since"])
-    return [round(each["at"] - since.timestamp(), 1) for each in (page, first_message)]
+    at = page["at"]
+    if page["joins"]:
+        at = min(at, arrivals.get(page["fingerprint"], at))
+    return [round(each - since.timestamp(), 1) for each in (at, first_message["at"])]
 
 
 def states():
