@@ -114,13 +114,15 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     })?;
     let acknowledged = Acknowledged::of(directory, &present, whole, now);
     let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
+    let is_hub = view.check_table.hub().is_some();
     // The statements of a hub, which the page lists, have them word for word.
-    row.reasons.retain(|_| view.check_table.hub().is_none());
+    row.reasons.retain(|_| !is_hub);
     let form = Form { by: (!directory.caller.is_checked()).then_some(MAX_BY), note: MAX_NOTE };
     let members = row::members(&incident);
     let (shown, pager) = filter.page(&members);
     let part = |member: &row::Named<'_>| ServicePart::new(directory, *member, usize::MAX, now);
-    let timeline = incident.timeline.iter().map(|entry| TimelineRow::new(&incident, entry, now));
+    let timeline =
+        incident.timeline.iter().map(|entry| TimelineRow::new(&incident, entry, is_hub, now));
     Ok(page::html(&IncidentPage {
         frame: Frame {
             title: format!("{} · rollcall", row.title),
@@ -140,9 +142,11 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
 }
 
 impl TimelineRow {
-    fn new(incident: &Incident, entry: &Entry, now: Timestamp) -> Self {
+    fn new(incident: &Incident, entry: &Entry, is_hub: bool, now: Timestamp) -> Self {
         let [at, began] = [entry.at, incident.began].map(Timestamp::from_millis);
         let (status, text) = match entry.step {
+            // It is the time of the verdict, for which some failures must last longer than others.
+            Step::Failed if is_hub => ("critical", "was confirmed as failing"),
             Step::Failed => ("critical", "began to fail"),
             Step::Recovered => ("passing", "recovered"),
             Step::Removed => ("unknown", "was removed or put into maintenance"),

@@ -344,8 +344,11 @@ impl Incident {
             .filter(move |(_, it)| it.dependency.is_none() && (is_over || it.ended.is_none()))
     }
 
+    /// A hub may judge a workload sooner than the one that has taken it down.
     pub(crate) fn first_failure(&self) -> Option<&ArcStr> {
-        self.failing_roots().min_by_key(|(_, it)| it.since).map(|it| it.0)
+        self.failing_roots()
+            .min_by_key(|(_, it)| (it.description.is_affected, it.since))
+            .map(|it| it.0)
     }
 
     /// The cause that most of these share, and how many do. It does not explain the only one that has not recovered.

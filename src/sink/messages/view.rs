@@ -69,7 +69,7 @@ impl Audience {
     }
 
     /// Without the services of others, and without those that are muted, unless they were told before
-    /// or explain the failure of one that is not.
+    /// or explain the failure of one that is not. It begins with the first failure of those that remain.
     pub(super) fn part<'a>(
         &self,
         incident: &'a Incident,
@@ -86,7 +86,11 @@ impl Audience {
         if incident.services.keys().all(|name| wants(name)) {
             return Some(Cow::Borrowed(incident));
         }
-        incident.restricted(wants).map(Cow::Owned)
+        let mut part = incident.restricted(wants)?;
+        // After a relapse, only the timeline has the first failure of a service.
+        let first = part.timeline.first().map(|it| it.at);
+        part.began = part.services.values().map(|it| it.since).chain(first).min()?.max(part.began);
+        Some(Cow::Owned(part))
     }
 }
 

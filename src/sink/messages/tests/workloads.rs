@@ -79,6 +79,28 @@ fn a_database_and_those_that_go_down_after_it_are_one_page_in_any_order() {
 }
 
 #[test]
+fn a_workload_that_is_judged_before_its_database_has_not_failed_first() {
+    let mut rig = Rig::new(World::default());
+    rig.link("api", "db", true);
+    rig.within(15);
+    rig.link("db", "db", false);
+    rig.within(1);
+    assert_eq!(rig.world.history.incidents().next().unwrap().first_failure().unwrap(), "db");
+}
+
+#[test]
+fn a_receiver_is_told_how_long_its_own_part_of_an_incident_has_lasted() {
+    let mut rig = Rig::new(World::default());
+    rig.audience.services = vec!["api".to_owned()];
+    rig.link("db", "db", false);
+    rig.within(100);
+    rig.link("api", "db", true);
+    rig.within(60);
+    rig.recover();
+    assert_eq!(rig.within(60), ["Resolved after 1m1s: api was down"]);
+}
+
+#[test]
 fn workloads_that_name_each_other_or_follow_a_lost_node_are_one_incident() {
     let mut rig = Rig::new(World::default());
     rig.link("a", "b", true);

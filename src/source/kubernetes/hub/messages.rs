@@ -40,9 +40,10 @@ pub(super) fn of_pull(mut text: &str) -> ArcStr {
     end_of(text.strip_prefix("ErrImagePull: ").unwrap_or(text))
 }
 
-/// The scheduler's message, without its repetition for preemption.
+/// The scheduler's message, without its attempts to make room.
 pub(super) fn of_scheduler(text: &str) -> &str {
-    text.split(" preemption:").next().unwrap_or_default()
+    let attempts = [" preemption:", " no new claims to deallocate"];
+    attempts.iter().fold(text, |text, it| text.split_once(it).map_or(text, |it| it.0))
 }
 
 pub(super) fn of_event(finding: Finding, text: &str) -> ArcStr {

@@ -90,7 +90,7 @@ fn the_role_of_primary_has_a_minute_to_move_to_another_pod_and_others_may_be_vac
 
 #[test]
 fn a_workload_without_a_pod_reads_as_down_at_once_and_pages_early_if_waiting_cannot_help() {
-    let no_node = "0/3 nodes are available: 3 node(s) didn't match Pod's node affinity/selector. preemption: a, b";
+    let no_node = "0/3 nodes are available: 3 node(s) didn't match Pod's node affinity/selector. no new claims to deallocate, preemption: a, b";
     let no_room = "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) didn't match Pod's node affinity/selector.";
     let no_claim = "0/3 nodes are available: persistentvolumeclaim \"data\" not found.";
     for (message, image, seconds) in [
@@ -106,7 +106,9 @@ fn a_workload_without_a_pod_reads_as_down_at_once_and_pages_early_if_waiting_can
         pod["status"] = json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "message": message }] });
         pod["spec"]["containers"][0]["image"] = image.into();
         let report = cluster.wait(1).report("web.shop");
-        let said = message.trim_end_matches(" preemption: a, b").replace('"', "'");
+        let said = message
+            .trim_end_matches(" no new claims to deallocate, preemption: a, b")
+            .replace('"', "'");
         assert_eq!(
             report.output(),
             format!("0 of 2 pods serve, 2 starting; no node takes the pod: \"{said}\"")
