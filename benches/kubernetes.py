@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 import kubernetes_hub
+import kubernetes_paths
 import lab
 import workloads
 from kubernetes_usage import Container, WakeUps, cpu_seconds, mebibytes
@@ -150,7 +151,8 @@ def start_probers(
 ) -> dict[str, int]:
     """Starts the three probers and a daemon without checks as plain processes, and returns their PIDs."""
     agent = Daemon(containers["agent"].program, "daemonsets", "rollcall")
-    agent.launcher = containers["agent"].launcher
+    as_in_pod = kubernetes_paths.provide(METRICS_PORTS["agent"])
+    agent.launcher = as_in_pod + containers["agent"].launcher
     stack.enter_context(agent).start(NODE, token)
     lab.expect("the agent has a hub", "rollcall_hub_expected 1" in agent.series())
 
@@ -317,6 +319,10 @@ def measure_cost(
                 f"{name} probed all pods ({cost})",
                 cost.requests_per_second > 0.9 * PODS / PERIOD,
             )
+        lab.expect(
+            "the agent has checked the path through a Service",
+            kubernetes_paths.connections() >= seconds / PERIOD,
+        )
         lab.expect("the audit log has the agent's watches", at_start["watch"] > 0)
         return costs, at_start, requests() - at_start
 
