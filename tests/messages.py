@@ -335,16 +335,18 @@ AVAILABLE = {"check": "available", "protocol": "kubernetes"}
 def workloads() -> None:
     """A ticket that a page replaces does not end as a recovery."""
     why, team = "1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
-    said = {"cause": why, "pods": "till-1, till-2"}
+    hint = "Pod till-1 is on n1. See kubectl -n shop logs till-1 -c till --previous"
+    said = {"cause": why, "pods": "till-1, till-2", "hint": hint}
     ticket = ("RollcallWorkloadDegraded", "warning", "till.shop", team)
     post([of_hub(*ticket, **said)])
     expect("[warning] shop/till.shop is degraded", "Why: 1 of 3 pods", "Pods: ", "till-1, till-2")
     down = of_hub("RollcallCheckDown", "critical", "till.shop", team | AVAILABLE, **said)
     post([down, ended(of_hub(*ticket, closed_by="page", **said), 60)])
-    got = expect("[critical] shop/till.shop is down", f"Why: {why}", "till-1, till-2")
+    got = expect("[critical] shop/till.shop is down", f"Why: {why}", "till-1, till-2", hint)
     require(got["slack"].title.endswith("is down"), "the hub's only check is in the title")
     got = expect("[escalated] shop/till.shop was degraded for 1m0s")
     require(got["slack"].level == "warning", "a page has the colour of a recovery")
+    require(all(hint not in it.text for it in got.values()), "an end says where to look")
 
     post([of_hub("RollcallCheckDown", "critical", "odd.shop", AVAILABLE, cause=MARKUP, pods=MARKUP)])
     got = expect("[critical] odd.shop is down", links=[])
@@ -442,7 +444,7 @@ def longest() -> None:
         alerts: list[Json] = []
         for n in range(count):
             keys = ("description", "cause", "since", "link", "reason", "detail", "address", "pods")
-            said = dict.fromkeys(keys, f"{n}{long}")
+            said = dict.fromkeys((*keys, "hint"), f"{n}{long}")
             alert: Json = direct(long, f"{n}{long}", runbook_url=url, **said) | {
                 "generatorURL": url
             }

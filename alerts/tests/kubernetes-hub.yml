@@ -694,6 +694,29 @@ tests:
           - { labels: '{alertname="RollcallNodeUnreachable", node="n5"}', value: 14 }
           - { labels: '{alertname="RollcallNodeLost", service_name="n5.node", node="n5"}', value: 14 }
 
+  - name: a node whose network the hub calls down is one page, unlike one with a workload of that name
+    interval: 15s
+    input_series:
+      - series: up{job="rollcall", instance="n1", node="n1"}
+        values: 1x20
+      - series: rollcall_hub_ready{job="rollcall", instance="h1", node="n1"}
+        values: 1x20
+      - series: rollcall_target_healthy{job="rollcall", instance="n1", node="n1", service_name="rollcall-peers", target="n2.peer", source_node="n1"}
+        values: 1x3 0x16
+      - series: rollcall_workload_condition_timestamp_seconds{job="rollcall", instance="h1", service_name="n2.network", workload_kind="Network", condition="down"}
+        values: _x6 90x14
+      - series: rollcall_target_healthy{job="rollcall", instance="n1", node="n1", service_name="rollcall-peers", target="n3.peer", source_node="n1"}
+        values: 1x3 0x16
+      - series: rollcall_workload_condition_timestamp_seconds{job="rollcall", instance="h1", service_name="n3.network", target_namespace="network", workload_kind="Deployment", condition="down"}
+        values: _x6 90x14
+    promql_expr_test:
+      - expr: count by (alertname, service_name, node) (ALERTS{severity="critical", alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="RollcallCheckDown", service_name="n2.network"}', value: 1 }
+          - { labels: '{alertname="RollcallCheckDown", service_name="n3.network"}', value: 1 }
+          - { labels: '{alertname="RollcallNodeUnreachable", node="n3"}', value: 1 }
+
   - name: a node that was lost long before the hub came is a ticket
     interval: 15s
     input_series:
