@@ -76,8 +76,9 @@ def upgrade_from_9902d709():
         objects = of_agents(**values)
         expect_selectors(objects, SELECTOR)
         names = {each["metadata"]["name"].split("-dashboard-")[0] for each in objects}
-        policy = {"rollcall-reports.rollcall"} if values is AGENTS else set()
-        expect("names", names - {"rollcall-probe"}, {"rollcall"} | policy)
+        for_reports = {"rollcall-reports.rollcall", "rollcall-local"}
+        wanted = {"rollcall"} | (for_reports if values is AGENTS else set())
+        expect("names", names - {"rollcall-probe"}, wanted)
     (claim,) = workload(rendered(**CLUSTER))["volumeClaimTemplates"]
     expect("the volume claim", claim["metadata"], {"name": "data"})
 
@@ -148,7 +149,8 @@ def accounts():
 
     left_out = kinds() - kinds(rbac={"create": False})
     roles = {"ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"}
-    expect("without RBAC", left_out, roles)
+    # Reports are off then, and their Service goes with them.
+    expect("without RBAC", left_out, roles | {"Service"})
 
 
 def image_and_arguments():
