@@ -44,6 +44,7 @@ pub(crate) mod mutes;
 pub(crate) mod node_report;
 pub(crate) mod notices;
 pub(crate) mod posts;
+pub(crate) mod profiles;
 pub mod recording;
 pub(crate) mod services;
 pub mod state;

@@ -20,7 +20,7 @@ use crate::{
         error::with_causes,
         section::{Flaw, Section},
     },
-    monitor::services::MAX_NOTIFY_AFTER,
+    monitor::{profiles::LabelKeys, services::MAX_NOTIFY_AFTER},
     outbound::http::{
         Destination,
         headers::{self, Headers},
@@ -39,6 +39,9 @@ pub(crate) struct AlertingConfig {
     /// Labels of every alert, besides `job: rollcall`, which they may replace. An alert about a
     /// daemon's own targets also has the label `daemon`, which is `node_name` unless it is set here.
     pub(crate) labels: BTreeMap<String, String>,
+    /// Up to 8 keys, such as `team`, whose values become [labels of a service](teams.md#labels). They are read from its
+    /// `meta`, and in Kubernetes from the labels of a workload or its namespace.
+    pub(crate) service_labels: LabelKeys,
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
     pub(crate) check_down: Option<bool>,
@@ -91,6 +94,7 @@ impl Default for AlertingConfig {
     fn default() -> Self {
         Self {
             labels: BTreeMap::new(),
+            service_labels: LabelKeys::default(),
             check_down: None,
             notify_after: Period::from_secs(0),
             resend_interval: Period::from_secs(60),
