@@ -17,6 +17,7 @@ pub(crate) mod outboxes;
 pub(crate) mod readiness_gate;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod report;
+pub(crate) mod selection;
 mod stall;
 #[cfg(test)]
 mod testing;

@@ -20,6 +20,7 @@ mod failures;
 mod hub;
 mod jobs;
 mod pages;
+mod profiles;
 mod registry;
 mod target;
 
@@ -30,6 +31,7 @@ use crate::{
     model::Status,
     monitor::{
         checks::{Check, CheckTable, Class, discovered},
+        incidents::IncidentState,
         services::Sampled,
         state::{Lifetimes, Sample},
     },
@@ -118,6 +120,7 @@ pub struct Scrape {
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
+    present: Arc<IncidentState>,
     pages: Option<pages::Series>,
     hub: Option<hub::Series>,
     services: Arc<Sampled>,
@@ -176,6 +179,7 @@ impl Scrape {
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             failures: Failures::default(),
+            present: Arc::default(),
             pages: None,
             hub,
             services: Arc::default(),
@@ -202,8 +206,8 @@ impl Scrape {
         let is_hub = self.hub.is_some();
         let failures = Failures::new(targets, &present, view.reload.links.load_full(), is_hub);
         let is_partial = view.incidents.is_partial || view.services.is_partial();
-        let pages = (!is_partial).then_some(pages::Series { present, is_hub });
-        Self { failures, pages, services, jobs: view.jobs.timings(), ..self }
+        let pages = (!is_partial).then(|| pages::Series { present: Arc::clone(&present), is_hub });
+        Self { failures, present, pages, services, jobs: view.jobs.timings(), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -306,6 +310,7 @@ impl Scrape {
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
         self.failures.write_services(writer);
+        profiles::write_all(writer, &self.present);
         if let Some(pages) = &self.pages {
             pages.write(writer);
         }

@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot};
 
 use super::blackbox::config::Config as Blackbox;
-use crate::sink::links::Links;
+use crate::sink::{links::Links, selection::Selection};
 
 /// The result of a reload, for people: what has changed, or what is wrong.
 pub type ReloadReport = Result<String, String>;
@@ -22,6 +22,8 @@ pub struct ReloadHandle {
     /// The settings and modules of `/probe`, as of the last reload.
     pub(crate) blackbox: Arc<ArcSwap<Blackbox>>,
     pub(crate) links: Arc<ArcSwap<Links>>,
+    /// Those of the webhooks, also where these do not run.
+    pub(crate) selections: Arc<ArcSwap<Vec<Selection>>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -40,7 +42,12 @@ pub struct ReloadRequest {
 pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
     let (sender, receiver) = mpsc::channel(RELOAD_DEPTH);
     (
-        ReloadHandle { requests: sender, blackbox: Arc::default(), links: Arc::default() },
+        ReloadHandle {
+            requests: sender,
+            blackbox: Arc::default(),
+            links: Arc::default(),
+            selections: Arc::default(),
+        },
         ReloadRequests { requests: receiver },
     )
 }

@@ -82,6 +82,8 @@ struct Job {
 #[derive(Debug, Serialize)]
 struct Service {
     name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    description: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     tags: Vec<String>,
     #[serde(skip_serializing_if = "Map::is_empty")]

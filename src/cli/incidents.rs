@@ -13,6 +13,7 @@ use crate::{
         acknowledgement::Acknowledgement,
         incidents::{Incident, PATH, Report},
     },
+    judge::incident,
     runtime::printable,
 };
 
@@ -67,7 +68,7 @@ fn list(report: &Report, out: &mut impl Write) -> anyhow::Result<Exit> {
         writeln!(out, "and {} more; raise --limit to see them", report.more)?;
     }
     for incident in &report.incidents {
-        if let Some(given) = &incident.acknowledgement {
+        for given in acknowledgements(incident) {
             writeln!(out, "{} is {}", incident.id, cut(acknowledged(given), MAX_CELL))?;
         }
     }
@@ -106,7 +107,7 @@ fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
         0 => writeln!(out)?,
         _ => writeln!(out, ", relapses: {relapses}")?,
     }
-    if let Some(given) = &incident.acknowledgement {
+    for given in acknowledgements(&incident) {
         writeln!(out, "{}", acknowledged(given))?;
     }
     writeln!(out)?;
@@ -127,9 +128,21 @@ fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
     Ok(Exit::Ok)
 }
 
-fn acknowledged(Acknowledgement { by, note, at }: &Acknowledgement) -> String {
+/// An older daemon tells of only one.
+fn acknowledgements(incident: &Incident) -> impl Iterator<Item = &Acknowledgement> {
+    let only = incident.acknowledgement.iter().filter(|_| incident.acknowledgements.is_empty());
+    incident.acknowledgements.iter().chain(only)
+}
+
+pub(super) fn acknowledged(Acknowledgement { by, note, at, services }: &Acknowledgement) -> String {
     let colon = if note.is_empty() { "" } else { ": " };
-    printable::line(&format!("acknowledged by {by} at {}{colon}{note}", seconds(at))).into_owned()
+    let what = if services.is_empty() {
+        String::new()
+    } else {
+        format!(" for {}", incident::list(services, MAX_NAMED))
+    };
+    printable::line(&format!("acknowledged{what} by {by} at {}{colon}{note}", seconds(at)))
+        .into_owned()
 }
 
 fn lasted(incident: &Incident) -> String {

@@ -110,7 +110,8 @@ async fn to_webhook(client: Client, hook: &Hook, config: &Settings) -> Answer {
         return client.post_json(transition()).await;
     };
     let [opened, ended] = Message::samples(&config.node_name, config.alerting.links().overview());
-    let messenger = Messenger { client, format, urgency: hook.urgency.clone() };
+    let site = config.alerting.site(&config.datacenter);
+    let messenger = Messenger { client, format, urgency: hook.urgency.clone(), site };
     let answer = messenger.post(&opened).await?;
     if messenger.format.keeps_state() {
         messenger.post(&ended).await?;

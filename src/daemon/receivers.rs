@@ -42,6 +42,7 @@ use crate::{
         messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
         outboxes::{self, Address},
+        selection::Selection,
         webhook::Poster,
     },
     source::kubernetes,
@@ -51,14 +52,24 @@ use crate::{
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Receiver {
     Transitions(Box<Hook>, Address),
-    /// With the number of earlier ones like it, and `alerting.check_down`.
-    Messages(Box<Hook>, Address, usize, Format, Links, Option<bool>),
+    Messages(Box<Hook>, Address, Format, Box<Surroundings>),
     Alertmanagers(Vec<Destination>, Box<AlertingConfig>),
     /// Finds the checks without a result, and the notices.
     Survey,
     DeadMansSwitch(Box<Destination>),
     /// Looks up the others' addresses before they are needed. It also runs at a standby.
     Lookups(Vec<Destination>),
+}
+
+/// What the rest of the configuration means for a webhook with a format.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Surroundings {
+    /// The number of earlier ones like it.
+    nth: usize,
+    selection: Selection,
+    links: Links,
+    site: Option<String>,
+    check_down: Option<bool>,
 }
 
 /// The receivers of a configuration. Reads their files.
@@ -74,14 +85,16 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
         };
         all.push(match hook.format.clone() {
             None => Receiver::Transitions(hook.clone().into(), address),
-            Some(format) => Receiver::Messages(
-                hook.clone().into(),
-                address,
-                hooks.iter().filter(is_alike).count(),
-                format,
-                alerting.links(),
-                alerting.check_down,
-            ),
+            Some(format) => {
+                let around = Surroundings {
+                    nth: hooks.iter().filter(is_alike).count(),
+                    selection: Selection::of(webhook, &config.webhooks),
+                    links: alerting.links(),
+                    site: alerting.site(&config.datacenter),
+                    check_down: alerting.check_down,
+                };
+                Receiver::Messages(hook.clone().into(), address, format, around.into())
+            }
         });
         hooks.push(hook);
     }
@@ -311,11 +324,10 @@ impl Receivers {
                     poster.run(client, events, stop).await;
                 })
             }
-            Receiver::Messages(hook, address, nth, format, links, sees_all) => {
-                let announcer =
-                    self.announcer((&hook, nth), links, sees_all.unwrap_or(self.sees_all));
-                let messenger =
-                    Messenger { client: client(&hook.destination), format, urgency: hook.urgency };
+            Receiver::Messages(hook, address, format, around) => {
+                let (client, site) = (client(&hook.destination), around.site.clone());
+                let announcer = self.announcer(&hook, *around);
+                let messenger = Messenger { client, format, urgency: hook.urgency, site };
                 Box::pin(async move {
                     announcer.run(messenger, address.path(&folder), &metrics, stop).await;
                 })
@@ -345,13 +357,16 @@ impl Receivers {
         }
     }
 
-    fn announcer(&self, (hook, nth): (&Hook, usize), links: Links, sees_all: bool) -> Announcer {
+    fn announcer(&self, hook: &Hook, around: Surroundings) -> Announcer {
+        let Surroundings { nth, selection, links, check_down, .. } = around;
+        let sees_all = check_down.unwrap_or(self.sees_all);
         let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
         let usual = if is_pager && sees_all { Severity::Critical } else { Severity::Warning };
         let min_severity = hook.config.min_severity.unwrap_or(usual);
         let keeps_state = hook.format.as_ref().is_some_and(Format::keeps_state);
         let audience = Audience {
-            services: hook.config.services.clone(),
+            selection,
+            delay: hook.config.delay(),
             exempt: kubernetes::PEERS,
             min_severity,
             min_notice_severity: hook.config.min_severity.unwrap_or(if is_pager {
@@ -366,15 +381,14 @@ impl Receivers {
             is_partial: !sees_all,
         };
         // Daemons stand in for each other only if they would tell the same people the same.
-        let Audience { services, min_severity, .. } = &audience;
         let same = serde_json::json!([
             nth,
             hook.destination.credentials(),
             hook.format,
-            services,
+            hook.config.services,
             min_severity
         ]);
-        let name = format!("{:016x}", hash::check(&hook.url, &same.to_string()));
+        let name = format!("{:016x}", hash::check(&hook.url, &hook.config.identity(same)));
         let elections = self.elections.clone().filter(|_| sees_all);
         let standby = elections.map(|(elections, lease)| Standby::new(elections, name, lease));
         let observed = (!self.reports_to_hub).then(|| Arc::clone(&self.observed));

@@ -41,7 +41,7 @@ use crate::{
     monitor::checks::{Difference, Registration},
     monitor::services::Services,
     runtime::{housekeeping, log, metrics, tasks::Tasks},
-    sink::links::Links,
+    sink::{links::Links, selection::Selection},
     source::sharding::{self, Share},
 };
 
@@ -75,6 +75,7 @@ pub struct Reloader {
     receivers: watch::Sender<Vec<Receiver>>,
     services: Arc<Services>,
     links: Arc<ArcSwap<Links>>,
+    selections: Arc<ArcSwap<Vec<Selection>>>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
@@ -133,6 +134,7 @@ impl Reloader {
             sharded: None,
             services: Arc::default(),
             links: Arc::default(),
+            selections: Arc::default(),
             blackbox: Arc::default(),
             access: Access::default(),
             filters: watch::Sender::default(),
@@ -205,13 +207,16 @@ impl Reloader {
         config: &Settings,
     ) {
         (self.blackbox, self.links) = (Arc::clone(&api.blackbox), Arc::clone(&api.links));
-        self.services = Arc::clone(services);
+        (self.selections, self.services) = (Arc::clone(&api.selections), Arc::clone(services));
         self.pass_on(config);
     }
 
     fn pass_on(&self, config: &Settings) {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.links.store(Arc::new(config.alerting.links()));
+        let selections = config.webhooks.iter().map(|it| Selection::of(it, &config.webhooks));
+        self.selections.store(Arc::new(selections.collect()));
+        self.services.set_label_keys(config.alerting.service_labels.clone());
         self.services.set_notify_after(config.alerting.notify_after.get());
         let is_agent = config.kubernetes.enabled && !config.kubernetes.is_hub();
         self.services.set_partial(!config.alerting.check_down.unwrap_or(!is_agent));

@@ -26,7 +26,7 @@ mod tests;
 pub(crate) mod why;
 
 pub(crate) use self::{
-    acknowledgement::Acknowledgement,
+    acknowledgement::{Acknowledgement, Coverage},
     cause::{Fact, Kind as FactKind, list},
     firing::Agreement,
     history::History,

@@ -23,7 +23,7 @@ pub(crate) mod rechecks;
 use crate::{
     judge::{
         incident::{
-            Acknowledgement, FailingServices, History, Incident, Pages, Sample,
+            Acknowledgement, Coverage, FailingServices, History, Incident, Pages, Sample,
             dependencies::Problem,
         },
         page::Page,
@@ -32,7 +32,10 @@ use crate::{
         clock::{self, Timestamp},
         sync::Mutex,
     },
-    monitor::mutes::Mutes,
+    monitor::{
+        mutes::Mutes,
+        profiles::{self, Profiles},
+    },
     runtime::{
         files::StateFile,
         metrics::{incidents::IncidentMetrics, set_count},
@@ -68,6 +71,8 @@ pub(crate) struct IncidentState {
     pub(crate) history: Arc<History>,
     pub(crate) standings: Arc<FailingServices>,
     pub(crate) pages: Arc<Pages>,
+    /// Those of all services. One whose page fires has the labels with which that began.
+    pub(crate) profiles: Arc<Profiles>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) acknowledgements: Arc<[Acknowledgement]>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
@@ -79,9 +84,18 @@ pub(crate) struct IncidentState {
 }
 
 impl IncidentState {
-    /// The latest acknowledgement of a whole incident, unless that has got worse since.
-    pub(crate) fn acknowledgement_of(&self, incident: &Incident) -> Option<&Acknowledgement> {
-        self.acknowledgements.iter().filter(|it| it.holds_for(incident)).max_by_key(|it| it.at)
+    /// The acknowledgements that hold for services of a whole incident.
+    pub(crate) fn coverage<'a>(&'a self, incident: &'a Incident) -> Coverage<'a> {
+        Coverage::of(incident, &self.acknowledgements)
+    }
+
+    /// The latest of them, if together they cover all that pages in it.
+    pub(crate) fn acknowledgement_of<'a>(
+        &'a self,
+        incident: &'a Incident,
+    ) -> Option<&'a Acknowledgement> {
+        let coverage = self.coverage(incident);
+        coverage.touching(incident).last().filter(|_| coverage.is_complete(incident))
     }
 
     /// Whether a service without a page is known to need none.
@@ -186,7 +200,7 @@ impl Incidents {
     /// Applies a sample. Blocks.
     pub(super) fn update(
         &self,
-        sample: Sample,
+        (sample, mut profiles): (Sample, Profiles),
         is_starting: bool,
         is_stale: bool,
         metrics: &IncidentMetrics,
@@ -195,6 +209,7 @@ impl Incidents {
         let adopted = self.adopted.borrow().clone();
         let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
         let findings = history.observe(sample, clock::now().millis(), is_starting);
+        profiles::override_labels(&mut profiles, history.labels_of_pages());
         let mut problems = findings.problems;
         problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
         metrics.opened.inc_by(findings.opened as u64);
@@ -216,6 +231,7 @@ impl Incidents {
             history,
             standings: findings.standings.into(),
             pages: findings.pages.into(),
+            profiles: profiles.into(),
             problems,
             acknowledgements: Arc::default(),
             is_starting,

@@ -61,7 +61,7 @@ const RESERVED: [&str; 25] = [
     "uid",
 ];
 
-/// The profiles that are not empty, by the name of their service.
+/// By the name of their service. Most that would be empty are left out.
 pub(crate) type Profiles = BTreeMap<ArcStr, Arc<Profile>>;
 
 /// It is a part of the agents' reports: a new field needs a default.
@@ -123,6 +123,18 @@ impl Profile {
             description: first(&self.description, &other.description),
             runbook_url: first(&self.runbook_url, &other.runbook_url),
             never_pages: self.never_pages && other.never_pages,
+        }
+    }
+}
+
+/// Gives services these labels in place of their present ones.
+pub(crate) fn override_labels<'a>(
+    profiles: &mut Profiles,
+    labels: impl Iterator<Item = (&'a ArcStr, &'a Pairs)>,
+) {
+    for (service, labels) in labels {
+        if !labels.is_empty() || profiles.contains_key(service) {
+            Arc::make_mut(profiles.entry(service.clone()).or_default()).labels = labels.clone();
         }
     }
 }

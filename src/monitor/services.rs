@@ -44,6 +44,7 @@ use super::{
     availability::Availability,
     incidents::{Incidents, TICK},
     mutes::Windows,
+    profiles::LabelKeys,
     status_page::{self, StatusPage},
 };
 use crate::{
@@ -95,6 +96,7 @@ pub(crate) struct Services {
     pub(crate) status_page: status_page::State,
     sampler: Mutex<Sampler>,
     notify_after: Mutex<Duration>,
+    label_keys: Mutex<LabelKeys>,
     is_partial: AtomicBool,
     woken: Notify,
 }
@@ -126,6 +128,10 @@ impl Services {
     /// Sets how long an outage must last before people are told, unless its service says otherwise.
     pub(crate) fn set_notify_after(&self, delay: Duration) {
         *self.notify_after.lock() = delay;
+    }
+
+    pub(crate) fn set_label_keys(&self, keys: LabelKeys) {
+        *self.label_keys.lock() = keys;
     }
 
     /// Whether other daemons have further instances of its services, so that its pages wake nobody.
@@ -206,15 +212,17 @@ impl Services {
         metrics: &IncidentMetrics,
     ) {
         let (began, is_stale) = (clock::now(), population.is_stale());
+        let label_keys = self.label_keys.lock().clone();
         let setting = Setting {
+            label_keys: &label_keys,
             windows: &self.windows(incidents),
             history: &incidents.present().history,
             notify_after: *self.notify_after.lock(),
             now: began.millis(),
         };
-        let (sampled, failures) = self.sampler.lock().take(population, setting);
+        let (sampled, failures, profiles) = self.sampler.lock().take(population, setting);
         self.sampled.store(Arc::new(sampled));
-        incidents.update(failures, is_starting, is_stale, metrics);
+        incidents.update((failures, profiles), is_starting, is_stale, metrics);
         incidents.set_sampled_at(began);
         population.publish(&incidents.present().pages);
     }

@@ -399,6 +399,7 @@ impl Alerter {
                 doubts,
                 page: present.pages.get(service.as_str()).unwrap_or(&quiet),
                 standing: present.standings.get(service.as_str()),
+                profile: present.profiles.get(service.as_str()).map(Arc::as_ref),
             };
             let mut take = |recovered: &[CheckKey]| {
                 let mut findings = match hub.as_ref().map(|it| (&it.id, it.of(service.as_str()))) {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     links::Links,
     messages::{Format, Severity, Template, Urgency},
+    selection::Patterns,
 };
 use crate::{
     model::{
@@ -21,9 +22,12 @@ use crate::{
         section::{Flaw, Section},
     },
     monitor::{profiles::LabelKeys, services::MAX_NOTIFY_AFTER},
-    outbound::http::{
-        Destination,
-        headers::{self, Headers},
+    outbound::{
+        datacenters::DATACENTER,
+        http::{
+            Destination,
+            headers::{self, Headers},
+        },
     },
     probe::{
         http::{AuthSpec, HeaderName, read_secret},
@@ -113,6 +117,13 @@ impl AlertingConfig {
         Links::new(self.external_url.as_deref())
     }
 
+    /// The name of the cluster or site for the titles of messages, if it has one.
+    pub(crate) fn site(&self, datacenter: &str) -> Option<String> {
+        let named = Some(datacenter).filter(|it| *it != DATACENTER);
+        let cluster = self.labels.get("cluster").map(String::as_str).filter(|it| !it.is_empty());
+        cluster.or(named).map(str::to_owned)
+    }
+
     /// The API of the Alertmanager at a URL.
     pub(crate) fn destination(&self, url: &str) -> Result<Destination, String> {
         Ok(Destination::new(url, self.auth.as_ref(), &self.tls)?.ending_in("/api/v2/alerts"))
@@ -134,6 +145,15 @@ pub(crate) struct WebhookConfig {
     pub(crate) format: FormatName,
     /// The only services that it is told of, by name or by a pattern such as `shop-*`. Default: all.
     pub(crate) services: Vec<String>,
+    /// The [labels](teams.md#who-is-told) that a service must have for it to be told, each with a value, a pattern
+    /// or a list of these. Default: none.
+    pub(crate) labels: BTreeMap<String, Patterns>,
+    /// Whether it is told only of the services that no other webhook chooses by `services` or `labels`.
+    pub(crate) fallback: bool,
+    /// How long it [waits](teams.md#the-chat-first-then-the-pager) before it is told of an incident, at most 1d. It
+    /// hears nothing of one that is acknowledged or has ended by then. Default: 0s.
+    #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
+    pub(crate) delay: Option<Period>,
     /// With `critical`, it is told only of incidents in which a service
     /// [pages](concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
@@ -194,6 +214,27 @@ const REMIND_EVERY: Duration = Duration::from_secs(4 * 3600);
 const MIN_REMINDER_PAUSE: Duration = Duration::from_secs(60);
 
 impl WebhookConfig {
+    pub(crate) fn delay(&self) -> Duration {
+        self.delay.map_or(Duration::ZERO, Period::get)
+    }
+
+    /// Whether it gets messages, and not transitions.
+    pub(crate) fn is_for_people(&self) -> bool {
+        self.format != FormatName::Transitions
+    }
+
+    /// Adds its `labels`, `fallback` and `delay` to the list of settings by which it is recognised. Without them the
+    /// list stays as earlier releases have made it.
+    pub(crate) fn identity(&self, mut settings: serde_json::Value) -> String {
+        let own = (&self.labels, self.fallback, self.delay());
+        if let Some(list) =
+            settings.as_array_mut().filter(|_| own != (&BTreeMap::new(), false, Duration::ZERO))
+        {
+            list.push(serde_json::json!(own));
+        }
+        settings.to_string()
+    }
+
     /// The time between reminders, if it gets any.
     pub(crate) fn reminders(&self) -> Option<Duration> {
         use FormatName::{Discord, Ntfy, Slack, Teams};
@@ -209,6 +250,13 @@ impl WebhookConfig {
         }
         if self.reminders().is_some_and(|it| it < MIN_REMINDER_PAUSE) {
             return Err("`remind_every` must be at least 1m, or 0s for no reminders".to_owned());
+        }
+        if self.delay() > MAX_NOTIFY_AFTER {
+            return Err("`delay` must be at most 1d".to_owned());
+        }
+        let is_void = |it: &Patterns| it.all().iter().all(String::is_empty);
+        if let Some((name, _)) = self.labels.iter().find(|(_, patterns)| is_void(patterns)) {
+            return Err(format!("the label `{name}` needs a value, or `\"*\"` for any"));
         }
         let mut destination =
             Destination::new(&url, self.auth.as_ref(), &self.tls)?.with_headers(&self.headers)?;
@@ -238,7 +286,12 @@ impl WebhookConfig {
     /// A key that the format would ignore, with the format that it is for.
     fn stray_key(&self) -> Option<(&'static str, &'static str)> {
         let (is, template) = (|name| self.format == name, "`format: template`");
+        let (is_program, for_people) =
+            (!self.is_for_people(), "a `format` other than `transitions`");
         let keys = [
+            ("labels", is_program && !self.labels.is_empty(), for_people),
+            ("fallback", is_program && self.fallback, for_people),
+            ("delay", is_program && self.delay.is_some(), for_people),
             (
                 "routing_key_file",
                 self.routing_key_file.is_some() && !is(FormatName::Pagerduty),
@@ -246,11 +299,7 @@ impl WebhookConfig {
             ),
             ("template", self.template.is_some() && !is(FormatName::Template), template),
             ("template_file", self.template_file.is_some() && !is(FormatName::Template), template),
-            (
-                "min_severity",
-                self.min_severity.is_some() && is(FormatName::Transitions),
-                "a `format` other than `transitions`",
-            ),
+            ("min_severity", is_program && self.min_severity.is_some(), for_people),
             (
                 "remind_every",
                 self.remind_every.is_some()

@@ -16,8 +16,17 @@ impl Links {
     }
 
     pub(crate) fn service(&self, name: &str) -> Option<String> {
-        let mut url = self.page("service")?;
-        url.query_pairs_mut().append_pair("name", name);
+        self.page_of("service", ("name", name))
+    }
+
+    /// The page that has the button to acknowledge it.
+    pub(crate) fn incident(&self, id: &str) -> Option<String> {
+        self.page_of("incident", ("id", id))
+    }
+
+    fn page_of(&self, page: &str, (key, value): (&str, &str)) -> Option<String> {
+        let mut url = self.page(page)?;
+        url.query_pairs_mut().append_pair(key, value);
         Some(url.into())
     }
 

@@ -14,6 +14,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+mod acknowledged;
 mod aliases;
 mod backlog;
 mod format;
@@ -76,6 +77,8 @@ pub(crate) struct Messenger {
     pub(crate) client: Client,
     pub(crate) format: Format,
     pub(crate) urgency: Urgency,
+    /// The name of the cluster or site, with which titles begin.
+    pub(crate) site: Option<String>,
 }
 
 impl Announcer {
@@ -162,6 +165,7 @@ impl Announcer {
     fn notices_due(&mut self, plan: &mut NoticePlan, notices: &Notices) -> Vec<Arc<Message>> {
         let due = plan.next(&Outlook {
             notices,
+            profiles: &self.incidents.present().profiles,
             audience: &self.audience,
             leaders: self.standby.as_ref().and_then(Standby::leaders_notices).as_ref(),
             is_muted: &|service| self.incidents.mutes.cover(service),
@@ -177,7 +181,7 @@ impl Announcer {
 
 impl Messenger {
     pub(crate) async fn post(&self, message: &Message) -> Result<Response<String>, Error> {
-        let message = &*message.as_of(clock::now().millis());
+        let message = &message.as_of(clock::now().millis()).into_owned().at(self.site.as_deref());
         let body = self.format.render(message, &self.urgency);
         let error = match self.client.post_json(body.clone().into_bytes()).await {
             Err(error) if error.is_about_content() => error,

@@ -79,7 +79,7 @@ impl Address {
             delivery::file_name(kind(hook), &name(hook), earlier.iter().filter(is_alike).count())
         };
         let config = &hook.config;
-        let filter = serde_json::json!([config.services, config.min_severity]).to_string();
+        let filter = config.identity(serde_json::json!([config.services, config.min_severity]));
         let owner = Owner {
             audience: Some((config.format, format!("{:016x}", hash::check(&filter, "")))),
             receiver: hook.destination.url().origin().ascii_serialization(),

@@ -1,6 +1,7 @@
 //! Worlds of pages: a daemon with default settings, or a cluster of three, watches a fleet on paused time. A seed makes a `script` of
 //! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
-//! pages were due, as `reminders` does for the reminders of a chat.
+//! pages were due, as `reminders` does for the reminders of a chat, and `teams` for receivers that have services of
+//! their own.
 //!
 //! ```text
 //! WORLD_SEEDS=1000 cargo test --lib sink::tests
@@ -14,13 +15,14 @@ mod play;
 mod reminders;
 mod scenes;
 mod script;
+mod teams;
 mod together;
 
 use std::{ops::Range, thread};
 
 use self::{
     play::{Heard, Receiver, play},
-    script::{Act, Dice, Fault, MINUTE, Ms, Script},
+    script::{Act, Dice, Fault, MINUTE, Ms, SECOND, Script},
 };
 
 /// The seeds of a test that takes so many by default, and so many at full size.
@@ -42,8 +44,8 @@ fn find<T: Send>(seeds: Range<u64>, work: impl Fn(u64) -> Option<T> + Sync) -> V
 
 fn fault_of(script: &Script) -> Option<String> {
     let heard = play(script);
-    let fault =
-        oracle::check(script, &heard).and_then(|()| reminders::check(script, &heard)).err()?;
+    let of_receivers = if script.teams.is_empty() { reminders::check } else { teams::check };
+    let fault = oracle::check(script, &heard).and_then(|()| of_receivers(script, &heard)).err()?;
     Some(format!(
         "WORLD_SEED={}: {fault}\n{}\n{}",
         script.seed,
@@ -62,6 +64,25 @@ fn no_world_has_a_false_lost_or_double_page() {
 fn no_world_of_three_daemons_has_a_false_lost_or_double_page() {
     let faults = find(seeds(3, 60), |seed| fault_of(&Script::of(seed, 2)));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
+}
+
+#[test]
+fn no_world_has_a_team_that_loses_a_page_through_another() {
+    let peers = |seed| if seed % 4 == 3 { 2 } else { 0 };
+    let faults = find(seeds(4, 60), |seed| fault_of(&Script::of(seed, peers(seed)).with_teams()));
+    assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
+}
+
+#[test]
+fn one_team_acknowledges_and_the_others_are_still_paged_after_their_delay() {
+    let mut script = Script::quiet(&mut Dice::new(1), 1).with_teams();
+    script.teams.iter_mut().for_each(|it| it.delay = 2 * MINUTE);
+    (script.length, script.acts) = (9 * MINUTE, vec![(150 * SECOND, Act::AcknowledgeAs("data"))]);
+    script.outage("db", MINUTE..6 * MINUTE, false);
+    assert_eq!(fault_of(&script), None);
+    let heard = play(&script);
+    let rings = |team| heard.teams.get(team).map_or(0, |it| it.pages.len());
+    assert_eq!(["data", "back", "front", "rest"].map(rings), [0, 1, 1, 0]);
 }
 
 #[test]

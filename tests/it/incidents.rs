@@ -220,7 +220,8 @@ fn an_acknowledgement_survives_a_restart_and_changes_no_status() {
         let has_all = shown.contains("acknowledged by ada at ") && shown.contains(": rolling back");
         assert!(has_all, "{shown}");
     }
-    assert!(ack(&daemon, &[id, "--by", "bob"]).ends_with("acknowledged by bob\n"));
+    let second = ack(&daemon, &[id, "--by", "bob"]);
+    assert!(second.contains("acknowledged by bob\nalready acknowledged by ada at "), "{second}");
     assert_eq!(ack(&daemon, &[id, "--undo"]), format!("incident {id} is not acknowledged\n"));
     assert!(acknowledgement(&daemon).is_null() && is_critical(&daemon));
     assert!(ack(&daemon, &["none"]).contains("unknown incident \"none\""));

@@ -18,6 +18,7 @@ use crate::support::{
 };
 
 mod parts;
+mod teams;
 
 /// The path, the header `X-Key` and the body of each post.
 type Posts = Arc<Mutex<Vec<(String, String, Value)>>>;

@@ -33,8 +33,8 @@ const MAX_CAUSE: usize = 256;
 const MAX_CAUSES: usize = 1000;
 const MAX_RULES_CAUSE: usize = 500;
 
-/// Most services whose alerts the rules withhold. The rest notify, which is better than a loss.
-const MAX_WITHHELD: usize = 10_000;
+/// Most services with a series of one family. The rules withhold no alert of the rest, which is better than a loss.
+pub(super) const MAX_SERVICES: usize = 10_000;
 
 /// The labels of a series, and when its failure began.
 pub(super) type Line = (String, Timestamp);
@@ -116,7 +116,7 @@ pub(super) fn write(
     family: &'static Family,
     series: impl Iterator<Item = (Vec<String>, u64)>,
 ) {
-    for (nth, (values, count)) in series.take(MAX_WITHHELD).enumerate() {
+    for (nth, (values, count)) in series.take(MAX_SERVICES).enumerate() {
         if nth == 0 {
             to.family(family);
         }

@@ -1,8 +1,11 @@
-//! Acknowledging an incident, for the API and the web page.
+//! Acknowledging an incident or some of its services, for the API and the web page.
 //!
-//! An acknowledgement belongs to the incident's services that follow no dependency, since only they page. It takes
-//! write on all of them to change it, and read to see it.
+//! An acknowledgement belongs to those of its services that follow no other of them, since only they page. It takes
+//! write on all of these to change it, and read to see it.
 
+use std::collections::BTreeSet;
+
+use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use bytes::Bytes;
 use http::{Method, StatusCode};
@@ -23,6 +26,7 @@ use crate::{
         IncidentState,
         acknowledgements::{Error, MAX_BY},
     },
+    sink::selection::Selection,
 };
 
 /// Stands for a name that is not known.
@@ -41,17 +45,34 @@ pub(crate) struct Acknowledgement {
     pub(crate) by: String,
     pub(crate) note: String,
     pub(crate) at: String,
+    /// The only ones that it covers. Left out if it is for the whole incident.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) services: Vec<ArcStr>,
+}
+
+/// The answer to a new acknowledgement.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Receipt {
+    #[serde(flatten)]
+    pub(crate) given: Acknowledgement,
+    /// Those of other people that cover the same services, and stay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) earlier: Vec<Acknowledgement>,
+}
+
+/// What an id stands for.
+#[derive(Debug)]
+pub(in crate::api) struct Scope<'a> {
+    pub(in crate::api) incident: &'a Incident,
+    /// Some of its services; `None` for the whole.
+    pub(in crate::api) only: Option<BTreeSet<ArcStr>>,
 }
 
 pub(super) fn methods() -> Methods {
     put(WRITE_CHECKS.logged(), set).on(Method::DELETE, WRITE_CHECKS.logged(), remove)
 }
 
-async fn set(
-    Path(id): Path<String>,
-    asked: ApiRequest,
-    body: Bytes,
-) -> ApiResult<Json<Acknowledgement>> {
+async fn set(Path(id): Path<String>, asked: ApiRequest, body: Bytes) -> ApiResult<Json<Receipt>> {
     let draft = if body.is_empty() { Ok(Draft::default()) } else { serde_json::from_slice(&body) };
     let draft = draft
         .map_err(|error| ApiError::bad(format!("cannot read the acknowledgement: {error}")))?;
@@ -67,16 +88,21 @@ pub(in crate::api) async fn acknowledge(
     caller: &Caller,
     id: &str,
     Draft { by, note }: Draft,
-) -> ApiResult<Acknowledgement> {
+) -> ApiResult<Receipt> {
     let present = view.incidents.present();
-    let incident = to_change(view, caller, &present, id)?;
+    let scope = to_change(view, caller, &present, id)?;
     let by = if caller.is_checked() {
         caller.name().map(|name| name.chars().take(MAX_BY).collect())
     } else {
         by.filter(|name| !name.trim().is_empty())
     };
     let (by, note) = (by.as_deref().unwrap_or(ANONYMOUS), note.unwrap_or_default());
-    Ok(Acknowledgement::of(&view.incidents.acknowledge(incident, by, &note).await?))
+    let given =
+        view.incidents.acknowledge((scope.incident, scope.only.as_ref()), by, &note).await?;
+    let all = visible(view, caller, &present, scope.incident).into_iter();
+    let earlier = all.filter(|it| it.by != given.by && scope.is_touched_by(it));
+    let earlier = earlier.map(Acknowledgement::of).collect();
+    Ok(Receipt { given: Acknowledgement::of(&given), earlier })
 }
 
 pub(in crate::api) async fn withdraw(
@@ -85,23 +111,23 @@ pub(in crate::api) async fn withdraw(
     id: &str,
 ) -> ApiResult<()> {
     let present = view.incidents.present();
-    Ok(view.incidents.withdraw(to_change(view, caller, &present, id)?).await?)
+    let Scope { incident, only } = to_change(view, caller, &present, id)?;
+    Ok(view.incidents.withdraw((incident, only.as_ref())).await?)
 }
 
-/// The acknowledgement of a whole incident, if the caller may see it.
+/// The acknowledgements that hold for services of an incident, and that the caller may see. The oldest is first.
 pub(in crate::api) fn visible<'a>(
     view: &DaemonView,
     caller: &Caller,
     present: &'a IncidentState,
-    incident: &Incident,
-) -> Option<&'a incident::Acknowledgement> {
-    let found = present.acknowledgement_of(incident).filter(|_| !incident.is_closed)?;
-    roots(incident).all(|name| caller.reads_observed(view, name, name)).then_some(found)
-}
-
-/// Whether the caller can acknowledge a whole incident now.
-pub(in crate::api) fn is_offered(view: &DaemonView, caller: &Caller, incident: &Incident) -> bool {
-    incident.ended.is_none() && roots(incident).all(|it| caller.require_owning(view, it).is_ok())
+    incident: &'a Incident,
+) -> Vec<&'a incident::Acknowledgement> {
+    let may_see = |given: &&incident::Acknowledgement| {
+        let only = (!given.is_for_whole()).then(|| given.only.clone());
+        Scope { incident, only }.roots().all(|name| caller.reads_observed(view, name, name))
+    };
+    let coverage = present.coverage(incident);
+    coverage.touching(incident).filter(|_| !incident.is_closed).filter(may_see).collect()
 }
 
 fn to_change<'a>(
@@ -109,27 +135,75 @@ fn to_change<'a>(
     caller: &Caller,
     present: &'a IncidentState,
     id: &str,
-) -> ApiResult<&'a Incident> {
+) -> ApiResult<Scope<'a>> {
     let reads = |name: &str| caller.reads_observed(view, name, name);
-    let found = present.history.incidents().find(|it| it.is_known_as(id));
-    let found = found.filter(|it| it.services.keys().any(|name| reads(name)));
-    let incident = found.ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))?;
-    roots(incident).try_for_each(|name| caller.require_owning(view, name))?;
-    if incident.ended.is_some() {
+    let found = Scope::of_id(view, present, id).or_else(|| Scope::of_service(present, id));
+    let scope = found.filter(|it| it.services().any(|name| reads(name))).ok_or_else(|| {
+        ApiError::not_found(format!("unknown incident {id:?}, and no service of that name fails"))
+    })?;
+    scope.roots().try_for_each(|name| caller.require_owning(view, name))?;
+    if scope.has_ended() {
         return Err(ApiError::new(StatusCode::CONFLICT, format!("incident {id:?} has ended")));
     }
-    Ok(incident)
+    Ok(scope)
 }
 
-fn roots(incident: &Incident) -> impl Iterator<Item = &str> {
-    let all = incident.services.iter();
-    all.filter(|(_, member)| member.dependency.is_none()).map(|(name, _)| name.as_str())
+impl<'a> Scope<'a> {
+    /// An incident by its id, or a receiver's part of it by the id in its messages.
+    pub(in crate::api) fn of_id(
+        view: &DaemonView,
+        present: &'a IncidentState,
+        id: &str,
+    ) -> Option<Self> {
+        let selections = view.reload.selections.load();
+        let (id, selection) =
+            Selection::read_id(id, &selections).map_or((id, None), |it| (it.0, Some(it.1)));
+        let incident = present.history.incidents().find(|it| it.is_known_as(id))?;
+        Some(Self { incident, only: selection.map(|it| it.services_in(incident)) })
+    }
+
+    /// A service in the incident in which it fails.
+    fn of_service(present: &'a IncidentState, name: &str) -> Option<Self> {
+        let fails = |it: &&Incident| it.services.get(name).is_some_and(|it| it.ended.is_none());
+        let incident = present.history.incidents().find(fails)?;
+        Some(Self { incident, only: Some([name.into()].into()) })
+    }
+
+    pub(in crate::api) fn has(&self, service: &str) -> bool {
+        self.only.as_ref().is_none_or(|only| only.contains(service))
+    }
+
+    pub(in crate::api) fn services(&self) -> impl Iterator<Item = &'a ArcStr> {
+        self.incident.services.keys().filter(|name| self.has(name))
+    }
+
+    /// Those of its services that follow no other of them.
+    fn roots(&self) -> impl Iterator<Item = &'a str> {
+        let follows = |name: &ArcStr| {
+            self.incident.services[name].dependency.as_ref().is_some_and(|it| self.has(it))
+        };
+        self.services().filter(move |name| !follows(name)).map(ArcStr::as_str)
+    }
+
+    fn has_ended(&self) -> bool {
+        self.services().all(|name| self.incident.services[name].ended.is_some())
+    }
+
+    pub(in crate::api) fn is_touched_by(&self, given: &incident::Acknowledgement) -> bool {
+        self.services().any(|name| given.covers(self.incident, name))
+    }
+
+    /// Whether the caller can acknowledge it now.
+    pub(in crate::api) fn is_offered(&self, view: &DaemonView, caller: &Caller) -> bool {
+        !self.has_ended() && self.roots().all(|it| caller.require_owning(view, it).is_ok())
+    }
 }
 
 impl Acknowledgement {
     pub(super) fn of(given: &incident::Acknowledgement) -> Self {
-        let at = Timestamp::from_millis(given.at).to_string();
-        Self { by: given.by.clone(), note: given.note.clone(), at }
+        let (at, services) =
+            (Timestamp::from_millis(given.at).to_string(), given.only.iter().cloned().collect());
+        Self { by: given.by.clone(), note: given.note.clone(), at, services }
     }
 }
 
@@ -137,7 +211,7 @@ impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         match error {
             Error::Invalid(_) | Error::Full => Self::bad(error.to_string()),
-            Error::Ending => Self::new(StatusCode::CONFLICT, error.to_string()),
+            Error::Ending | Error::Whole(_) => Self::new(StatusCode::CONFLICT, error.to_string()),
             Error::Unavailable(_) => Self::unavailable(error.to_string()),
             Error::Write(_) => {
                 error!(%error, "Cannot change the acknowledgements");

@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
-use super::acknowledgement::{self, Acknowledgement};
+use super::acknowledgement::{self, Acknowledgement, Scope};
 use crate::{
     api::{
         auth::Resource,
@@ -51,9 +51,12 @@ pub(crate) struct Incident {
     pub(crate) ended: Option<String>,
     pub(crate) duration_seconds: f64,
     pub(crate) relapses: u32,
-    /// Until it gets worse or is closed. Older daemons leave it out.
+    /// The latest, while all that pages is acknowledged. Older daemons leave out this and the next.
     #[serde(default)]
     pub(crate) acknowledgement: Option<Acknowledgement>,
+    /// All that hold, also for only some services. The oldest is first.
+    #[serde(default)]
+    pub(crate) acknowledgements: Vec<Acknowledgement>,
     pub(crate) cause: Vec<Statement>,
     /// Those that follow no dependency first.
     pub(crate) services: Vec<Service>,
@@ -119,8 +122,8 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
 
 pub(super) async fn show(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Incident>> {
     let present = asked.app.view.incidents.present();
-    let found = present.history.incidents().find(|incident| incident.is_known_as(&id));
-    let found = found.and_then(|it| shown(&asked, &present, it, usize::MAX));
+    let found = Scope::of_id(&asked.app.view, &present, &id);
+    let found = found.and_then(|it| shown(&asked, &present, it.incident, usize::MAX));
     found.map(Json).ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))
 }
 
@@ -132,8 +135,13 @@ fn shown(
     most_services: usize,
 ) -> Option<Incident> {
     let part = whole.restricted(|name| asked.caller.reads(Resource::Services, name))?;
-    let given = acknowledgement::visible(&asked.app.view, &asked.caller, present, whole);
-    Some(Incident::of(&part, given.map(Acknowledgement::of), most_services))
+    let all = acknowledgement::visible(&asked.app.view, &asked.caller, present, whole);
+    let latest = present.acknowledgement_of(whole).filter(|it| all.contains(it));
+    Some(Incident {
+        acknowledgement: latest.map(Acknowledgement::of),
+        acknowledgements: all.into_iter().map(Acknowledgement::of).collect(),
+        ..Incident::of(&part, most_services)
+    })
 }
 
 fn moment(at: Millis) -> String {
@@ -141,11 +149,8 @@ fn moment(at: Millis) -> String {
 }
 
 impl Incident {
-    fn of(
-        incident: &incident::Incident,
-        acknowledgement: Option<Acknowledgement>,
-        most_services: usize,
-    ) -> Self {
+    /// Without its acknowledgements.
+    fn of(incident: &incident::Incident, most_services: usize) -> Self {
         let mut services: Vec<_> = incident.services.iter().collect();
         services.sort_by_key(|(_, member)| member.follows_another());
         let status = match incident.ended {
@@ -168,7 +173,8 @@ impl Incident {
             ended: incident.ended.map(moment),
             duration_seconds: end.since(Timestamp::from_millis(incident.began)).as_secs_f64(),
             relapses: incident.relapses,
-            acknowledgement,
+            acknowledgement: None,
+            acknowledgements: Vec::new(),
             cause: cause
                 .map(|it| Statement { kind: it.kind.as_str().to_owned(), text: it.text })
                 .collect(),

@@ -336,7 +336,7 @@ async fn the_public_learns_nothing_of_an_acknowledgement() {
     rig.sample();
     let present = rig.view.incidents.present();
     let incident = present.history.incidents().next().unwrap();
-    rig.view.incidents.acknowledge(incident, "lovelace", "hush").await.unwrap();
+    rig.view.incidents.acknowledge((incident, None), "lovelace", "hush").await.unwrap();
     rig.sample();
     for uri in ["/ui/status/", "/ui/status/feed.atom"] {
         let Answered { status, body, .. } = rig.get(uri).await;

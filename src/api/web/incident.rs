@@ -11,10 +11,13 @@ use super::{
     page::{self, Frame, Problem},
 };
 use crate::{
-    api::native::acknowledgement,
+    api::native::acknowledgement::Scope,
     judge::incident::{Entry, Incident, Step, why::in_words},
     model::clock::{self, Timestamp},
-    monitor::incidents::acknowledgements::{MAX_BY, MAX_NOTE},
+    monitor::incidents::{
+        IncidentState,
+        acknowledgements::{MAX_BY, MAX_NOTE},
+    },
 };
 
 pub(super) mod row;
@@ -51,9 +54,14 @@ struct IncidentPage {
     timeline: Vec<TimelineRow>,
 }
 
-/// The lengths of the fields for an acknowledgement.
+/// The form for an acknowledgement.
 struct Form {
-    /// `None` if access control tells the name.
+    /// That of the incident, or of a receiver's part of it.
+    id: String,
+    /// The services of that part, if the incident has others too.
+    services: Option<String>,
+    is_acknowledged: bool,
+    /// The lengths of its fields. `None` if access control tells the name.
     by: Option<usize>,
     note: usize,
 }
@@ -107,17 +115,16 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let (view, id) = (directory.view(), filter.get("id"));
     let frame = Frame::new(view, "Incident");
     let (present, now) = (view.incidents.present(), clock::now());
-    let found = present.history.incidents().find(|incident| incident.is_known_as(id));
-    let found = found.and_then(|whole| Some((whole, directory.part_of(whole)?)));
-    let (whole, incident) = found.ok_or_else(|| {
+    let found = Scope::of_id(view, &present, id);
+    let found = found.and_then(|scope| Some((directory.part_of(scope.incident)?, scope)));
+    let (incident, scope) = found.ok_or_else(|| {
         Problem::not_found(format!("There is no incident “{id}”. They are kept for 30 days."))
     })?;
-    let acknowledged = Acknowledged::of(directory, &present, whole, now);
+    let acknowledged = Acknowledged::of(directory, &present, scope.incident, now);
     let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
     let is_hub = view.check_table.hub().is_some();
     // The statements of a hub, which the page lists, have them word for word.
     row.reasons.retain(|_| !is_hub);
-    let form = Form { by: (!directory.caller.is_checked()).then_some(MAX_BY), note: MAX_NOTE };
     let members = row::members(&incident);
     let (shown, pager) = filter.page(&members);
     let part = |member: &row::Named<'_>| ServicePart::new(directory, *member, usize::MAX, now);
@@ -131,7 +138,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         },
         row,
         cause: incident.cause().iter().map(|fact| in_words(&fact.text)).collect(),
-        form: acknowledgement::is_offered(view, &directory.caller, whole).then_some(form),
+        form: Form::of(directory, &present, (id, &scope)),
         is_stale: present.is_stale,
         relapses: (incident.relapses > 0).then(|| format::many(incident.relapses, "relapse")),
         services: shown.iter().map(part).collect(),
@@ -139,6 +146,25 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         pager,
         timeline: timeline.collect(),
     }))
+}
+
+impl Form {
+    /// `None` if the caller cannot acknowledge what the id stands for.
+    fn of(
+        directory: &Directory,
+        present: &IncidentState,
+        (id, scope): (&str, &Scope<'_>),
+    ) -> Option<Self> {
+        let part = scope.incident.restricted(|name| scope.has(name))?;
+        let is_whole = part.services.len() == scope.incident.services.len();
+        scope.is_offered(directory.view(), &directory.caller).then(|| Self {
+            id: if scope.only.is_some() { id.to_owned() } else { part.id.clone() },
+            services: (!is_whole).then(|| row::names(directory, scope.services())),
+            is_acknowledged: present.coverage(scope.incident).is_complete(&part),
+            by: (!directory.caller.is_checked()).then_some(MAX_BY),
+            note: MAX_NOTE,
+        })
+    }
 }
 
 impl TimelineRow {

@@ -26,6 +26,7 @@ use crate::{
     model::{CheckId, InstanceId, ServiceName, compact::Pairs, duration::Period, limits},
     monitor::{
         checks::{CheckSpec, Instance, Registration},
+        profiles::{self, DESCRIPTION, MAX_DESCRIPTION, RUNBOOK_URL},
         services::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
     },
     probe::Endpoint,
@@ -35,6 +36,9 @@ use crate::{
 /// service applies to each of its instances.
 const MAX_CHECKS: usize = 5_000_000;
 
+/// The keys of a service that the running daemon reads from its metadata.
+const IN_METADATA: [&str; 3] = [NOTIFY_AFTER, DESCRIPTION, RUNBOOK_URL];
+
 /// A service with its instances and checks.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,6 +46,12 @@ const MAX_CHECKS: usize = 5_000_000;
 pub(crate) struct ServiceEntry {
     /// The name of the service, by which clients look up its instances. Required.
     pub(crate) name: ServiceNameText,
+    /// What it is, in at most 300 characters, for [its messages](teams.md#a-description-and-a-runbook). Default: none.
+    #[serde(default)]
+    pub(crate) description: Option<String>,
+    /// A link for its messages, to what to do when it fails. Default: none.
+    #[serde(default)]
+    pub(crate) runbook_url: Option<String>,
     /// Tags of all instances, listed before their own.
     #[serde(default)]
     pub(crate) tags: Vec<String>,
@@ -243,7 +253,7 @@ pub(super) fn service(
     let name_place =
         reader.place(&node.get("name").map_or_else(|| head(&node), |n| n.span.clone()));
     let declared = node.get("depends_on").map(|list| reader.place(&list.span));
-    let delayed = node.get(NOTIFY_AFTER).map(|delay| reader.place(&delay.span));
+    let places = IN_METADATA.map(|key| node.get(key).map(|value| reader.place(&value.span)));
     let service = reader.read::<ServiceEntry>(node);
     let mut checks = read_checks(reader, &checks, common);
     let has_target = |defined: &mut Defined| instances.is_empty() && defined.target.host.is_some();
@@ -253,8 +263,8 @@ pub(super) fn service(
     if let (Some(service), Some(at)) = (&mut service, declared) {
         roll.dependencies.read(reader, service, at);
     }
-    if let (Some(service), Some(at)) = (&mut service, delayed) {
-        read_delay(reader, service, at);
+    if let Some(service) = &mut service {
+        move_to_metadata(reader, service, places);
     }
     let name = service.as_ref().map(|service| service.name.get().clone());
     if let Some(name) = &name {
@@ -288,17 +298,40 @@ pub(super) fn service(
     implied::instances(reader, roll, &template, aimed);
 }
 
-/// Adds the `notify_after` of a service to its metadata, from which the running daemon reads it.
-fn read_delay(reader: &mut Reader<'_>, service: &mut ServiceEntry, at: Location) {
-    let Some(delay) = service.notify_after else { return };
-    let problem = if delay.get() > MAX_NOTIFY_AFTER {
-        Problem::error("`notify_after` must be at most 1d")
-    } else if service.meta.insert(NOTIFY_AFTER.to_owned(), delay.to_string()).is_some() {
-        Problem::error("`notify_after` is also a key of `meta`").help("remove one of them")
-    } else {
-        return;
-    };
-    reader.report(problem.at(at, "set here"));
+/// Adds those of [`IN_METADATA`] that a service has, at these `places`, to its metadata.
+fn move_to_metadata(
+    reader: &mut Reader<'_>,
+    service: &mut ServiceEntry,
+    places: [Option<Location>; 3],
+) {
+    let delay = service.notify_after.map(|it| {
+        let is_valid = it.get() <= MAX_NOTIFY_AFTER;
+        is_valid
+            .then(|| it.to_string())
+            .ok_or_else(|| "`notify_after` must be at most 1d".to_owned())
+    });
+    let description = service.description.take().map(|it| {
+        let is_valid = it.chars().count() <= MAX_DESCRIPTION;
+        is_valid
+            .then_some(it)
+            .ok_or_else(|| format!("`description` must have at most {MAX_DESCRIPTION} characters"))
+    });
+    let runbook = service.runbook_url.take().map(|it| {
+        profiles::runbook_url(&it)
+            .map(|_| it)
+            .map_err(|why| format!("invalid `runbook_url`: {why}"))
+    });
+    for ((key, at), value) in IN_METADATA.into_iter().zip(places).zip([delay, description, runbook])
+    {
+        let Some((at, value)) = at.zip(value) else { continue };
+        let problem = match value.map(|value| service.meta.insert(key.to_owned(), value)) {
+            Ok(None) => continue,
+            Ok(Some(_)) => Problem::error(format!("`{key}` is also a key of `meta`"))
+                .help("remove one of them"),
+            Err(why) => Problem::error(why),
+        };
+        reader.report(problem.at(at, "set here"));
+    }
 }
 
 /// Checks with unique ids.

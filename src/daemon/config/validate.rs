@@ -99,6 +99,13 @@ fn plain_keys(file: &ConfigFile) -> Vec<Flaw> {
             all.push(Flaw { is_warning: true, ..Flaw::error("status_page", text) });
         }
     }
+    for (number, webhook) in (1..).zip(&file.webhooks) {
+        let unknown = webhook.labels.keys().filter(|it| !file.alerting.service_labels.has_name(it));
+        all.extend(unknown.map(|name| {
+            Flaw::error("webhooks", format!("webhook {number} chooses by `{name}`, which is no label"))
+                .help("list its key in `alerting.service_labels`; the key `example.org/part-of` gives the label `part_of`")
+        }));
+    }
     for (number, url) in (1..).zip(&file.alertmanagers) {
         let unusable = |why| format!("cannot use Alertmanager {number}: {why}");
         all.extend(

@@ -1,6 +1,9 @@
-//! Somebody has said that they are dealing with an incident. That holds until the incident gets worse.
+//! Somebody has said that they are dealing with an incident, or with some of its services. That holds until what it
+//! covers gets worse.
 //!
 //! It names services and a time, since the daemons of a cluster may know one incident by different ids.
+
+use std::collections::BTreeSet;
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -9,7 +12,10 @@ use super::{
     record::{Incident, Member},
     sample::Failing,
 };
-use crate::{judge::service::Counts, model::Millis};
+use crate::{
+    judge::service::Counts,
+    model::{Millis, hash},
+};
 
 /// Most services by which its incident is recognised.
 const MAX_SERVICES: usize = 16;
@@ -23,28 +29,103 @@ pub(crate) struct Acknowledgement {
     pub(crate) by: String,
     pub(crate) note: String,
     pub(crate) at: Millis,
-    /// Some of the services that failed by themselves.
+    /// If it is for a whole incident, some of the services that failed by themselves.
     services: Vec<ArcStr>,
+    /// Otherwise all that it covers. Releases that know only whole incidents then take it to be about none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) only: BTreeSet<ArcStr>,
+}
+
+/// The acknowledgements that hold for services of one incident, the oldest first.
+#[derive(Debug)]
+pub(crate) struct Coverage<'a> {
+    incident: &'a Incident,
+    all: Vec<&'a Acknowledgement>,
 }
 
 impl Acknowledgement {
+    /// For a whole incident.
     pub(crate) fn new(incident: &Incident, by: String, note: String, now: Millis) -> Self {
         // The clock of the daemon that has seen the failure may be ahead.
         let at = incident.roots().fold(now.max(incident.began), |at, it| at.max(it.1.worsened));
         let ongoing = incident.roots().filter(|(_, member)| member.ended.is_none());
         let services = ongoing.map(|(name, _)| name.clone()).take(MAX_SERVICES).collect();
-        Self { by, note, at, services }
+        Self { by, note, at, services, only: BTreeSet::new() }
+    }
+
+    /// The same for only these of the incident's services.
+    pub(crate) fn narrowed(self, incident: &Incident, only: BTreeSet<ArcStr>) -> Self {
+        let members = only.iter().filter_map(|name| incident.services.get(name));
+        let at = members.fold(self.at, |at, it| at.max(it.worsened));
+        Self { at, services: Vec::new(), only, ..self }
+    }
+
+    pub(crate) const fn is_for_whole(&self) -> bool {
+        !self.services.is_empty()
+    }
+
+    /// Tells it apart from all others.
+    pub(crate) fn key(&self) -> u64 {
+        hash::check(&self.by, &format!("{} {}", self.at, self.note))
     }
 
     /// Whether it was given for this incident, which may have got worse since.
     pub(crate) fn is_about(&self, incident: &Incident) -> bool {
-        let members = self.services.iter().filter_map(|name| incident.services.get(name));
-        let mut roots = members.filter(|it| it.dependency.is_none());
-        incident.began <= self.at && roots.any(|it| it.ended.is_none_or(|ended| ended >= self.at))
+        let member = |name| incident.services.get(name);
+        let roots = self.services.iter().filter_map(member).filter(|it| it.dependency.is_none());
+        let mut named = roots.chain(self.only.iter().filter_map(member));
+        incident.began <= self.at && named.any(|it| it.ended.is_none_or(|ended| ended >= self.at))
     }
 
+    /// Whether it covers any service of the incident.
     pub(crate) fn holds_for(&self, incident: &Incident) -> bool {
-        self.is_about(incident) && incident.roots().all(|(_, member)| member.worsened <= self.at)
+        let is_as_before = if self.is_for_whole() {
+            incident.roots().all(|(_, member)| member.worsened <= self.at)
+        } else {
+            self.only.iter().any(|name| self.covers(incident, name))
+        };
+        self.is_about(incident) && is_as_before
+    }
+
+    /// Whether it covers a service of an incident that it holds for.
+    pub(crate) fn covers(&self, incident: &Incident, service: &str) -> bool {
+        let is_as_before = |it: &Member| it.worsened <= self.at;
+        self.is_for_whole()
+            || (self.only.contains(service)
+                && incident.services.get(service).is_some_and(is_as_before))
+    }
+}
+
+impl<'a> Coverage<'a> {
+    pub(crate) fn of(incident: &'a Incident, all: &'a [Acknowledgement]) -> Self {
+        let mut all: Vec<_> = all.iter().filter(|it| it.holds_for(incident)).collect();
+        all.sort_by_key(|it| it.at);
+        Self { incident, all }
+    }
+
+    /// Those that cover any service of a part of the incident.
+    pub(crate) fn touching(&self, part: &Incident) -> impl Iterator<Item = &'a Acknowledgement> {
+        let touches =
+            |it: &&Acknowledgement| part.services.keys().any(|name| it.covers(self.incident, name));
+        self.all.iter().copied().filter(touches)
+    }
+
+    /// Whether somebody deals with a service of that part, or with a dependency there that it follows.
+    pub(crate) fn includes(&self, part: &Incident, service: &ArcStr) -> bool {
+        let mut chain = std::iter::once(service).chain(part.chain_of(service));
+        !self.all.is_empty()
+            && chain.any(|name| self.all.iter().any(|it| it.covers(self.incident, name)))
+    }
+
+    /// The services of that part which page, and with which nobody deals.
+    pub(crate) fn gaps<'p>(&self, part: &'p Incident) -> impl Iterator<Item = &'p ArcStr> {
+        let paging = part.services.iter().filter(|(_, it)| it.tracker.is_due());
+        paging.map(|(name, _)| name).filter(move |name| !self.includes(part, name))
+    }
+
+    /// Whether that part is acknowledged.
+    pub(crate) fn is_complete(&self, part: &Incident) -> bool {
+        self.touching(part).next().is_some() && self.gaps(part).next().is_none()
     }
 }
 

@@ -24,7 +24,7 @@ use crate::{
         error_rate::Errors,
         page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE},
     },
-    model::{Millis, hash},
+    model::{Millis, compact::Pairs, hash},
 };
 
 /// Most incidents that are not closed. Further failures share one.
@@ -119,6 +119,12 @@ impl History {
         let members = self.active.iter().flat_map(|it| &it.services);
         let ongoing = members.filter(|(_, it)| it.ended.is_none());
         ongoing.map(|(name, it)| (name.as_str(), it.tracker.is_due())).collect()
+    }
+
+    /// The services whose pages fire, each with the labels that it had when that began.
+    pub(crate) fn labels_of_pages(&self) -> impl Iterator<Item = (&ArcStr, &Pairs)> {
+        let members = self.active.iter().flat_map(|it| &it.services);
+        members.filter(|(_, it)| it.tracker.page().is_firing()).map(|(name, it)| (name, &it.labels))
     }
 
     /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances

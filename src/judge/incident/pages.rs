@@ -82,6 +82,9 @@ impl Incident {
             let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
                 continue;
             };
+            if !was_firing {
+                member.labels = sample.labels.get(name).cloned().unwrap_or_default();
+            }
             let inputs = Inputs {
                 counts,
                 is_current: sample.pages(name),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{cause::Fact, firing::Firing, why::Why};
 use crate::{
     judge::{error_rate::Errors, page::Tracker, service::Counts},
-    model::{Millis, closed_set},
+    model::{Millis, closed_set, compact::Pairs},
 };
 
 /// Most entries of a timeline. The first and the latest are kept.
@@ -91,6 +91,9 @@ pub(crate) struct Member {
     /// Its intermittent errors as they were found, so that they go on after a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) errors: Option<Errors>,
+    /// They decide who is told, so they stay as they are while its page fires.
+    #[serde(default, skip_serializing_if = "Pairs::is_empty")]
+    pub(crate) labels: Pairs,
 }
 
 /// A service at the worst moment of its latest failure.
@@ -130,6 +133,16 @@ impl Member {
     /// Whether the outage of another explains it, be that declared or inferred.
     pub(crate) const fn follows_another(&self) -> bool {
         self.dependency.is_some() || self.description.is_affected
+    }
+
+    /// When people may first have been told of its latest failure.
+    pub(crate) fn told_since(&self) -> Millis {
+        (self.since + self.delay).min(self.paged_since().unwrap_or(Millis::MAX))
+    }
+
+    /// When its page opened, while that fires.
+    pub(crate) fn paged_since(&self) -> Option<Millis> {
+        self.firing.as_ref().map(|it| it.since)
     }
 }
 
@@ -188,6 +201,13 @@ impl Incident {
             (part.place, part.omitted) = (None, 0);
         }
         Some(part)
+    }
+
+    /// The dependencies whose outage a service belongs to, beginning with its own.
+    pub(crate) fn chain_of(&self, service: &str) -> impl Iterator<Item = &ArcStr> {
+        let next = |name: &str| self.services.get(name)?.dependency.as_ref();
+        // Parts that have ended can form a cycle, if the dependencies have been changed since.
+        std::iter::successors(next(service), move |name| next(name)).take(self.services.len())
     }
 
     /// When the last of its services ceased to fail, if all have.

@@ -21,7 +21,7 @@ use crate::{
         service::{Condition, Counts, State},
         workload::{self, Evidence},
     },
-    model::{Answer, Millis, Reason},
+    model::{Answer, Millis, Reason, compact::Pairs},
 };
 
 /// The names of [`Attributes`].
@@ -105,6 +105,8 @@ pub(crate) struct Sample {
     pub(crate) delay: Millis,
     /// Whether services may be missing because their source cannot be read.
     pub(crate) is_incomplete: bool,
+    /// Those of the failing services that have any.
+    pub(crate) labels: HashMap<ArcStr, Pairs>,
 }
 
 #[derive(Debug, Default)]

@@ -19,6 +19,7 @@ pub(crate) struct Instance {
     pub(crate) service: String,
     pub(crate) attributes: Attributes,
     pub(crate) depends_on: Option<String>,
+    pub(crate) team: Option<String>,
     pub(crate) failure: Option<Failure>,
     pub(crate) is_unknown: bool,
 }
@@ -45,7 +46,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Each line is an id such as `web-1`, and pairs such as `zone=a` or `needs=db,redis`.
+    /// Each line is an id such as `web-1`, and pairs such as `zone=a`, `team=shop` or `needs=db,redis`.
     pub(crate) fn of(lines: &[impl AsRef<str>]) -> Self {
         let instance = |line: &str| {
             let id = line.split(' ').next().unwrap();
@@ -55,6 +56,7 @@ impl World {
                 attributes: ["host=", "node=", "zone=", "version="]
                     .map(|it| get(it).map(Into::into)),
                 depends_on: get("needs=").map(Into::into),
+                team: get("team=").map(Into::into),
                 ..Instance::default()
             };
             (id.to_owned(), instance)
@@ -144,7 +146,7 @@ impl World {
 
     pub(crate) fn sample(&self) -> Sample {
         let (mut sample, probed) = (Sample::default(), self.probed.unwrap_or(self.now));
-        for Instance { service, attributes, depends_on, failure, is_unknown } in
+        for Instance { service, attributes, depends_on, team, failure, is_unknown } in
             self.instances.values()
         {
             let service = &service.as_str().into();
@@ -159,6 +161,9 @@ impl World {
                 }
             };
             sample.count(service, state);
+            if let Some(team) = team {
+                sample.labels.insert(service.clone(), [("team".into(), team.into())].into());
+            }
             if let Some(list) = depends_on {
                 sample.declare(service, list);
             }

@@ -4,6 +4,7 @@
 //! reads again and again and changes by compare-and-swap; their files are only copies, for a start without it.
 
 use std::{
+    collections::BTreeSet,
     fmt, io,
     path::Path,
     sync::{
@@ -13,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -67,6 +69,8 @@ pub(crate) enum Error {
     Invalid(String),
     #[error("the incident is ending: only services that follow a recovered dependency still fail")]
     Ending,
+    #[error("incident {0} is acknowledged as a whole; withdraw that by its id")]
+    Whole(String),
     #[error("too many acknowledgements; withdraw some")]
     Full,
     #[error("cannot store the acknowledgements: {0}")]
@@ -98,20 +102,27 @@ struct Saved {
 struct Unused(Vec<(Acknowledgement, Instant)>);
 
 impl Incidents {
-    /// Acknowledges a whole incident, in place of whoever has before. Returns once that is stored.
+    /// Acknowledges a whole incident, or `only` some of its services. What others have acknowledged stays while it
+    /// holds. Returns once that is stored.
     pub(crate) async fn acknowledge(
         &self,
-        incident: &Incident,
+        (incident, only): (&Incident, Option<&BTreeSet<ArcStr>>),
         by: &str,
         note: &str,
     ) -> Result<Acknowledgement, Error> {
         let (by, note) = (line("by", by, MAX_BY)?, line("note", note, MAX_NOTE)?);
-        let new = Acknowledgement::new(incident, by, note, clock::now().millis());
+        let mut new = Acknowledgement::new(incident, by, note, clock::now().millis());
+        if let Some(only) = only {
+            new = new.narrowed(incident, only.clone());
+        }
         if !new.holds_for(incident) {
             return Err(Error::Ending);
         }
+        let is_repeated = |it: &Acknowledgement| (&it.by, &it.only) == (&new.by, &new.only);
         let add = |list: &mut List| {
-            list.retain(|it| !it.is_about(incident));
+            list.retain(|it| {
+                !it.is_about(incident) || (it.holds_for(incident) && !is_repeated(it))
+            });
             list.push(new.clone());
             let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
             if fits { Ok(()) } else { Err(Error::Full) }
@@ -120,9 +131,23 @@ impl Incidents {
         Ok(new)
     }
 
-    /// Withdraws the acknowledgement of a whole incident, if it has one.
-    pub(crate) async fn withdraw(&self, incident: &Incident) -> Result<(), Error> {
-        self.remove(|it| it.is_about(incident)).await
+    /// Withdraws all acknowledgements of an incident, or those of `only` some of its services.
+    pub(crate) async fn withdraw(
+        &self,
+        (incident, only): (&Incident, Option<&BTreeSet<ArcStr>>),
+    ) -> Result<(), Error> {
+        let Some(only) = only else { return self.remove(|it| it.is_about(incident)).await };
+        let narrow = |list: &mut List| {
+            if list.iter().any(|it| it.is_for_whole() && it.holds_for(incident)) {
+                return Err(Error::Whole(incident.id.clone()));
+            }
+            for given in list.iter_mut().filter(|it| it.is_about(incident)) {
+                given.only.retain(|name| !only.contains(name));
+            }
+            list.retain(|it| it.is_for_whole() || !it.only.is_empty());
+            Ok(())
+        };
+        self.change(narrow).await
     }
 
     /// Refuses changes until [`Self::share_through`], since the keeper's list would replace them.

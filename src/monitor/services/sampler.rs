@@ -4,6 +4,7 @@ use std::{
     cmp,
     collections::{BTreeMap, BTreeSet, HashMap},
     mem,
+    sync::Arc,
     time::Duration,
 };
 
@@ -24,11 +25,12 @@ use crate::{
         },
         service::{Counts, State},
     },
-    model::duration::Period,
+    model::{compact::Pairs, duration::Period},
     monitor::{
         checks::{NODE_INSTANCE, discovered},
         hub::Report,
         mutes::{Selector, Windows},
+        profiles::{LabelKeys, Profile, Profiles},
     },
 };
 
@@ -60,6 +62,7 @@ pub(super) struct Setting<'a> {
     /// The incidents after the last sample.
     pub(super) history: &'a History,
     pub(super) notify_after: Duration,
+    pub(super) label_keys: &'a LabelKeys,
     pub(super) now: Millis,
 }
 
@@ -74,6 +77,9 @@ struct Pass<'a> {
     after: Sampler,
     services: Sampled,
     sample: Sample,
+    profiles: Profiles,
+    /// The service and the metadata of the last instance with a profile. The next mostly has the same.
+    last_profiled: (ArcStr, Pairs),
     /// The new instances that fail. How they count depends on the others.
     newcomers: Vec<Contribution>,
     /// The instances that consist of parts, by their service and whole, as far as these have been seen.
@@ -114,7 +120,7 @@ impl Sampler {
         &mut self,
         population: &dyn Population,
         setting: Setting<'_>,
-    ) -> (Sampled, Sample) {
+    ) -> (Sampled, Sample, Profiles) {
         population.begin_sample();
         let mut pass = Pass {
             setting,
@@ -124,6 +130,8 @@ impl Sampler {
             after: Self::default(),
             services: Sampled::default(),
             sample: Sample::default(),
+            profiles: Profiles::new(),
+            last_profiled: Default::default(),
             newcomers: Vec::new(),
             wholes: Wholes::new(),
             errors: BTreeMap::new(),
@@ -139,7 +147,9 @@ impl Sampler {
         let mut serving = pass.add_wholes();
         pass.add_newcomers();
         pass.add_errors();
-        let Pass { after, services, mut sample, .. } = pass;
+        let Pass { after, services, mut sample, profiles, .. } = pass;
+        let failing = profiles.iter().filter(|(name, _)| sample.is_failing(name));
+        sample.labels = failing.map(|(name, it)| (name.clone(), it.labels.clone())).collect();
         for service in after.misconfigured.difference(&self.misconfigured) {
             warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
         }
@@ -159,7 +169,7 @@ impl Sampler {
                 surround(&mut sample, subject, state);
             });
         }
-        (services, sample)
+        (services, sample, profiles)
     }
 }
 
@@ -259,6 +269,19 @@ impl Pass<'_> {
             }
             Some(_) => drop(self.after.misconfigured.insert(service.clone())),
             None => {}
+        }
+        self.add_profile(service, subject.meta());
+    }
+
+    fn add_profile(&mut self, service: &ArcStr, meta: &Pairs) {
+        if self.last_profiled.0 == *service && self.last_profiled.1 == *meta {
+            return;
+        }
+        let own = Profile::of(meta, self.setting.label_keys);
+        if !own.is_empty() {
+            let all = self.profiles.get(service).map(|known| known.merged(&own)).unwrap_or(own);
+            self.profiles.insert(service.clone(), Arc::new(all));
+            self.last_profiled = (service.clone(), meta.clone());
         }
     }
 

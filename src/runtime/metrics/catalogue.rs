@@ -177,6 +177,12 @@ families! {
         "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, while the catalog is stale, and if services have not been judged for two minutes.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
+    SERVICE_LABELS = "rollcall_service_labels" Gauge Check ["service_name"]
+        "1 for each service that has [labels](teams.md#labels), with these as further labels. They do not change while its page fires. The shipped rules copy them to their alerts.";
+    SERVICE_INFO = "rollcall_service_info" Gauge Check ["service_name", "description", "runbook_url"]
+        "1 while a service that has [a description or a runbook](teams.md#a-description-and-a-runbook) fails or pages; otherwise absent.";
+    SERVICE_NEVER_PAGES = "rollcall_service_never_pages" Gauge Check ["service_name"]
+        "1 for each service in Kubernetes whose outages are [only tickets](hub.md#what-never-pages); otherwise absent. The shipped rules then raise no critical alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
         "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_LEFT_TO_HUB = "rollcall_service_left_to_hub" Gauge Check ["service_name"]

@@ -10,6 +10,7 @@ use crate::{
     model::{
         Reason,
         clock::{self, Timestamp},
+        compact::Pairs,
     },
     monitor::cluster::CONFIRMATION,
     sink::delivery::Notification,
@@ -51,7 +52,7 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 /// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
 const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 
-/// What an alert is about: all its labels but [`DAEMON`] and [`INCIDENT`].
+/// What an alert is about: all its labels but [`DAEMON`], [`INCIDENT`] and those of its service.
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +64,9 @@ pub(super) struct Alert {
     /// The value of [`INCIDENT`]. It is fixed when the alert begins, since another would be another alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) incident: Option<ArcStr>,
+    /// They are fixed in the same way, and take precedence over `alerting.labels`.
+    #[serde(default, skip_serializing_if = "Pairs::is_empty")]
+    pub(super) service_labels: Pairs,
     pub(super) annotations: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) link: Option<String>,
@@ -169,6 +173,9 @@ impl Alert {
                 labels.to_mut().entry(name.to_owned()).or_insert_with(|| value.to_string());
             }
         }
+        for (name, value) in &self.service_labels {
+            labels.to_mut().insert(name.to_string(), value.to_string());
+        }
         Postable {
             labels,
             annotations: &self.annotations,
@@ -180,7 +187,7 @@ impl Alert {
 }
 
 impl Notification for Alert {
-    type Subject = (Labels, [Option<ArcStr>; 2]);
+    type Subject = (Labels, ([Option<ArcStr>; 2], Vec<(ArcStr, ArcStr)>));
 
     const IS_SUPERSEDED: bool = true;
     const EXPIRES: bool = true;
@@ -188,7 +195,11 @@ impl Notification for Alert {
     const BATCH: usize = 256;
 
     fn subject(&self) -> Self::Subject {
-        (Arc::clone(&self.labels), [self.daemon.clone(), self.incident.clone()])
+        let of_service = self.service_labels.iter().map(|(name, it)| (name.clone(), it.clone()));
+        (
+            Arc::clone(&self.labels),
+            ([self.daemon.clone(), self.incident.clone()], of_service.collect()),
+        )
     }
 
     fn is_end(&self) -> bool {
@@ -207,7 +218,9 @@ impl Notification for Alert {
     fn size(&self) -> usize {
         let pairs = self.labels.iter().chain(&self.annotations);
         let texts: usize = pairs.map(|(name, value)| name.len() + value.len() + 6).sum();
-        texts + self.link.as_ref().map_or(0, String::len) + 200
+        let own: usize =
+            self.service_labels.iter().map(|(name, it)| name.len() + it.len() + 6).sum();
+        texts + own + self.link.as_ref().map_or(0, String::len) + 200
     }
 
     /// Whether an alert still fires after a restart is for the probes to say.

@@ -7,7 +7,10 @@ use super::{
     ledger::Ledger,
     rules::{Rules, Service},
 };
-use crate::{judge::page::Page, model::ServiceName, sink::messages::whole_seconds};
+use crate::{
+    judge::page::Page, model::ServiceName, monitor::profiles::Profile,
+    sink::messages::whole_seconds,
+};
 
 /// What decides about the alerts of one service.
 #[derive(Debug)]
@@ -32,6 +35,7 @@ impl Context<'_> {
         });
         self.keep_pages(findings);
         self.label_pages(findings);
+        self.add_profile(findings);
         let Some(standing) = self.service.standing else { return };
         let said = [
             (CAUSE, standing.cause.clone()),
@@ -54,6 +58,30 @@ impl Context<'_> {
             Some(it) if it.is_muted || (it.follows.is_some() && !self.rules.check_down) => false,
             Some(_) if alert.is_page() => page.page == Page::Open || is_unverified,
             Some(it) => !it.is_delayed && it.awaited_dependencies.is_empty(),
+        }
+    }
+
+    /// Gives all alerts the labels, the description and the runbook of their service.
+    fn add_profile(&self, findings: &mut Findings) {
+        let Service { profile, standing, instances, .. } = self.service;
+        // A certificate can be due before its service has been sampled.
+        let unsampled = || {
+            let all =
+                instances.iter().filter(|_| standing.is_none() && !findings.firing.is_empty());
+            let each =
+                all.map(|it| Profile::of(&it.instance.meta, &self.rules.template.label_keys));
+            each.reduce(|one, other| one.merged(&other))
+        };
+        let Profile { labels, description, runbook_url, .. } =
+            profile.cloned().or_else(unsampled).unwrap_or_default();
+        let of_page = self.ledger.pages(self.name).next().map(|it| &it.service_labels);
+        let said = [("service_description", description), ("service_runbook_url", runbook_url)];
+        for alert in &mut findings.firing {
+            alert.service_labels.clone_from(of_page.filter(|_| alert.is_page()).unwrap_or(&labels));
+            let said = said
+                .iter()
+                .filter_map(|(name, it)| Some(((*name).to_owned(), it.as_ref()?.to_string())));
+            alert.annotations.extend(said);
         }
     }
 

@@ -229,9 +229,10 @@ impl Ledger {
         is_unverified: bool,
     ) -> (Arc<Alert>, bool) {
         // With other labels, Alertmanager would take it for a new alert.
-        let Alert { since_ms, daemon, incident, .. } = known.unwrap_or(&alert);
+        let Alert { since_ms, daemon, incident, service_labels, .. } = known.unwrap_or(&alert);
         let (since_ms, daemon, incident) = (*since_ms, daemon.clone(), incident.clone());
-        let alert = Arc::new(Alert { daemon, incident, since_ms, ..alert });
+        let service_labels = service_labels.clone();
+        let alert = Arc::new(Alert { daemon, incident, service_labels, since_ms, ..alert });
         self.renewed.remove(&alert.labels);
         if is_unverified {
             self.suspended.insert(Arc::clone(&alert.labels));
@@ -304,7 +305,10 @@ fn end_moved(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sink::delivery::{Notification as _, Outbox};
+    use crate::{
+        model::compact::Pairs,
+        sink::delivery::{Notification as _, Outbox},
+    };
 
     fn alert(target: usize, severity: &str) -> Alert {
         let labels = [("target", target.to_string()), ("severity", severity.to_owned())];
@@ -312,6 +316,7 @@ mod tests {
             labels: Arc::new(labels.into_iter().map(|(name, it)| (name.to_owned(), it)).collect()),
             daemon: Some("n1".into()),
             incident: None,
+            service_labels: Pairs::default(),
             annotations: BTreeMap::new(),
             link: None,
             since_ms: 0,

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     judge::workload::Condition,
-    model::clock::Timestamp,
+    model::{clock::Timestamp, compact::Pairs},
     monitor::hub::{Hub, Role},
 };
 
@@ -60,6 +60,7 @@ impl Listed {
             labels: Arc::new(self.labels),
             daemon,
             incident,
+            service_labels: Pairs::default(),
             annotations: self.annotations,
             link: None,
             since_ms: Timestamp::parse(&self.starts_at)?.millis(),

@@ -21,6 +21,7 @@ use crate::{
         checks::{Check, InstanceView, Part, discovered},
         cluster::SharedCheck,
         hub,
+        profiles::{self, Profile},
     },
     sink::{
         AlertingConfig,
@@ -61,6 +62,8 @@ pub(super) struct Service<'a> {
     pub(super) page: &'a ServicePage,
     /// Present if it fails in the last sample.
     pub(super) standing: Option<&'a FailingService>,
+    /// Present if it had one in the last sample.
+    pub(super) profile: Option<&'a Profile>,
 }
 
 /// This daemon's checks of one id and protocol.
@@ -224,7 +227,7 @@ impl Rules {
             return;
         };
         let alert = self.template.certificate(check, now);
-        if notice.is_urgent {
+        if notice.is_urgent && !profiles::never_pages(&check.meta) {
             let [labels, _] = self.certificate_labels(check);
             findings.firing.push(Alert { labels, ..alert.clone() });
         }

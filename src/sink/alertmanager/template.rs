@@ -10,10 +10,11 @@ use super::alert::{
 };
 use crate::{
     judge::service::Counts,
-    model::{Outcome, clock::Timestamp},
+    model::{Outcome, clock::Timestamp, compact::Pairs},
     monitor::{
         checks::{Check, NODE_INSTANCE, discovered},
         hub::{self, Report, Subject},
+        profiles::LabelKeys,
     },
     sink::{AlertingConfig, links::Links},
 };
@@ -22,6 +23,7 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Template {
     labels: BTreeMap<String, String>,
+    pub(super) label_keys: LabelKeys,
     /// The value of the label `daemon`, and whether the settings give it to every alert.
     daemon: (ArcStr, bool),
     is_in_cluster: bool,
@@ -37,6 +39,7 @@ impl Template {
         Self {
             daemon: (own.as_deref().unwrap_or(node_name).into(), own.is_some()),
             labels,
+            label_keys: config.service_labels.clone(),
             is_in_cluster,
             runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
             links: config.links(),
@@ -188,13 +191,14 @@ impl Template {
             link,
             daemon: self.daemon.1.then(|| self.daemon.0.clone()),
             incident: None,
+            service_labels: Pairs::default(),
             since_ms: now.millis(),
             ended_ms: None,
             is_shared: false,
         }
     }
 
-    /// Whether these labels, less those that [`Self::of_report`] sets, are the configured ones.
+    /// Whether these labels, less those of its service and those that [`Self::of_report`] sets, are the configured ones.
     pub(super) fn has_configured(&self, labels: &BTreeMap<String, String>) -> bool {
         const SET: [&str; 11] = [
             "alertname",
@@ -209,7 +213,9 @@ impl Template {
             INCIDENT,
             NOW_DOWN,
         ];
-        let is_configured = |(name, _): &(&String, &String)| !SET.contains(&name.as_str());
+        let is_configured = |(name, _): &(&String, &String)| {
+            !SET.contains(&name.as_str()) && !self.label_keys.has_name(name)
+        };
         let (daemon, has_daemon) = &self.daemon;
         labels.iter().filter(is_configured).eq(self.labels.iter().filter(is_configured))
             && labels.get(DAEMON).map(String::as_str) == has_daemon.then_some(daemon.as_str())
@@ -267,6 +273,7 @@ impl Template {
             link,
             daemon: self.daemon(name, check),
             incident: None,
+            service_labels: Pairs::default(),
             since_ms: now.millis(),
             ended_ms: None,
             is_shared: check.slot.is_shared(),

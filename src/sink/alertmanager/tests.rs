@@ -49,7 +49,11 @@ fn evaluate(
     now: clock::Timestamp,
 ) -> Findings {
     let (snapshot, doubts, page) = (&Snapshot::default(), &Doubts::default(), &open_page());
-    rules.evaluate(Service { instances, shared, snapshot, doubts, page, standing: None }, &[], now)
+    rules.evaluate(
+        Service { instances, shared, snapshot, doubts, page, standing: None, profile: None },
+        &[],
+        now,
+    )
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! Brings the messages that wait for a receiver up to date, without I/O.
 //!
 //! At most three remain of an incident: how it last began, the latest news, and its end. Only the last of them
-//! mentions anybody, and only while nobody has acknowledged it.
+//! mentions anybody, and only while nobody has acknowledged it. Who has done so is told besides, unless it has ended.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -47,7 +47,9 @@ pub(super) fn revise(waiting: &[Arc<Message>], attention: Attention) -> Vec<Opti
         }
         // A pager needs the end of every key that it has been given.
         let later = waiting[index + 1..].iter().filter(|it| {
-            it.event != Event::Reminder && it.receivers_key() == message.receivers_key()
+            it.event != Event::Reminder
+                && !it.is_acknowledgement()
+                && it.receivers_key() == message.receivers_key()
         });
         if later.clone().any(|it| it.replaces(message)) {
             return None;
@@ -84,6 +86,7 @@ impl Message {
     /// Whether an earlier message is needless beside this one.
     fn replaces(&self, earlier: &Self) -> bool {
         match earlier.event {
+            _ if earlier.is_acknowledgement() => self.event.is_last(),
             Event::Opened => self.event == Event::Opened,
             Event::Updated | Event::Improved => !self.event.is_last(),
             Event::Reminder | Event::Ended | Event::Merged => true,

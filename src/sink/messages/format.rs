@@ -53,12 +53,18 @@ impl Format {
     }
 
     pub(super) fn takes(&self, message: &Message) -> bool {
-        message.event != Event::Merged || self.keeps_state()
+        match self {
+            Self::Template(template) if message.is_acknowledgement() => {
+                template.knows_acknowledgements()
+            }
+            _ => message.event != Event::Merged || self.keeps_state(),
+        }
     }
 
     /// The body without what a receiver may refuse although it is not essential; `None` for a template.
     pub(super) fn render_without_extras(&self, message: &Message) -> Option<String> {
-        let plain = Message { link: None, ..message.clone() };
+        let mut plain = Message { link: None, ..message.clone() };
+        plain.about.runbook_url = None;
         (!matches!(self, Self::Template(_))).then(|| self.render(&plain, &Urgency::default()))
     }
 
@@ -79,7 +85,7 @@ impl Format {
 impl Message {
     const fn tone(&self) -> Tone {
         match self.severity {
-            _ if self.is_unresolved => Tone::Middling,
+            _ if self.is_unresolved || self.is_acknowledgement() => Tone::Middling,
             _ if self.event.is_last() => Tone::Good,
             Severity::Warning => Tone::Middling,
             Severity::Critical => Tone::Bad,
@@ -88,6 +94,17 @@ impl Message {
 
     fn short_link(&self) -> Option<&str> {
         self.link.as_deref().filter(|link| link.len() <= MAX_LINK)
+    }
+
+    /// The runbook is left out once there is nothing to do.
+    fn runbook(&self) -> Option<&str> {
+        self.about.runbook_url.as_deref().filter(|_| !self.event.is_last())
+    }
+
+    /// Each with its text.
+    fn links(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let both = [("Details", self.short_link()), ("Runbook", self.runbook())];
+        both.into_iter().filter_map(|(text, link)| Some((text, link?)))
     }
 
     /// As many lines as fit, each as `escape` writes its characters.
@@ -159,8 +176,8 @@ fn slack(message: &Message, mention: Option<&str>) -> Value {
     let markup = |text| json!({ "type": "mrkdwn", "text": text, "verbatim": true });
     blocks.extend(mention.map(|it| json!({ "type": "section", "text": markup(it.to_owned()) })));
     let mut footer = vec![plain(&fit(&message.footer(), MAX_LINE, escape))];
-    let link = message.short_link().map(|link| fit(link, usize::MAX, escape));
-    footer.extend(link.map(|link| markup(format!("<{link}|Details>"))));
+    let link = |(text, link)| markup(format!("<{}|{text}>", fit(link, usize::MAX, escape)));
+    footer.extend(message.links().map(link));
     blocks.push(json!({ "type": "context", "elements": footer }));
     // `text` is what a phone shows.
     json!({
@@ -194,7 +211,7 @@ fn teams(message: &Message, mention: Option<&str>) -> Value {
     body.push(block(
         json!({ "type": "TextRun", "text": footer, "size": "small", "isSubtle": true }),
     ));
-    let action = |url| json!({ "type": "Action.OpenUrl", "title": "Details", "url": url });
+    let action = |(text, url)| json!({ "type": "Action.OpenUrl", "title": text, "url": url });
     let mut card = json!({
         "type": "message",
         "summary": title,
@@ -205,7 +222,7 @@ fn teams(message: &Message, mention: Option<&str>) -> Value {
                 "type": "AdaptiveCard",
                 "version": "1.4",
                 "body": body,
-                "actions": Vec::from_iter(message.short_link().map(action)),
+                "actions": Vec::from_iter(message.links().map(action)),
             },
         }],
     });
@@ -239,10 +256,15 @@ fn discord(message: &Message, mention: Option<&str>) -> Value {
     let has_dot = |link: &str| {
         Url::parse(link).is_ok_and(|it| it.host_str().is_some_and(|it| it.contains('.')))
     };
-    match message.short_link() {
-        Some(link) if has_dot(link) => embed["url"] = link.into(),
-        Some(link) => embed["fields"] = json!([{ "name": "Details", "value": link }]),
-        None => {}
+    let of_title = message.short_link().filter(|it| has_dot(it));
+    if let Some(link) = of_title {
+        embed["url"] = link.into();
+    }
+    let others = message.links().skip(of_title.iter().count());
+    let fields: Vec<_> =
+        others.map(|(text, link)| json!({ "name": text, "value": link })).collect();
+    if !fields.is_empty() {
+        embed["fields"] = fields.into();
     }
     let mut body = json!({ "embeds": [embed], "allowed_mentions": { "parse": [] } });
     // Only `content` can mention anybody, and it has nothing from a target.
@@ -272,6 +294,9 @@ fn ntfy(message: &Message, topic: &str, priority: Option<u8>) -> Value {
     if let Some(link) = message.short_link() {
         body["click"] = link.into();
     }
+    if let Some(link) = message.runbook() {
+        body["actions"] = json!([{ "action": "view", "label": "Runbook", "url": link }]);
+    }
     body
 }
 
@@ -291,13 +316,13 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         .collect::<Vec<_>>()
         .join("; ");
     let is_over = message.memory.is_late && message.memory.meanwhile == Some(Meanwhile::Resolved);
-    let link = |href| json!({ "href": href, "text": "Details" });
+    let link = |(text, href)| json!({ "href": href, "text": text });
     json!({
         "routing_key": routing_key,
         "dedup_key": key,
         "event_action": "trigger",
         "client": "rollcall",
-        "links": Vec::from_iter(message.short_link().map(link)),
+        "links": Vec::from_iter(message.links().map(link)),
         "payload": {
             "summary": fit(&summary, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),

@@ -17,8 +17,11 @@ use crate::{
         incident::{FailingServices, Incident, Member, Millis, why::Why},
         service::Verdict,
     },
-    model::clock::{self, Timestamp},
-    monitor::notices::Topic,
+    model::{
+        clock::{self, Timestamp},
+        compact::Pairs,
+    },
+    monitor::{notices::Topic, profiles::Profile},
     sink::delivery::Notification,
 };
 
@@ -68,6 +71,9 @@ pub(crate) struct Message {
     /// The same in all messages about one incident, whose own id may change by a merger.
     pub(super) key: String,
     pub(super) incident: String,
+    /// The id that acknowledges the receiver's part of the incident. Empty for a notice, and from earlier releases.
+    #[serde(default)]
+    pub(super) ack_id: String,
     #[serde(default)]
     pub(super) kind: Kind,
     pub(super) event: Event,
@@ -82,6 +88,14 @@ pub(crate) struct Message {
     pub(super) began: String,
     pub(super) duration: String,
     pub(super) link: Option<String>,
+    #[serde(flatten)]
+    pub(super) about: About,
+    /// Present if it is an update that only tells of an acknowledgement.
+    #[serde(default)]
+    pub(super) acknowledged_by: Option<String>,
+    /// The name of the cluster or site. It is added when the message is sent.
+    #[serde(default)]
+    pub(super) site: Option<String>,
     /// The daemon that sends it.
     pub(super) node: String,
     /// Whether it is a sample, and about no real incident.
@@ -90,6 +104,15 @@ pub(crate) struct Message {
     #[serde(default)]
     pub(super) is_unresolved: bool,
     pub(super) memory: Memory,
+}
+
+/// The profile of the service that a message names first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct About {
+    pub(super) labels: Pairs,
+    pub(super) description: Option<String>,
+    pub(super) runbook_url: Option<ArcStr>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,6 +154,9 @@ pub(super) struct Memory {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) extent: Option<Vec<FailureKey>>,
     pub(super) is_widespread: bool,
+    /// The keys of the acknowledgements that have been told.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) acknowledgements: Vec<u64>,
     /// Whether an end of the same incident has been told.
     pub(super) is_relapse: bool,
     /// Whether its incident was first told without etcd, and so under a key of this daemon alone.
@@ -159,23 +185,39 @@ impl Event {
     }
 }
 
+impl About {
+    /// The `labels` are those by which the receiver was chosen.
+    pub(super) fn of(profile: Option<&Profile>, labels: &Pairs) -> Self {
+        Self {
+            labels: labels.iter().map(|(name, it)| (name.clone(), inert(it).into())).collect(),
+            description: profile.and_then(|it| it.description.as_deref()).map(inert),
+            runbook_url: profile.and_then(|it| it.runbook_url.clone()),
+        }
+    }
+
+    /// What it adds below the title.
+    pub(super) fn lines(&self, service: &str) -> impl Iterator<Item = String> + use<> {
+        let labels: Vec<_> = self.labels.iter().map(|(name, it)| format!("{name}={it}")).collect();
+        let labels = (!labels.is_empty()).then(|| labels.join(", "));
+        let (service, both) =
+            (inert(service), [("About", self.description.clone()), ("Labels of", labels)]);
+        both.into_iter()
+            .filter_map(move |(what, text)| Some(format!("{what} {service}: {}", text?)))
+    }
+}
+
 impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
-        let View { incident, audience, now, .. } = *view;
+        let (incident, View { audience, now, .. }) = (&*view.incident, view);
         let (services, ended) = (services(incident, view.standings), incident.last_end());
         let duration = wording::lasted(view.duration(event));
         let unrecovered = if ended.is_some() { wording::unrecovered(view) } else { Vec::new() };
         let is_resolved = ended.is_some() && unrecovered.is_empty();
-        let prefix = match event {
-            Event::Opened | Event::Merged => String::new(),
-            Event::Updated => "Update: ".to_owned(),
-            Event::Reminder => format!("Reminder after {duration}: "),
-            Event::Ended if is_resolved => format!("Resolved after {duration}: "),
-            Event::Ended if ended.is_some() => {
-                format!("Closed after {duration} without full recovery: ")
-            }
-            Event::Improved | Event::Ended => format!("Improved after {duration}: "),
-        };
+        let prefix = wording::prefix(event, &duration, ended.map(|_| is_resolved));
+        let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
+        let labels = incident.services.get(&lead).map(|it| it.labels.clone()).unwrap_or_default();
+        let about = About::of(view.profiles.get(&lead).map(Arc::as_ref), &labels);
+        let independent = services.partition_point(Service::leads);
         let more_services = services.len().saturating_sub(MAX_SERVICES) + incident.omitted;
         let (place, facts) = (audience.place(), incident.cause());
         let texts = facts.iter().map(|fact| fact.text.clone());
@@ -183,9 +225,11 @@ impl Message {
         let short = || headline(&services, is_past, incident.is_widespread) + &place;
         let (title, cause, lines): (_, Vec<_>, _) = match event {
             Event::Opened | Event::Updated | Event::Reminder => {
-                let title = wording::title(incident, &services, &place);
+                let title = wording::title(incident, &services, &place)
+                    + &wording::origins(view, &services);
                 let mut lines = wording::statements(&facts, &services, &title);
                 lines.extend(wording::evidence(&services, more_services, &title));
+                lines.extend(about.lines(&lead));
                 lines.extend(wording::hint(incident, &services));
                 (title, texts.collect(), lines)
             }
@@ -200,8 +244,7 @@ impl Message {
             }
             Event::Ended | Event::Merged => (short(), Vec::new(), Vec::new()),
         };
-        let lead = services.first().map(|it| it.name.clone()).unwrap_or_default();
-        let independent = services.partition_point(Service::leads);
+        let ack_id = audience.selection.id_of(&incident.id);
         Self {
             key: key.to_owned(),
             incident: incident.id.clone(),
@@ -215,16 +258,21 @@ impl Message {
             services: services.into_iter().take(MAX_SERVICES).map(Service::into_inert).collect(),
             began: whole_seconds(incident.began),
             duration,
-            link: if independent == 1 {
-                audience.links.service(&lead)
-            } else {
-                audience.links.overview()
+            // An agent's links lead to its hub, which does not know the incident.
+            link: match independent {
+                _ if !audience.is_partial => audience.links.incident(&ack_id),
+                1 => audience.links.service(&lead),
+                _ => audience.links.overview(),
             },
+            ack_id,
+            about,
+            acknowledged_by: None,
+            site: None,
             node: audience.node.clone(),
             is_test: false,
             is_unresolved: event.is_last() && !is_resolved,
             memory: Memory {
-                at: now,
+                at: *now,
                 lead,
                 troubles: view.troubles().map(|(trouble, ..)| trouble).collect(),
                 extent: Some(view.extent().map(|(key, _)| key).collect()),
@@ -238,10 +286,21 @@ impl Message {
         self.memory.topic.as_ref()
     }
 
+    pub(super) const fn is_acknowledgement(&self) -> bool {
+        self.acknowledged_by.is_some()
+    }
+
+    /// The same with the name of a cluster or site before its title, where a phone does not cut it off.
+    pub(super) fn at(self, site: Option<&str>) -> Self {
+        let Some(site) = site.map(inert) else { return self };
+        Self { title: format!("[{site}] {}", self.title), site: Some(site), ..self }
+    }
+
     /// Whether somebody should look at it at once.
     pub(super) fn is_urgent(&self) -> bool {
         (self.severity == Severity::Critical || self.is_test)
             && !self.event.is_last()
+            && !self.is_acknowledgement()
             && self.memory.meanwhile.is_none()
     }
 
@@ -262,7 +321,8 @@ impl Message {
             if event == Event::Merged { "Part of another incident" } else { "No longer followed" };
         let title =
             inert(&format!("{how}: {}", headline(&self.services, true, self.memory.is_widespread)));
-        Self { event, title, cause: Vec::new(), lines: None, is_unresolved: true, ..self.clone() }
+        let (cause, lines, acknowledged_by) = (Vec::new(), None, None);
+        Self { event, title, cause, lines, acknowledged_by, is_unresolved: true, ..self.clone() }
     }
 
     /// A short end under `key`, for a daemon that takes over and does not know the incident.
@@ -273,6 +333,7 @@ impl Message {
         for service in &mut end.services {
             (service.instances, service.detail) = Default::default();
         }
+        (end.about.description, end.about.runbook_url) = (None, None);
         end.memory.troubles.truncate(MAX_TROUBLES);
         (end.memory.alias, end.memory.extent, end.memory.rings_again) = (None, None, false);
         end
@@ -284,6 +345,7 @@ impl Message {
         let opened = Self {
             key: format!("test-{now}"),
             incident: "test".to_owned(),
+            ack_id: "test".to_owned(),
             kind: Kind::Incident,
             event: Event::Opened,
             severity: Severity::Warning,
@@ -304,6 +366,9 @@ impl Message {
             began: whole_seconds(now),
             duration: "0s".to_owned(),
             link,
+            about: About::default(),
+            acknowledged_by: None,
+            site: None,
             node: node.to_owned(),
             is_test: true,
             is_unresolved: false,
@@ -324,7 +389,8 @@ impl Message {
     }
 
     pub(super) fn footer(&self) -> String {
-        let Self { began, incident, node, .. } = self;
+        let Self { began, node, .. } = self;
+        let incident = if self.ack_id.is_empty() { &self.incident } else { &self.ack_id };
         inert(&match (self.kind, self.event) {
             (Kind::Incident, Event::Reminder) => {
                 format!(

@@ -11,7 +11,9 @@ use std::{
 use arcstr::ArcStr;
 
 use super::{
-    message::{Event, Kind, MAX_SERVICES, Memory, Message, Service, Severity, whole_seconds},
+    message::{
+        About, Event, Kind, MAX_SERVICES, Memory, Message, Service, Severity, whole_seconds,
+    },
     view::{Audience, FailureKey},
     wording::{MAX_NAMED, inert, lasted, names},
 };
@@ -20,8 +22,11 @@ use crate::{
         incident::{Millis, list, why},
         page::timing::{SCHEDULED_PROBE, has_passed},
     },
-    model::{Reason, hash},
-    monitor::notices::{CUT_OFF, Notice, Notices, Topic},
+    model::{Reason, compact::Pairs, hash},
+    monitor::{
+        notices::{CUT_OFF, Notice, Notices, Topic},
+        profiles::Profiles,
+    },
 };
 
 /// The first message waits for a scheduled probe of other checks, or so long at a daemon that does not lead its cluster.
@@ -53,6 +58,7 @@ pub(super) struct NoticePlan {
 /// All that messages about notices follow from, at one moment.
 pub(super) struct Outlook<'a> {
     pub(super) notices: &'a Notices,
+    pub(super) profiles: &'a Profiles,
     pub(super) audience: &'a Audience,
     /// What the leader of the cluster has told, if that is another daemon.
     pub(super) leaders: Option<&'a BTreeSet<Topic>>,
@@ -127,11 +133,21 @@ impl Outlook<'_> {
     /// The notices as far as they concern the receiver.
     fn due(&self) -> impl Iterator<Item = Notice> {
         let all = self.notices.due.values();
-        all.filter(|it| severity(it) >= self.audience.min_notice_severity).filter_map(|notice| {
+        let parts = all.map(|notice| {
             let mut part = notice.clone();
-            part.services.retain(|it| self.audience.hears_of(it) && !(self.is_muted)(it));
-            (!part.services.is_empty()).then_some(part)
+            part.services
+                .retain(|it| self.audience.hears_of(it, &self.labels(it)) && !(self.is_muted)(it));
+            let may_page = |name| self.profiles.get(name).is_none_or(|it| !it.never_pages);
+            part.is_urgent &= part.services.iter().any(may_page);
+            part
+        });
+        parts.filter(|it| {
+            !it.services.is_empty() && severity(it) >= self.audience.min_notice_severity
         })
+    }
+
+    fn labels(&self, service: &str) -> Pairs {
+        self.profiles.get(service).map(|it| it.labels.clone()).unwrap_or_default()
     }
 
     fn may_last(&self, topic: &Topic, last: &Message) -> bool {
@@ -198,17 +214,23 @@ impl Outlook<'_> {
         if let Some(further) = services.get(MAX_NAMED..).filter(|it| !it.is_empty()) {
             lines.push(inert(&format!("Also: {}", list(further, MAX_SERVICES))));
         }
+        let first = services.first().cloned().unwrap_or_default();
+        let about = About::of(self.profiles.get(&first).map(Arc::as_ref), &self.labels(&first));
         let prefix = if event == Event::Updated { "Update: " } else { "" };
         let troubles = services.iter().map(|it| FailureKey::of(it, false)).collect();
         Message {
             incident: key.clone(),
+            ack_id: String::new(),
             key,
             kind,
             event,
             severity: severity(notice),
             title: inert(&format!("{prefix}{title}")),
             cause: lines.clone(),
-            lines: Some(lines),
+            lines: Some(lines.into_iter().chain(about.lines(&first)).collect()),
+            about,
+            acknowledged_by: None,
+            site: None,
             services: services.iter().take(MAX_SERVICES).map(Service::named).collect(),
             more_services: services.len().saturating_sub(MAX_SERVICES),
             began: whole_seconds(now),

@@ -9,6 +9,7 @@ use std::{
 };
 
 use super::{
+    acknowledged,
     backlog::Attention,
     message::{Event, Memory, Message, Severity},
     view::{Audience, FailureKey, View},
@@ -46,6 +47,8 @@ struct Told {
     known: HashMap<FailureKey, Millis>,
     /// Whether these include the extent. If not, it is taken to be the present one.
     knows_extent: bool,
+    /// The keys of those that it has heard of.
+    acknowledgements: Vec<u64>,
 }
 
 impl Plan {
@@ -86,11 +89,10 @@ impl Plan {
             let was_told = |name: &str| {
                 told.iter().any(|it| it.known.contains_key(&FailureKey::of(name, false)))
             };
-            let Some(part) = audience.part(incident, &present.standings, was_told) else {
+            let Some(view) = audience.view((incident, present), was_told, now) else {
                 unmatched.extend(told.into_iter().map(|it| (it.last.key.clone(), it)));
                 continue;
             };
-            let view = View { incident: &part, standings: &present.standings, audience, now };
             // Of incidents that were told apart and have turned out to be one, the gravest goes on.
             told.sort_by_key(|it| (it.last.severity, -it.last.memory.at));
             let Some(mut gravest) = told.pop() else {
@@ -101,19 +103,21 @@ impl Plan {
             for other in told {
                 due.push(other.last.closed(Event::Merged));
                 gravest.known.extend(other.known);
+                gravest.acknowledgements.extend(other.acknowledgements);
             }
             // Without etcd, what other daemons have found may be all that is left of it.
             let is_blind = present.is_stale && !gravest.last.memory.is_alone;
             let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
-            let attention = match present.acknowledgement_of(incident) {
-                Some(_) => Attention::Acknowledged,
-                None if present.is_starting => Attention::Unknown,
-                None if view.alarm() == Some(Severity::Critical) => Attention::Needed,
-                None => Attention::NotNeeded,
+            let attention = match view.alarm() {
+                _ if view.is_acknowledged() => Attention::Acknowledged,
+                _ if present.is_starting => Attention::Unknown,
+                Some(Severity::Critical) => Attention::Needed,
+                Some(Severity::Warning) | None => Attention::NotNeeded,
             };
             self.attention.insert(gravest.last.key.clone(), attention);
             let next = gravest.follow_up(&view, &present.pages);
             let next = next
+                .or_else(|| gravest.acknowledgement(&view))
                 .or_else(|| (attention == Attention::Needed).then(|| gravest.reminder(&view))?);
             due.extend(next.filter(|it| !is_blind || is_bad_news(it)));
             self.told.insert(gravest.last.key.clone(), gravest);
@@ -137,18 +141,20 @@ impl Plan {
             self.ended.insert(message.incident.clone(), message);
         } else if !message.event.is_last() {
             let mut known = before.map(|told| told.known).unwrap_or_default();
-            let Memory { troubles, extent, .. } = &message.memory;
+            let Memory { troubles, extent, acknowledgements, .. } = &message.memory;
             known.extend(troubles.iter().chain(extent.iter().flatten()).map(|key| (*key, now)));
-            let knows_extent = extent.is_some();
-            self.told.insert(message.key.clone(), Told { last: message, known, knows_extent });
+            let (knows_extent, acknowledgements) = (extent.is_some(), acknowledgements.clone());
+            let told = Told { last: Arc::clone(&message), known, knows_extent, acknowledgements };
+            self.told.insert(message.key.clone(), told);
         }
     }
 
     fn opening(&mut self, view: &View<'_>, since: Millis, is_alone: bool) -> Option<Message> {
-        let (severity, id) = (view.alarm()?, &view.incident.id);
+        let (severity, id) =
+            (view.alarm().filter(|_| view.has_outlasted_delay())?, &view.incident.id);
         let mut message = Message::new(view, id, Event::Opened, severity);
         message.memory.is_alone = is_alone;
-        if let Some(end) = ids(view.incident).find_map(|id| self.ended.get(id)) {
+        if let Some(end) = ids(&view.incident).find_map(|id| self.ended.get(id)) {
             message.memory.is_relapse = true;
             if end.memory.lead == message.memory.lead {
                 message.title.insert_str(0, "Again: ");
@@ -171,7 +177,28 @@ impl Told {
         let mut message = Message::new(view, &self.last.key, event, severity);
         message.memory.is_relapse = self.last.memory.is_relapse;
         message.memory.is_alone = self.last.memory.is_alone;
+        message.memory.acknowledgements.clone_from(&self.acknowledgements);
         message
+    }
+
+    /// Tells a chat of the oldest acknowledgement that it has not heard of. That leaves all other news for later.
+    fn acknowledgement(&self, view: &View<'_>) -> Option<Message> {
+        if view.audience.is_pager
+            || self.last.memory.is_untold
+            || view.incident.last_end().is_some()
+        {
+            return None;
+        }
+        let (told, untold): (Vec<_>, Vec<_>) = (view.coverage.touching(&view.incident))
+            .partition(|it| self.acknowledgements.contains(&it.key()));
+        let given = untold.first()?;
+        let mut memory = Memory { rings_again: false, alias: None, ..self.last.memory.clone() };
+        memory.acknowledgements = told.iter().chain([given]).map(|it| it.key()).collect();
+        for keys in [&mut memory.troubles].into_iter().chain(&mut memory.extent) {
+            keys.retain(|it| self.known.contains_key(it));
+        }
+        let update = self.message(view, Event::Updated, self.last.severity);
+        Some(acknowledged::message(Message { memory, ..update }, view, (given, &told)))
     }
 
     fn reminder(&self, view: &View<'_>) -> Option<Message> {
@@ -203,7 +230,8 @@ impl Told {
                 .is_some_and(|it| it.dependency.is_some());
             let is_news = news >= Some(view.audience.min_severity) || has_other_root || has_grown;
             let has_spread = view.incident.is_widespread && !last.memory.is_widespread;
-            let is_due = has_spread || has_passed(last.memory.at, UPDATE, now);
+            let is_due =
+                has_spread || last.is_acknowledgement() || has_passed(last.memory.at, UPDATE, now);
             if severity > last.severity || (is_news && is_due) {
                 let mut update = self.message(view, Event::Updated, severity.max(last.severity));
                 let reported = last.memory.reported.unwrap_or(last.memory.at);

@@ -34,6 +34,11 @@ impl Template {
         Ok(template)
     }
 
+    /// Any other would take a message about one for bad news, and may ring for it.
+    pub(super) fn knows_acknowledgements(&self) -> bool {
+        self.source.contains("acknowledged_by")
+    }
+
     /// If the template fails for this very message, the receiver gets its variables: it may refuse
     /// them, but the message is not lost without a try.
     pub(super) fn render(&self, message: &Message) -> String {

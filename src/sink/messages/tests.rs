@@ -18,13 +18,14 @@ use crate::{
         incidents::IncidentState,
     },
     runtime::metrics::Daemon,
-    sink::{Hook, WebhookConfig, delivery::Notification as _, testing::Fake},
+    sink::{Hook, WebhookConfig, delivery::Notification as _, selection::Selection, testing::Fake},
 };
 
 mod backlog;
 mod notices;
 mod reminders;
 mod takeover;
+mod teams;
 mod wording;
 mod workloads;
 
@@ -41,6 +42,10 @@ fn present(world: &World) -> IncidentState {
     let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
     let (pages, is_starting) = (world.pages.clone().into(), world.is_starting);
     IncidentState { history, standings, pages, is_starting, ..IncidentState::default() }
+}
+
+fn only(services: &str) -> Selection {
+    Selection::among(&json!([{ "services": [services] }]))
 }
 
 impl Rig {
@@ -369,9 +374,9 @@ fn what_is_muted_is_told_when_the_window_ends() {
 #[test]
 fn a_receiver_hears_only_of_its_services() {
     let mut rig = Rig::new(World::shop());
-    rig.audience.services = vec!["w*".to_owned()];
+    rig.audience.selection = only("w*");
     rig.world.fail("redis mail").report("web api", "cache");
-    assert_eq!(rig.within(60), ["web is down: cache: refused"]);
+    assert_eq!(rig.within(60), ["web is down: cache: refused; it needs redis, which failed first"]);
     rig.world.heal("web");
     assert_eq!(rig.within(20), ["Resolved after 1m1s: web was down"]);
     for _ in 0..5 {
@@ -385,7 +390,7 @@ fn a_receiver_hears_only_of_its_services() {
         (3, "Again: web is down: connection timed out")
     );
     let said = format!("{:?}", rig.all);
-    assert!(!said.contains("redis") && !said.contains("api"), "{said}");
+    assert!(!said.contains("mail") && !said.contains("api"), "{said}");
 }
 
 #[test]
@@ -658,6 +663,14 @@ fn keys_that_do_not_fit_together_are_refused() {
         (json!({ "url": "http://x/", "format": "ntfy" }), "must end in the topic"),
         (json!({ "url": "http://x", "template": "{}" }), "`template` needs `format: template`"),
         (json!({ "url": "http://x", "min_severity": "critical" }), "other than `transitions`"),
+        (json!({ "url": "http://x", "labels": { "team": "a" } }), "`labels` needs a `format`"),
+        (json!({ "url": "http://x", "fallback": true }), "`fallback` needs a `format`"),
+        (json!({ "url": "http://x", "delay": "1m" }), "`delay` needs a `format`"),
+        (json!({ "url": "http://x", "format": "slack", "delay": "2d" }), "at most 1d"),
+        (
+            json!({ "url": "http://x", "format": "slack", "labels": { "team": [] } }),
+            "needs a value",
+        ),
         (json!({ "url": "http://x", "remind_every": "1h" }), "needs the `format` of a chat"),
         (json!({ "url": "http://x", "format": "slack", "remind_every": "5s" }), "at least 1m"),
         (json!({ "url": "http://x", "format": "slack", "mention": "@ada" }), "`<@MEMBER_ID>`"),

@@ -1,6 +1,10 @@
 //! An incident as far as it concerns one receiver.
 
-use std::{borrow::Cow, collections::HashSet, time::Duration};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashSet},
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -8,23 +12,25 @@ use serde::{Deserialize, Serialize};
 use super::message::{Event, Severity};
 use crate::{
     judge::{
-        incident::{FailingService, FailingServices, Incident, Member, Millis, Step},
-        page::{Page, Tracker},
+        incident::{Coverage, FailingService, FailingServices, Incident, Member, Millis, Step},
+        page::{Page, Tracker, timing::has_passed},
     },
-    model::{hash, pattern},
-    sink::links::Links,
+    model::{compact::Pairs, hash},
+    monitor::{incidents::IncidentState, profiles::Profiles},
+    sink::{links::Links, selection::Selection},
 };
 
 /// Who is told, and by whom.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Audience {
-    /// Patterns of the only services that it hears of; all if there are none.
-    pub(crate) services: Vec<String>,
+    pub(crate) selection: Selection,
     /// A service that it never hears of.
     pub(crate) exempt: &'static str,
     pub(crate) min_severity: Severity,
     /// The same for what is no outage.
     pub(crate) min_notice_severity: Severity,
+    /// How long others have to acknowledge an incident before it is told.
+    pub(crate) delay: Duration,
     pub(crate) remind_every: Option<Duration>,
     /// Whether a message rings, so that an end and a relapse would ring again.
     pub(crate) is_pager: bool,
@@ -37,8 +43,12 @@ pub(crate) struct Audience {
 /// The part of an incident that concerns an audience, at one moment.
 #[derive(Debug)]
 pub(super) struct View<'a> {
-    pub(super) incident: &'a Incident,
+    pub(super) incident: Cow<'a, Incident>,
+    /// The services that follow a dependency of other people, each with the end of that chain.
+    pub(super) origins: BTreeMap<&'a ArcStr, &'a ArcStr>,
+    pub(super) coverage: Coverage<'a>,
     pub(super) standings: &'a FailingServices,
+    pub(super) profiles: &'a Profiles,
     pub(super) audience: &'a Audience,
     pub(super) now: Millis,
 }
@@ -58,9 +68,8 @@ impl FailureKey {
 }
 
 impl Audience {
-    pub(super) fn hears_of(&self, service: &str) -> bool {
-        service != self.exempt
-            && (self.services.is_empty() || pattern::any_matches(&self.services, service))
+    pub(super) fn hears_of(&self, service: &str, labels: &Pairs) -> bool {
+        service != self.exempt && self.selection.takes(service, labels)
     }
 
     /// Such as ` on node-1`, if what the daemon says may not hold elsewhere.
@@ -68,20 +77,48 @@ impl Audience {
         if self.is_partial { format!(" on {}", self.node) } else { String::new() }
     }
 
+    /// `None` if nothing of the incident concerns it.
+    pub(super) fn view<'a>(
+        &'a self,
+        (whole, present): (&'a Incident, &'a IncidentState),
+        was_told: impl Fn(&str) -> bool,
+        now: Millis,
+    ) -> Option<View<'a>> {
+        let incident = self.part(whole, present, was_told)?;
+        let is_cut = |(name, member): &(&ArcStr, &Member)| {
+            let own = incident.services.get(*name);
+            member.dependency.is_some() && own.is_some_and(|it| it.dependency.is_none())
+        };
+        let cut = whole.services.iter().filter(is_cut);
+        let origins =
+            cut.filter_map(|(name, _)| Some((name, whole.chain_of(name).last()?))).collect();
+        let (standings, profiles) = (&present.standings, &present.profiles);
+        let coverage = present.coverage(whole);
+        Some(View { incident, origins, coverage, standings, profiles, audience: self, now })
+    }
+
     /// Without the services of others, and without those that are muted, unless they were told before
     /// or explain the failure of one that is not. It begins with the first failure of those that remain.
-    pub(super) fn part<'a>(
+    fn part<'a>(
         &self,
         incident: &'a Incident,
-        standings: &FailingServices,
+        present: &IncidentState,
         was_told: impl Fn(&str) -> bool,
     ) -> Option<Cow<'a, Incident>> {
-        let is_muted = |name: &str| standings.get(name).is_some_and(|it| it.is_muted);
+        let is_muted = |name: &str| present.standings.get(name).is_some_and(|it| it.is_muted);
         let audible = incident.services.iter().filter(|(name, _)| !is_muted(name));
         let followed: HashSet<&str> =
             audible.filter_map(|(_, it)| it.dependency.as_deref()).collect();
+        // An agent's warnings ring, since it cannot tell which of them are outages.
+        let would_ring_in_vain = |name: &str| {
+            self.is_pager
+                && self.is_partial
+                && present.profiles.get(name).is_some_and(|it| it.never_pages)
+        };
         let wants = |name: &str| {
-            self.hears_of(name) && (!is_muted(name) || followed.contains(name) || was_told(name))
+            incident.services.get(name).is_some_and(|it| self.hears_of(name, &it.labels))
+                && !would_ring_in_vain(name)
+                && (!is_muted(name) || followed.contains(name) || was_told(name))
         };
         if incident.services.keys().all(|name| wants(name)) {
             return Some(Cow::Borrowed(incident));
@@ -110,6 +147,24 @@ impl View<'_> {
         let standings = self.ongoing().filter_map(|(_, _, standing)| standing);
         let worst = standings.filter(|it| self.is_alarming(it)).map(|it| self.severity(it)).max();
         worst.filter(|severity| *severity >= self.audience.min_severity)
+    }
+
+    pub(super) fn is_acknowledged(&self) -> bool {
+        self.coverage.is_complete(&self.incident)
+    }
+
+    /// Whether a service has been a reason for a message for the audience's whole delay, and nobody deals with it. The
+    /// beginning is stored with the incident, so the delay goes on over a restart.
+    pub(super) fn has_outlasted_delay(&self) -> bool {
+        let Audience { delay, min_severity, .. } = *self.audience;
+        let delay = Millis::try_from(delay.as_millis()).unwrap_or(Millis::MAX);
+        let is_due = |(name, member, standing): (_, &Member, Option<&FailingService>)| {
+            let paged = member.paged_since().filter(|_| min_severity == Severity::Critical);
+            standing.is_some_and(|it| self.is_alarming(it) && self.severity(it) >= min_severity)
+                && has_passed(paged.unwrap_or(member.told_since()), delay, self.now)
+                && !self.coverage.includes(&self.incident, name)
+        };
+        delay == 0 || self.ongoing().any(is_due)
     }
 
     /// Whether its cause and its extent are known as well as they will be.
@@ -144,8 +199,8 @@ impl View<'_> {
         each.flatten()
     }
 
-    /// How far the outage has spread beyond its troubles: which of their services are down, which follow them, and
-    /// whose fix has failed. Each comes with whether it pages.
+    /// How far the outage has spread beyond its troubles: which of their services are down, which follow them or
+    /// other people's, and whose fix has failed. Each comes with whether it pages.
     pub(super) fn extent(&self) -> impl Iterator<Item = (FailureKey, bool)> {
         let each = self.ongoing().filter_map(|(name, member, standing)| {
             let standing = standing?;
@@ -156,7 +211,11 @@ impl View<'_> {
                 .description
                 .has_failed_fix
                 .then(|| FailureKey(hash::check(name, "failed fix")));
-            Some(down.into_iter().chain(fix).map(move |key| (key, pages)))
+            let origin = self
+                .origins
+                .get(name)
+                .map(|it| FailureKey(hash::check(name, &format!("needs {it}"))));
+            Some(down.into_iter().chain(fix).chain(origin).map(move |key| (key, pages)))
         });
         each.flatten()
     }

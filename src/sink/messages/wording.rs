@@ -1,11 +1,14 @@
 //! The words of a message about an incident: a title that says what is down and why, and lines that add to it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use arcstr::ArcStr;
 
 use super::{
-    message::{MAX_SERVICES, Service},
+    message::{Event, MAX_SERVICES, Service},
     view::View,
 };
 use crate::{
@@ -25,6 +28,36 @@ pub(super) const MAX_NAMED: usize = 3;
 
 /// Most characters of a name in a title.
 const MAX_NAME: usize = 64;
+
+/// What a title begins with. `is_resolved` is `None` while a service fails.
+pub(super) fn prefix(event: Event, duration: &str, is_resolved: Option<bool>) -> String {
+    match (event, is_resolved) {
+        (Event::Opened | Event::Merged, _) => String::new(),
+        (Event::Updated, _) => "Update: ".to_owned(),
+        (Event::Reminder, _) => format!("Reminder after {duration}: "),
+        (Event::Ended, Some(true)) => format!("Resolved after {duration}: "),
+        (Event::Ended, Some(false)) => format!("Closed after {duration} without full recovery: "),
+        (Event::Improved, _) | (Event::Ended, None) => format!("Improved after {duration}: "),
+    }
+}
+
+/// Such as `; it needs db, which failed first`, if the receiver does not hear of `db` itself.
+pub(super) fn origins(view: &View<'_>, services: &[Service]) -> String {
+    let each =
+        services.iter().filter_map(|it| Some((it.name.clone(), *view.origins.get(&it.name)?)));
+    let (following, origins): (Vec<_>, BTreeSet<_>) = each.unzip();
+    let who = match (following.len(), services.iter().filter(|it| it.leads()).count()) {
+        (0, _) => return String::new(),
+        (1, 1) => "it needs".to_owned(),
+        (1, _) => format!("{} needs", names(&following)),
+        (count, leading) if count == leading => "they need".to_owned(),
+        _ => format!("{} need", names(&following)),
+    };
+    format!(
+        "; {who} {}, which failed first",
+        names(&origins.into_iter().cloned().collect::<Vec<_>>())
+    )
+}
 
 /// Such as `redis is down, and with it api and web`.
 pub(super) fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
@@ -241,7 +274,7 @@ pub(super) fn hint(incident: &Incident, services: &[Service]) -> Option<String> 
 /// What stands below the title of an incident that has ended.
 pub(super) fn epilogue(view: &View<'_>, services: &[Service]) -> Vec<String> {
     let (_, affected) = what(services, true, view.incident.is_widespread);
-    let why = why(view.incident, &services[..services.len() - affected.len()]);
+    let why = why(&view.incident, &services[..services.len() - affected.len()]);
     let capitalised = unrecovered(view).into_iter().map(|it| it[..1].to_uppercase() + &it[1..]);
     why.map(|it| format!("Cause: {it}")).into_iter().chain(capitalised).collect()
 }
@@ -272,7 +305,9 @@ pub(super) fn lasted(time: Millis) -> String {
 /// mentioning anybody, in whichever chat a template is for.
 pub(super) fn inert(text: &str) -> String {
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    printable::line(&words).replace('@', "@\u{200b}").replace('<', "<\u{200b}")
+    // It may have been made inert before.
+    let bare = printable::line(&words).replace("@\u{200b}", "@").replace("<\u{200b}", "<");
+    bare.replace('@', "@\u{200b}").replace('<', "<\u{200b}")
 }
 
 impl Service {

@@ -20,7 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     lookout,
-    script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site},
+    script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site, Team},
+    teams,
 };
 use crate::{
     cluster::shared::{
@@ -83,6 +84,8 @@ pub(super) struct Said {
     pub(super) event: String,
     pub(super) is_critical: bool,
     pub(super) services: Vec<String>,
+    pub(super) ack_id: String,
+    pub(super) acknowledged_by: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -101,8 +104,12 @@ pub(super) struct Heard {
     pub(super) now_down: BTreeMap<String, Ms>,
     pub(super) last_verdict: Ms,
     pub(super) log: Vec<String>,
+    /// What the chat and the pager of each team have heard.
+    pub(super) teams: BTreeMap<&'static str, Self>,
     /// The labels of the alerts that fire, by their group.
     groups: BTreeMap<String, BTreeSet<String>>,
+    /// Whether a page has had alerts of one service with different labels of that service.
+    pub(super) has_relabelled_page: bool,
 }
 
 impl Heard {
@@ -151,11 +158,21 @@ impl Heard {
         }
     }
 
-    fn message_to_chat(&mut self, message: &Value, at: Ms) {
+    pub(super) fn message_to_chat(&mut self, message: &Value, at: Ms) {
         self.log.push(format!("{at} chat: {}", message["title"]));
-        let [key, event] = ["key", "event"].map(|it| message[it].as_str().unwrap().to_owned());
+        let acknowledged_by = message["acknowledged_by"].as_str().map(str::to_owned);
+        let [key, event, ack_id] =
+            ["key", "event", "ack_id"].map(|it| message[it].as_str().unwrap().to_owned());
         let is_critical = message["severity"] == "critical";
-        self.chat.push(Said { at, key, event, is_critical, services: services(message) });
+        self.chat.push(Said {
+            at,
+            key,
+            event,
+            is_critical,
+            services: services(message),
+            ack_id,
+            acknowledged_by,
+        });
         if message["title"].as_str().unwrap().starts_with("Resolved") {
             self.resolved.extend(services(message).into_iter().map(|it| (at, it)));
         }
@@ -171,6 +188,9 @@ impl Heard {
             return;
         }
         if fires {
+            let mut known = group.iter().map(|it| serde_json::from_str::<Value>(it).unwrap());
+            self.has_relabelled_page |=
+                known.any(|it| it["service_name"] == service && it["shift"] != labels["shift"]);
             group.insert(labels.to_string());
             if let Some(service) = labels["now_down"].as_str() {
                 self.now_down.entry(service.to_owned()).or_insert(at);
@@ -312,6 +332,7 @@ pub(super) fn play(script: &Script) -> Heard {
         let windows = script.windows.iter().flat_map(|(_, span)| [span.start, span.end]);
         let reloads = registrations
             .chain(windows)
+            .chain(script.relabelled)
             .filter(|at| (1..script.length).contains(at))
             .map(|at| (at, Act::Reload));
         let mut acts: Vec<_> = reloads.chain(script.acts.iter().copied()).collect();
@@ -352,6 +373,7 @@ impl World {
         );
         let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
         services.set_notify_after(duration(self.script.notify_after));
+        services.set_label_keys(teams::label_keys());
         incidents.load(folder).await;
         let (name, is_sender) = (format!("d{}", operator.daemon), operator.daemon == 0);
         let member = self.cluster.as_ref();
@@ -386,17 +408,10 @@ impl World {
             away
         };
         let heard = || self.heard.lock().unwrap();
-        let pager =
-            Audience { min_severity: Severity::Critical, is_pager: true, ..Audience::default() };
-        let chat = Audience { remind_every: Some(duration(REMIND_EVERY)), ..Audience::default() };
         let cluster = member.as_ref().map(|it| Arc::clone(&it.shared) as _);
         let observed = (Observed::new(Arc::clone(&table), cluster), events.follow(u64::MAX).1);
-        let messaging = async {
-            tokio::join!(biased;
-                run_messages((incidents.clone(), pager), folder.join("pager"), &stop, |it| heard().message_to_pager(&it, self.now())),
-                run_messages((incidents.clone(), chat), folder.join("chat"), &stop, |it| heard().message_to_chat(&it, self.now())),
-            )
-        };
+        let all = [None].into_iter().chain(self.script.teams.iter().map(Some));
+        let messaging = join_all(all.map(|team| self.tell(team, (&incidents, folder), &stop)));
         let (away, ..) = tokio::join!(biased;
             operating,
             incidents.save(folder, &stop),
@@ -406,6 +421,42 @@ impl World {
             run_posting(observed, (incidents.clone(), folder.to_owned()), &stop, |it, fires| heard().alert(&it, fires, self.now())),
         );
         away
+    }
+
+    /// Runs the pager and the chat of a team, or those that hear of everything.
+    async fn tell(
+        &self,
+        team: Option<&Team>,
+        (incidents, folder): (&Incidents, &Path),
+        stop: &CancellationToken,
+    ) {
+        let selection = team.map(|it| teams::selection(&self.script, it.name)).unwrap_or_default();
+        let chat = Audience {
+            selection,
+            remind_every: Some(duration(REMIND_EVERY)),
+            ..Audience::default()
+        };
+        let pager = Audience {
+            min_severity: Severity::Critical,
+            is_pager: true,
+            delay: duration(team.map_or(0, |it| it.delay)),
+            remind_every: None,
+            ..chat.clone()
+        };
+        let run = async |kind: &str, audience, hear: fn(&mut Heard, &Value, Ms)| {
+            let file = folder.join(format!("{kind}{}", team.map_or("", |it| it.name)));
+            let post = |message: Value| {
+                let all = &mut *self.heard.lock().unwrap();
+                match team {
+                    Some(team) => {
+                        hear(all.teams.entry(team.name).or_default(), &message, self.now())
+                    }
+                    None => hear(all, &message, self.now()),
+                }
+            };
+            run_messages((incidents.clone(), audience), file, stop, post).await;
+        };
+        tokio::join!(biased; run("pager", pager, Heard::message_to_pager), run("chat", chat, Heard::message_to_chat));
     }
 
     async fn operate(&self, operator: &mut Operator, daemon: Running<'_>) -> Option<Ms> {
@@ -419,7 +470,16 @@ impl World {
                 Act::Acknowledge(service) if operator.daemon == 0 => {
                     self.acknowledge(daemon.incidents, service).await;
                 }
-                Act::Restart(_) | Act::Reload | Act::Acknowledge(_) => {}
+                Act::AcknowledgeAs(team) if operator.daemon == 0 => {
+                    teams::acknowledge(
+                        (&self.script, team),
+                        daemon.incidents,
+                        &self.heard,
+                        self.now(),
+                    )
+                    .await;
+                }
+                Act::Restart(_) | Act::Reload | Act::Acknowledge(_) | Act::AcknowledgeAs(_) => {}
             }
             self.configure(daemon, operator).await;
         }
@@ -439,7 +499,7 @@ impl World {
             member.is_some_and(|it| it.ended.is_none() && it.dependency.is_none())
         });
         let Some(incident) = found else { return };
-        incidents.acknowledge(incident, "ada", "").await.unwrap();
+        incidents.acknowledge((incident, None), "ada", "").await.unwrap();
         let mut heard = self.heard.lock().unwrap();
         heard.acknowledged.push((self.now(), service));
         heard.log.push(format!("{} {service} is acknowledged", self.now()));
@@ -477,7 +537,11 @@ impl World {
                 },
                 tags: Arc::default(),
                 meta: Arc::new(
-                    [("depends_on".into(), declares.into())].into_iter().chain(zone).collect(),
+                    [("depends_on".into(), declares.into())]
+                        .into_iter()
+                        .chain(zone)
+                        .chain(teams::labels(script, it.service, now))
+                        .collect(),
                 ),
             };
             let check =

@@ -8,20 +8,20 @@ use super::{
 };
 
 /// So much later a reminder may come: a daemon that restarts sends none for a minute.
-const SLACK: Ms = 70 * SECOND;
+pub(super) const SLACK: Ms = 70 * SECOND;
 
 /// For so long a recovery may go unnoticed: a check that has long been critical is probed less often.
-const UNNOTICED: Ms = MINUTE;
+pub(super) const UNNOTICED: Ms = MINUTE;
 
 /// An outage after such a pause is worse than what was acknowledged.
 const PAUSE: Ms = 130 * SECOND;
 
-fn seconds(span: Span) -> impl Iterator<Item = Ms> {
+pub(super) fn seconds(span: Span) -> impl Iterator<Item = Ms> {
     span.step_by(1000)
 }
 
 /// Whether a service has lost an instance, or gone out of order, or fails too irregularly to say.
-fn may_worsen(script: &Script, service: &str, span: Span) -> bool {
+pub(super) fn may_worsen(script: &Script, service: &str, span: Span) -> bool {
     let instances = script.instances_of(service);
     let failing = |at| instances.iter().filter(|it| script.own_fault(**it, at).is_some()).count();
     seconds(span).any(|at| {

@@ -95,6 +95,18 @@ pub(super) enum Act {
     Restart(Ms),
     /// Somebody acknowledges the incident in which this service fails by itself, if there is one.
     Acknowledge(&'static str),
+    /// This team acknowledges all that its chat has been told of.
+    AcknowledgeAs(&'static str),
+}
+
+/// People with a chat and a pager of their own.
+#[derive(Debug, Clone)]
+pub(super) struct Team {
+    /// The value of the label `team`. The team `rest` takes the services that have none.
+    pub(super) name: &'static str,
+    pub(super) services: &'static [&'static str],
+    /// That of its pager.
+    pub(super) delay: Ms,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -109,6 +121,9 @@ pub(super) struct Script {
     pub(super) instances: Vec<Instance>,
     pub(super) windows: Vec<(&'static str, Span)>,
     pub(super) acts: Vec<(Ms, Act)>,
+    pub(super) teams: Vec<Team>,
+    /// When the label `shift` of all services changes.
+    pub(super) relabelled: Option<Ms>,
     pub(super) notify_after: Ms,
     /// That of the checks, unless it is the default.
     pub(super) interval: Option<Ms>,
@@ -197,6 +212,29 @@ impl Script {
         }
         script.tell(format!("{:?}", script.acts));
         script
+    }
+
+    /// The same world, divided among teams that each acknowledge for themselves. Dependencies and the shared host
+    /// cross their borders.
+    pub(super) fn with_teams(mut self) -> Self {
+        let dice = &mut Dice::new(!self.seed);
+        self.acts.retain(|(_, act)| !matches!(act, Act::Acknowledge(_)));
+        for (name, services) in [
+            ("data", &["db", "cache"][..]),
+            ("back", &["api", "git"]),
+            ("front", &["site", "assets", "wiki"]),
+            ("rest", &["mail", "ssh"]),
+        ] {
+            self.teams.push(Team { name, services, delay: dice.pick(&[0, MINUTE, 2 * MINUTE]) });
+            let act = (dice.seconds(100..220), Act::AcknowledgeAs(name));
+            self.acts.extend(dice.one_in(2).then_some(act));
+        }
+        self.relabelled = Some(dice.seconds(120..240));
+        self.tell(format!(
+            "{:?}, {:?}, relabelled at {:?}",
+            self.teams, self.acts, self.relabelled
+        ));
+        self
     }
 
     fn mishap_of_one(&mut self, dice: &mut Dice, service: &'static str, at: Ms) {

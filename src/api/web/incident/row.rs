@@ -14,7 +14,7 @@ use crate::{
             row::InstanceRow,
         },
     },
-    judge::incident::{Incident, Member},
+    judge::incident::{Incident, Member, list},
     model::{Status, clock::Timestamp},
     monitor::incidents::IncidentState,
     sink::messages::Summary,
@@ -37,7 +37,8 @@ pub(in crate::api::web) struct IncidentRow {
     pub(in crate::api::web) began: Moment,
     pub(in crate::api::web) ended: Option<Moment>,
     pub(in crate::api::web) lasted: String,
-    pub(in crate::api::web) acknowledged: Option<Acknowledged>,
+    /// The oldest first.
+    pub(in crate::api::web) acknowledged: Vec<Acknowledged>,
     pub(in crate::api::web) reasons: Vec<String>,
     /// `7 instances of 3 services`.
     pub(in crate::api::web) extent: String,
@@ -50,6 +51,8 @@ pub(in crate::api::web) struct Acknowledged {
     pub(in crate::api::web) by: String,
     pub(in crate::api::web) note: String,
     pub(in crate::api::web) at: Moment,
+    /// `None` if it is for the whole incident.
+    pub(in crate::api::web) services: Option<String>,
 }
 
 #[derive(Debug)]
@@ -81,6 +84,11 @@ pub(super) fn more_services(count: usize) -> Option<String> {
     (count > 0).then(|| format!("and {}", format::many(count, "more service")))
 }
 
+/// Those of these services that the caller may see, as a list in words.
+pub(super) fn names<'a>(directory: &Directory, all: impl Iterator<Item = &'a ArcStr>) -> String {
+    list(&all.filter(|it| directory.is_visible(it)).cloned().collect::<Vec<_>>(), MAX_SERVICES)
+}
+
 fn link(page: &str, name: &str, value: &str) -> String {
     let query = form_urlencoded::Serializer::new(String::new()).append_pair(name, value).finish();
     format!("{page}?{query}")
@@ -109,7 +117,7 @@ impl IncidentRow {
         rows
     }
 
-    /// Without its services and its acknowledgement.
+    /// Without its services and its acknowledgements.
     pub(super) fn new(incident: &Incident, present: &IncidentState, now: Timestamp) -> Self {
         let (began, ended) =
             (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
@@ -130,7 +138,7 @@ impl IncidentRow {
             began: Moment::new(began, now),
             ended: ended.map(|at| Moment::new(at, now)),
             lasted: format::span(ended.unwrap_or(now).since(began).as_secs()),
-            acknowledged: None,
+            acknowledged: Vec::new(),
             reasons,
             extent: format!("{least}{instances} of {services}"),
             services: Vec::new(),
@@ -140,16 +148,21 @@ impl IncidentRow {
 }
 
 impl Acknowledged {
-    /// That of a whole incident, if the caller may see it.
+    /// Those of a whole incident that the caller may see.
     pub(super) fn of(
         directory: &Directory,
         present: &IncidentState,
         whole: &Incident,
         now: Timestamp,
-    ) -> Option<Self> {
-        let given = acknowledgement::visible(directory.view(), &directory.caller, present, whole)?;
-        let at = Moment::new(Timestamp::from_millis(given.at), now);
-        Some(Self { by: given.by.clone(), note: given.note.clone(), at })
+    ) -> Vec<Self> {
+        let all = acknowledgement::visible(directory.view(), &directory.caller, present, whole);
+        let each = all.into_iter().map(|given| Self {
+            by: given.by.clone(),
+            note: given.note.clone(),
+            at: Moment::new(Timestamp::from_millis(given.at), now),
+            services: (!given.is_for_whole()).then(|| names(directory, given.only.iter())),
+        });
+        each.collect()
     }
 }
 

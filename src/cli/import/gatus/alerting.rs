@@ -10,7 +10,10 @@ use super::{
     provider::{self, Converted, REMINDER, is_set},
     scalar, set, variable, variables,
 };
-use crate::model::duration::Period;
+use crate::{
+    model::duration::Period,
+    monitor::profiles::{MAX_DESCRIPTION, one_line},
+};
 
 /// The defaults of Gatus.
 const FAILURES: u32 = 3;
@@ -20,8 +23,15 @@ const MESSAGES: &str = "receivers are told of incidents, of their end and of exp
                         rollcall's words; mentions and raised priorities are for what is critical";
 
 /// The keys of a `default-alert` that are converted, or are named by their value.
-const DEFAULTS: [&str; 6] =
-    ["type", "enabled", "failure-threshold", "success-threshold", "send-on-resolved", REMINDER];
+const DEFAULTS: [&str; 7] = [
+    "type",
+    "enabled",
+    "description",
+    "failure-threshold",
+    "success-threshold",
+    "send-on-resolved",
+    REMINDER,
+];
 
 /// An alert as written; what it lacks comes from its provider's `default-alert`.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -29,6 +39,7 @@ const DEFAULTS: [&str; 6] =
 pub(super) struct Alert {
     r#type: Option<String>,
     enabled: Option<Switch>,
+    description: Option<String>,
     failure_threshold: Option<String>,
     success_threshold: Option<String>,
     minimum_reminder_interval: Option<String>,
@@ -54,6 +65,8 @@ pub(super) struct Alerts {
     pub(super) failures: BTreeSet<Threshold>,
     successes: BTreeSet<Threshold>,
     providers: Vec<Resolved>,
+    /// Each once, in the order of the file.
+    descriptions: Vec<String>,
     group: Option<String>,
     changes: Vec<String>,
 }
@@ -109,6 +122,13 @@ impl Alert {
 impl Alerts {
     pub(super) fn is_empty(&self) -> bool {
         self.providers.is_empty()
+    }
+
+    /// That of its service, which all receivers get. Also returns whether it has been cut.
+    pub(super) fn description(&self) -> Option<(String, bool)> {
+        let whole = one_line(&variables(&self.descriptions.join("; ")), usize::MAX)?;
+        let kept = one_line(&whole, MAX_DESCRIPTION)?;
+        Some((kept.to_string(), kept != whole))
     }
 
     /// The settings with which a check turns critical and passing when the first alert would.
@@ -195,6 +215,9 @@ impl Alerting {
                 provider.extend(given.map(|(key, value)| (key.clone(), value.clone())));
                 set(provider, REMINDER, alert.reminder(defaults.as_ref()));
             }
+            let description = alert.description.clone().or_else(|| default("description"));
+            let is_new = |it: &String| !it.is_empty() && !alerts.descriptions.contains(it);
+            alerts.descriptions.extend(description.filter(is_new));
             let lost = alert.lost(defaults.as_ref());
             alerts.providers.push(Resolved { r#type: name, settings: provider, lost });
         }
@@ -204,8 +227,20 @@ impl Alerting {
         alerts
     }
 
-    /// Has the receivers of these alerts told of an entry.
+    /// Gives an entry the description of these alerts, and has their receivers told of it.
     pub(super) fn subscribe(&mut self, entry: &mut Entry, alerts: &Alerts) {
+        if let Some((description, is_cut)) = alerts.description() {
+            entry.notes.extend(
+                is_cut.then(|| {
+                    format!("its alerts' `description` after {MAX_DESCRIPTION} characters")
+                }),
+            );
+            match (&mut entry.service, &mut entry.job) {
+                (Some(service), _) => service.description = Some(description),
+                (None, Some(job)) => set(&mut job.settings, "description", Some(description)),
+                (None, None) => {}
+            }
+        }
         if !entry.is_active {
             return;
         }

@@ -170,6 +170,7 @@ impl<'a> Converter<'a> {
         let labels = texts(endpoint.extra_labels.as_ref());
         Ok(Service {
             name: name.to_owned(),
+            description: None,
             tags: tags(endpoint.group.as_deref()),
             meta: labels.map(|(key, value)| (key.clone(), variables(value).into())).collect(),
             instances: instance.into_iter().collect(),

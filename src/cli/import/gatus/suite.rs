@@ -113,6 +113,7 @@ impl Suite {
         }
         Ok(Service {
             name: entry.name.clone(),
+            description: None,
             tags: tags(self.group.as_deref()),
             meta: Map::new(),
             instances,

@@ -400,13 +400,9 @@ fn every_key_of_a_provider_or_an_alert_that_is_lost_is_named() {
         ("overrides: [{ group: db, novel: 1 }]", "", &["`novel`"]),
         ("overrides: [{ group: web, title: Web }]", "", &[unused]),
         ("", "provider-override: { title: Db }", &["`title`"]),
-        ("default-alert: { description: down }", "", &["`default-alert.description`"]),
+        ("default-alert: { novel: 1 }", "", &["`default-alert.novel`"]),
         ("default-alert: { send-on-resolved: false }", "", &["`send-on-resolved`"]),
-        (
-            "",
-            "description: down, send-on-resolved: false",
-            &["`description`", "`send-on-resolved`"],
-        ),
+        ("", "novel: 1, send-on-resolved: false", &["`novel`", "`send-on-resolved`"]),
         ("", "minimum-reminder-interval: 5s", &["`minimum-reminder-interval`"]),
     ] {
         let keys = format!("webhook-url: 'https://d.example/', {provider}");
@@ -414,6 +410,25 @@ fn every_key_of_a_provider_or_an_alert_that_is_lost_is_named() {
     }
     let keys = "topic: ops, priority: 9, click: 'https://a.example/', disable-cache: true";
     assert_eq!(alerted("ntfy", keys, "").1, ["`click`", "`disable-cache`", "`priority`"]);
+}
+
+#[test]
+fn the_descriptions_of_alerts_become_that_of_their_service() {
+    let import = file(&format!(
+        "alerting: {{ slack: {{ webhook-url: 'https://s.example/', default-alert: {{ description: down }} }} }}
+endpoints:
+- {{ url: 'tcp://a:1', alerts: [{{ type: slack }}] }}
+- {{ url: 'tcp://a:2', alerts: [{{ type: slack, description: No orders }}, {{ type: slack }}, {{ type: slack }}] }}
+- {{ url: 'tcp://a:3', alerts: [{{ type: slack, description: {} }}] }}
+external-endpoints: [{{ name: backup, token: t, alerts: [{{ type: slack, description: No backup }}] }}]",
+        "x".repeat(301)
+    ));
+    let description =
+        |nth: usize| import.entries[nth].service.as_ref().unwrap().description.clone().unwrap();
+    assert_eq!([0, 1, 2].map(description), ["down", "No orders; down", &("x".repeat(299) + "…")]);
+    assert_eq!(import.entries[3].job.as_ref().unwrap().settings["description"], "No backup");
+    let notes: Vec<_> = import.entries.iter().flat_map(|it| &it.notes).collect();
+    assert_eq!(notes, ["its alerts' `description` after 300 characters"]);
 }
 
 #[test]

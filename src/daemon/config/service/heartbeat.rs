@@ -73,6 +73,10 @@ pub(crate) struct Entry {
     sha256: Option<Digest>,
     /// The token itself, best as an [environment variable](#environment-variables). Default: none.
     token: Option<String>,
+    /// What it does, in at most 300 characters, for [its messages](teams.md#a-description-and-a-runbook). Default: none.
+    description: Option<String>,
+    /// A link for its messages, to what to do when it fails. Default: none.
+    runbook_url: Option<String>,
     /// Tags of its instance.
     #[serde(default)]
     tags: Vec<String>,
@@ -134,10 +138,12 @@ fn read(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) -> Option<Job>
         reader.report(problem);
     }
     let (place, declared) = (reader.place(&span("name")), reader.place(&span("depends_on")));
-    let Entry { name, tags, meta, depends_on, .. } = entry;
+    let Entry { name, description, runbook_url, tags, meta, depends_on, .. } = entry;
     let (instances, checks) = (Vec::new(), Vec::new());
     let mut service = ServiceEntry {
         name,
+        description,
+        runbook_url,
         tags,
         meta,
         depends_on,
@@ -147,6 +153,8 @@ fn read(reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) -> Option<Job>
         check_defaults: None,
     };
     roll.dependencies.read(reader, &mut service, declared);
+    let places = super::IN_METADATA.map(|key| Some(reader.place(&span(key))));
+    super::move_to_metadata(reader, &mut service, places);
     roll.claim(reader, service.name.get(), place.clone());
     let instance = Instance {
         id: job.name.parse().ok()?,

@@ -56,13 +56,13 @@ async fn a_change_is_on_disk_when_it_is_confirmed_and_one_that_cannot_be_written
         daemon
     };
     let daemon = started().await;
-    daemon.acknowledge(&web, "ada", "").await.unwrap();
-    daemon.acknowledge(&web, "bob", "").await.unwrap();
-    assert_eq!(names(&started().await), ["bob"]);
-    daemon.withdraw(&web).await.unwrap();
+    daemon.acknowledge((&web, None), "ada", "").await.unwrap();
+    daemon.acknowledge((&web, None), "bob", "").await.unwrap();
+    assert_eq!(names(&started().await), ["ada", "bob"]);
+    daemon.withdraw((&web, None)).await.unwrap();
     assert!(names(&started().await).is_empty());
     std::fs::create_dir(folder.path().join("acknowledgements.json.new")).unwrap();
-    assert!(matches!(daemon.acknowledge(&web, "ada", "").await, Err(Error::Write(_))));
+    assert!(matches!(daemon.acknowledge((&web, None), "ada", "").await, Err(Error::Write(_))));
     assert!(names(&daemon).is_empty());
 }
 
@@ -70,7 +70,7 @@ async fn a_change_is_on_disk_when_it_is_confirmed_and_one_that_cannot_be_written
 async fn a_sample_that_began_before_an_acknowledgement_does_not_undo_it() {
     let daemon = Incidents::default();
     let sampled = IncidentState { is_sampled: true, ..IncidentState::clone(&daemon.present()) };
-    daemon.acknowledge(&incident("web"), "ada", "").await.unwrap();
+    daemon.acknowledge((&incident("web"), None), "ada", "").await.unwrap();
     daemon.publish_sampled(sampled);
     assert!(daemon.present().is_sampled);
     assert_eq!(names(&daemon), ["ada"]);
@@ -79,7 +79,8 @@ async fn a_sample_that_began_before_an_acknowledgement_does_not_undo_it() {
 #[tokio::test(start_paused = true)]
 async fn changes_at_two_daemons_at_once_are_both_kept() {
     let ((_, [a, b]), web, db) = (sharing(), incident("web"), incident("db"));
-    tokio::try_join!(a.acknowledge(&web, "ada", ""), b.acknowledge(&db, "bob", "")).unwrap();
+    tokio::try_join!(a.acknowledge((&web, None), "ada", ""), b.acknowledge((&db, None), "bob", ""))
+        .unwrap();
     for daemon in [a, b] {
         daemon.refresh().await.unwrap();
         assert_eq!(names(&daemon), ["ada", "bob"]);
@@ -91,7 +92,7 @@ async fn a_read_that_began_before_a_change_does_not_undo_it() {
     let ((_, [daemon, _]), web) = (sharing(), incident("web"));
     let (mut read, pause) = (Box::pin(daemon.refresh()), Duration::from_millis(1));
     assert!(timeout(pause, &mut read).await.is_err());
-    daemon.acknowledge(&web, "ada", "").await.unwrap();
+    daemon.acknowledge((&web, None), "ada", "").await.unwrap();
     read.await.unwrap();
     assert_eq!(names(&daemon), ["ada"]);
 }
@@ -99,25 +100,49 @@ async fn a_read_that_began_before_a_change_does_not_undo_it() {
 #[tokio::test(start_paused = true)]
 async fn without_the_keeper_nothing_changes() {
     let ((keeper, [daemon, _]), web) = (sharing(), incident("web"));
-    daemon.acknowledge(&web, "ada", "").await.unwrap();
+    daemon.acknowledge((&web, None), "ada", "").await.unwrap();
     *keeper.0.lock() = None;
     assert!(daemon.refresh().await.is_err());
-    assert!(matches!(daemon.withdraw(&web).await, Err(Error::Unavailable(_))));
+    assert!(matches!(daemon.withdraw((&web, None)).await, Err(Error::Unavailable(_))));
     assert_eq!(names(&daemon), ["ada"]);
 
     let starting = Incidents::default();
     starting.expect_keeper();
-    assert!(matches!(starting.acknowledge(&web, "ada", "").await, Err(Error::Unavailable(_))));
+    assert!(matches!(
+        starting.acknowledge((&web, None), "ada", "").await,
+        Err(Error::Unavailable(_))
+    ));
 }
 
 #[tokio::test]
 async fn a_full_list_takes_no_further_incident() {
     let (daemon, web, db) = (Incidents::default(), incident("web"), incident("db"));
-    let one = daemon.acknowledge(&web, "ada", "").await.unwrap();
+    let one = daemon.acknowledge((&web, None), "ada", "").await.unwrap();
     daemon.show(&vec![one; MAX_KEPT]);
-    assert!(matches!(daemon.acknowledge(&db, "bob", "").await, Err(Error::Full)));
-    daemon.acknowledge(&web, "bob", "").await.unwrap();
-    assert_eq!(names(&daemon), ["bob"]);
+    assert!(matches!(daemon.acknowledge((&db, None), "bob", "").await, Err(Error::Full)));
+    daemon.acknowledge((&web, None), "ada", "again").await.unwrap();
+    assert_eq!(names(&daemon), ["ada"]);
+}
+
+#[tokio::test]
+async fn a_team_withdraws_only_its_own_services() {
+    let mut world = World::shop();
+    let incident = world.fail("redis web api").wait(5).history.incidents().next().unwrap().clone();
+    let only = |names: &str| names.split(' ').map(ArcStr::from).collect::<BTreeSet<_>>();
+    let daemon = Incidents::default();
+    daemon.acknowledge((&incident, Some(&only("web api"))), "ada", "").await.unwrap();
+    assert_eq!(daemon.present().acknowledgement_of(&incident), None);
+    daemon.acknowledge((&incident, Some(&only("redis"))), "bob", "").await.unwrap();
+    assert!(daemon.present().acknowledgement_of(&incident).is_some());
+    daemon.withdraw((&incident, Some(&only("web redis")))).await.unwrap();
+    let left: Vec<_> = daemon.present().acknowledgements.iter().map(|it| it.only.clone()).collect();
+    assert_eq!(left, [only("api")]);
+
+    daemon.acknowledge((&incident, None), "eve", "").await.unwrap();
+    let refused = daemon.withdraw((&incident, Some(&only("api")))).await;
+    assert!(matches!(refused, Err(Error::Whole(_))));
+    daemon.withdraw((&incident, None)).await.unwrap();
+    assert!(names(&daemon).is_empty());
 }
 
 #[test]

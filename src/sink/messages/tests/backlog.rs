@@ -51,20 +51,23 @@ async fn what_has_waited_is_sent_as_it_stands_now() {
     // `@` is a mention.
     for (steps, expected) in [
         ("down away", "@Reminder"),
-        ("down away ack", ""),
+        ("down away ack", "Acknowledged"),
         ("down away starting", "Reminder"),
-        ("down away starting ack", ""),
+        ("down away starting ack", "Acknowledged"),
+        ("down away ack up", "Ended"),
         ("down away up", "Ended"),
         ("down away up down", "@Opened"),
         ("down away minor", "Improved"),
         ("away down", "@Opened"),
-        ("away down ack", "Opened"),
+        ("away down ack", "Opened Acknowledged"),
         ("away down up", "Opened Ended"),
         ("away down up down up wait", "Opened Ended"),
         ("away down minor down minor down", "Opened @Updated"),
     ] {
-        let word =
-            |it: &Message| format!("{}{:?}", if it.is_urgent() { "@" } else { "" }, it.event);
+        let word = |it: &Message| match it.event {
+            _ if it.is_acknowledgement() => "Acknowledged".to_owned(),
+            event => format!("{}{event:?}", if it.is_urgent() { "@" } else { "" }),
+        };
         let words: Vec<_> = after(steps).await.iter().map(word).collect();
         assert_eq!(words.join(" "), expected, "{steps}");
     }

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::{
     judge::incident::testing::DAY,
-    monitor::notices::{Notice, Topic},
+    monitor::{
+        notices::{Notice, Topic},
+        profiles::{Profile, Profiles},
+    },
 };
 
 const EXPIRY: i64 = 20_005 * DAY;
@@ -13,6 +16,7 @@ const EXPIRY: i64 = 20_005 * DAY;
 #[derive(Default)]
 struct Rig {
     notices: Notices,
+    profiles: Profiles,
     audience: Audience,
     leaders: Option<BTreeSet<Topic>>,
     is_muted: bool,
@@ -46,6 +50,7 @@ impl Rig {
             self.seconds += 5;
             self.all.extend(self.plan.next(&Outlook {
                 notices: &self.notices,
+                profiles: &self.profiles,
                 audience: &self.audience,
                 leaders: self.leaders.as_ref(),
                 is_muted: &|_| self.is_muted,
@@ -127,7 +132,7 @@ fn servers_with_the_old_and_the_new_certificate_give_three_messages() {
 #[test]
 fn a_receiver_hears_only_of_its_services_and_not_during_a_window() {
     let mut rig = Rig::expiring("api web");
-    (rig.audience.services, rig.is_muted) = (vec!["w*".to_owned()], true);
+    (rig.audience.selection, rig.is_muted) = (only("w*"), true);
     rig.is_silent_for(600);
     rig.is_muted = false;
     assert_eq!(rig.within(600), ["the certificate of web expires in 5 days"]);
@@ -193,4 +198,19 @@ fn a_cut_is_one_warning_however_many_services_it_turns_out_to_affect() {
     assert_eq!(rig.all[0].severity, Severity::Warning);
     rig.find(topic, "db", false);
     rig.is_silent_for(3600);
+}
+
+#[test]
+fn a_certificate_goes_to_the_team_of_its_service_and_rings_only_if_that_may_page() {
+    for (team, never_pages, expected) in [("shop", false, 1), ("data", false, 0), ("shop", true, 0)]
+    {
+        let mut rig = Rig::default();
+        rig.audience.selection = Selection::among(&json!([{ "labels": { "team": "shop" } }]));
+        rig.audience.min_notice_severity = Severity::Critical;
+        let labels = [("team".into(), team.into())].into();
+        rig.profiles
+            .insert("web".into(), Profile { labels, never_pages, ..Profile::default() }.into());
+        rig.find(Topic::Certificate(EXPIRY), "web", true);
+        assert_eq!(rig.within(60).len(), expected, "{team} {never_pages}");
+    }
 }

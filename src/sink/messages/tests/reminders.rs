@@ -16,6 +16,11 @@ impl Rig {
         let open = self.world.history.incidents().find(|it| it.ended.is_none()).unwrap();
         let given = Acknowledgement::new(open, "ada".to_owned(), String::new(), self.world.now);
         self.acknowledgements.push(given);
+        let told = self.within(1);
+        assert!(
+            matches!(&told[..], [only] if only.starts_with("Acknowledged by ada: ")),
+            "{told:?}"
+        );
     }
 
     fn reminders_within(&mut self, seconds: u32) -> usize {

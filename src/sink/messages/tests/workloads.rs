@@ -91,7 +91,7 @@ fn a_workload_that_is_judged_before_its_database_has_not_failed_first() {
 #[test]
 fn a_receiver_is_told_how_long_its_own_part_of_an_incident_has_lasted() {
     let mut rig = Rig::new(World::default());
-    rig.audience.services = vec!["api".to_owned()];
+    rig.audience.selection = only("api");
     rig.link("db", "db", false);
     rig.within(100);
     rig.link("api", "db", true);

@@ -50,11 +50,11 @@ async fn an_acknowledgement_reaches_the_other_replica_and_outlasts_both() {
         replica.present().acknowledgement_of(incident).map(|it| it.by.clone())
     };
     let (a, b) = (replica(), replica());
-    a.acknowledge(incident, "ada", "").await.unwrap();
+    a.acknowledge((incident, None), "ada", "").await.unwrap();
     assert_eq!(seen_by(&b).await.as_deref(), Some("ada"));
     assert_eq!(seen_by(&replica()).await.as_deref(), Some("ada"));
     assert_eq!(Annotation(store(&object)).replace("", "[]".into()).await, Ok(false));
-    b.withdraw(incident).await.unwrap();
+    b.withdraw((incident, None)).await.unwrap();
     assert_eq!(seen_by(&a).await, None);
     assert_eq!(store(&object).read_maintenance().await.unwrap().len(), 1);
     assert_eq!(object.lock()["binaryData"]["state.json.gz"], "AAAA");
