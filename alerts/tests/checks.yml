@@ -64,6 +64,8 @@ tests:
               cause: ""
               since: ""
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
       - eval_time: 11m
         alertname: RollcallCheckDown
@@ -100,6 +102,8 @@ tests:
               cause: ""
               since: ""
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallTargetDown.md
       - eval_time: 5m
         alertname: RollcallTargetDown

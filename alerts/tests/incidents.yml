@@ -62,6 +62,8 @@ tests:
               cause: redis went down; web depends on it
               since: "2026-11-20T14:00:03Z"
               link: https://rollcall.example/ui/service?name=redis
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
 
   - name: a dependency that is down only as far as one agent sees stands for nobody
@@ -145,4 +147,6 @@ tests:
               cause: redis went down
               since: "2026-11-20T14:00:03Z"
               link: https://rollcall.example/ui/service?name=redis
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md

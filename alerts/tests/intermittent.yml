@@ -204,6 +204,8 @@ tests:
               cause: about 30 % of the requests to api fail with 500
               since: "2026-11-20T14:00:03Z"
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
 
   - name: a window, notify_after and a dependency keep the page from beginning until minute 5, and end none

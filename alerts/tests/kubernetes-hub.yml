@@ -59,6 +59,8 @@ tests:
               hint: ""
               since: "1970-01-01T00:02:00Z"
               link: "https://rollcall.example.org/i"
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
       - eval_time: 8m45s
         alertname: RollcallCheckDown
@@ -80,6 +82,8 @@ tests:
               hint: ""
               since: "1970-01-01T00:02:00Z"
               link: "https://rollcall.example.org/i"
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
     promql_expr_test:
       - expr: &first min by (alertname, service_name, check, node, long) (min_over_time(timestamp(ALERTS{alertstate="firing", alertname!="RollcallWatchdog"})[5h:15s])) / 60
@@ -192,6 +196,8 @@ tests:
               since: "1970-01-01T00:01:00Z"
               link: ""
               closed_by: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallWorkloadDegraded.md"
       - eval_time: 5m45s
         alertname: RollcallWorkloadDegraded
@@ -211,6 +217,8 @@ tests:
               since: "1970-01-01T00:01:00Z"
               link: ""
               closed_by: "page"
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallWorkloadDegraded.md"
       - eval_time: 6m
         alertname: RollcallWorkloadDegraded

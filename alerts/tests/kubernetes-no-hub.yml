@@ -74,6 +74,8 @@ tests:
               cause: "c"
               since: "1970-01-01T00:01:00Z"
               link: "https://rollcall.example.org/web.shop"
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
       - eval_time: 15m
         alertname: RollcallWorkloadDegraded
@@ -93,6 +95,8 @@ tests:
               cause: "c"
               since: "1970-01-01T00:01:00Z"
               link: "https://rollcall.example.org/api.shop"
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallWorkloadDegraded.md"
       - eval_time: 15m
         alertname: RollcallNodeLost

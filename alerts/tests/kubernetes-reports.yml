@@ -470,6 +470,8 @@ tests:
               hint: ""
               since: "1970-01-01T00:03:15Z"
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: "docs/runbooks/RollcallCheckDown.md"
       - eval_time: 11m30s
         alertname: RollcallCheckDown

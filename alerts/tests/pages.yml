@@ -262,6 +262,8 @@ tests:
               since: ""
               description: 100% of the targets of http check http of service db are healthy.
               lasted: 4m53s
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
           - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, now_down: api }
             exp_annotations:

@@ -126,6 +126,8 @@ tests:
               cause: ""
               since: ""
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
 
   - name: a daemon that is scraped later than the others has a say in the choice of the check

@@ -427,6 +427,8 @@ tests:
               cause: ""
               since: ""
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallTargetDown.md
       - alertname: RollcallTargetDown
         eval_time: 3m
@@ -445,4 +447,6 @@ tests:
               cause: ""
               since: ""
               link: ""
+              service_description: ""
+              service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallTargetDown.md

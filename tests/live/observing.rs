@@ -111,6 +111,10 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         "instance_check:rollcall_critical_unobserved:group",
         "target:rollcall_closed_by_maintenance:group",
         "path:rollcall_peer_healthy:max",
+        // No service has a profile.
+        "service:rollcall_labels:timestamp",
+        "service:rollcall_info:timestamp",
+        "service:rollcall_never_pages:group",
     ];
     // Nor is there a hub, without which its records must stay empty.
     let (of_hub, others): (Vec<&&str>, Vec<_>) =

@@ -166,6 +166,37 @@ groups:
           service:rollcall_hub_incident:max
           and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
 
+      # The hub's part of service:rollcall_labels:timestamp. It stands while the hub is away, since agents do not
+      # know the labels of a Deployment.
+      - record: service:rollcall_hub_labels:timestamp
+        expr: |
+          max by (job, service_name, team, owner, env, environment, tier) (
+            label_replace(label_replace(label_replace(label_replace(label_replace(
+              topk by (job, service_name) (1,
+                timestamp(rollcall_service_labels) and on (job, instance) instance:rollcall_hub_believed:group
+              ),
+            "team", "$1", "exported_team", "(.+)"), "owner", "$1", "exported_owner", "(.+)"), "env", "$1", "exported_env", "(.+)"),
+            "environment", "$1", "exported_environment", "(.+)"), "tier", "$1", "exported_tier", "(.+)")
+          )
+          or
+          service:rollcall_hub_labels:timestamp and on (job) job:rollcall_hub_away:group
+
+      # 1 for a service whose outages the hub makes tickets. 0 for one that it knows and would page for: it is unwell, or
+      # has pods about which only agents say so. It stands in the same way. The hub's own page needs no such condition,
+      # since a hub calls none of the former down.
+      - record: service:rollcall_hub_never_pages:bool
+        expr: |
+          max by (job, service_name) (
+            (rollcall_service_never_pages or 0 * rollcall_workload_pods)
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            0 * rollcall_service_never_pages
+            and on (job, service_name) rollcall_targets{target_node!=""}
+            and on (job) instance:rollcall_hub_believed:group
+          )
+          or
+          service:rollcall_hub_never_pages:bool and on (job) job:rollcall_hub_away:group
+
       # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
       # the API server is away.
       - record: service_state:rollcall_hub_pods:max
@@ -277,6 +308,11 @@ groups:
               or on (job, service_name) service:rollcall_hub_due:group
             ) ^ 0,
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallCheckDown", protocol="kubernetes"}
+            or on (job, service_name) service:rollcall_hub_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_hub_due:group)
+          ) ^ 0
         for: 1m
         labels:
           severity: critical
@@ -308,6 +344,12 @@ groups:
           lasted: >-
             {{ with printf "max(last_over_time(rollcall_service_outage_seconds{job=%q, service_name=%q}[150s]))"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeDuration | reReplaceAll " " "" }}{{ end }}
+          service_description: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "description" }}{{ end }}
+          service_runbook_url: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "runbook_url" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # When the workload goes down, the ticket goes on until the page has lasted a minute. Its last
@@ -329,6 +371,11 @@ groups:
               )
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallWorkloadDegraded"}
+            or on (job, service_name) service:rollcall_hub_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_hub_due:group)
+          ) ^ 0
         for: 1m
         labels:
           severity: warning
@@ -357,6 +404,12 @@ groups:
           link: >-
             {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          service_description: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "description" }}{{ end }}
+          service_runbook_url: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "runbook_url" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
 
       # It ends 90 s after the node has returned or was deleted, since the alerts that it mutes end later.
@@ -509,6 +562,8 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeUnreachable.md'
 
       # Such a check stays unknown and counts in no ratio. RollcallCheckUnknown leaves it out.
+      #
+      # Its labels are open for the first minute: those of a new workload are recorded in another group, and may come later.
       - alert: RollcallPodUnreachable
         expr: |
           label_replace(label_replace(
@@ -516,6 +571,12 @@ groups:
               rollcall_target_unreachable
             ) == 1,
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallPodUnreachable"}
+            and on (job, service_name) ALERTS{alertname="RollcallPodUnreachable"} offset 1m
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_target_unreachable)
+          ) ^ 0
         for: 2m
         labels:
           severity: warning

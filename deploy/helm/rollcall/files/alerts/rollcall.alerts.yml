@@ -10,6 +10,13 @@
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
 #
+# Every alert about a service ends in the same join, which adds the service's labels. README.md says how to
+# change their names. It takes the first of these that exists:
+# 1. the rule's own alerts about the service, so that a change neither rings again nor restarts `for`;
+# 2. the recorded labels;
+# 3. none, from a series without which the alert cannot begin. The join would drop it otherwise.
+# topk leaves one series to match, and `^ 0` makes its value 1.
+#
 # In Kubernetes (see also rollcall-kubernetes.alerts.yml):
 # - `namespace` is that of the target, and `node` that of the pod or agent an alert is
 #   about. label_replace copies them from `target_namespace` and `target_node`, where those
@@ -71,6 +78,12 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="1h"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (check:rollcall_check_slo_objective:ratio)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
         for: 0m
         labels:
           severity: critical
@@ -128,6 +141,12 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="6h"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (check:rollcall_check_slo_objective:ratio)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
         for: 0m
         labels:
           severity: critical
@@ -157,6 +176,11 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1d", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="1d"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (check:rollcall_check_slo_objective:ratio)
+          ) ^ 0
         for: 1h
         labels:
           severity: warning
@@ -186,6 +210,11 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="3d", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="3d"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (check:rollcall_check_slo_objective:ratio)
+          ) ^ 0
         for: 3h
         labels:
           severity: warning
@@ -213,6 +242,55 @@ groups:
   # The recording rules are in this group, so that they are never an evaluation behind the alerts.
   - name: rollcall-checks.alerts
     rules:
+      # The labels of each service: a hub's, or else those scraped last, for five more minutes once they are gone.
+      # If the scrape has a label of the same name, Prometheus calls the service's exported_NAME.
+      #
+      # A recorded series can outlive its cause when Prometheus restarts. The value tells which is the newer.
+      - record: service:rollcall_labels:timestamp
+        expr: |
+          service:rollcall_hub_labels:timestamp
+          or on (job, service_name)
+          max by (job, service_name, team, owner, env, environment, tier) (
+            label_replace(label_replace(label_replace(label_replace(label_replace(
+              topk by (job, service_name) (1,
+                timestamp(rollcall_service_labels) unless on (job, instance) rollcall_hub_ready
+              ),
+            "team", "$1", "exported_team", "(.+)"), "owner", "$1", "exported_owner", "(.+)"), "env", "$1", "exported_env", "(.+)"),
+            "environment", "$1", "exported_environment", "(.+)"), "tier", "$1", "exported_tier", "(.+)")
+          )
+          or on (job, service_name)
+          service:rollcall_labels:timestamp > time() - 300
+
+      # For annotations: a service's description and runbook, a hub's if it has any. They are kept while it has an alert.
+      - record: service:rollcall_info:timestamp
+        expr: |
+          topk by (job, service_name) (1,
+            max by (job, service_name, description, runbook_url) (
+              timestamp(rollcall_service_info) and on (job, instance) rollcall_hub_ready == 1
+              or on (job, service_name)
+              timestamp(rollcall_service_info)
+              or on (job, service_name)
+              service:rollcall_info:timestamp
+              and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallWorkloadDegraded"}
+            )
+          )
+
+      # The services that get no critical alert. A hub decides for those that it knows. Any other must not fail
+      # at a daemon that would page for it.
+      - record: service:rollcall_never_pages:group
+        expr: |
+          group by (job, service_name) (
+            service:rollcall_hub_never_pages:bool == 1
+            or
+            last_over_time(rollcall_service_never_pages[150s])
+            unless on (job, service_name) service:rollcall_hub_never_pages:bool
+            unless on (job, service_name)
+            (
+              rollcall_targets{state="critical"} > 0
+              unless on (job, instance, service_name) last_over_time(rollcall_service_never_pages[150s])
+            )
+          )
+
       # The services whose pages are taken from their daemon or cluster (rollcall_service_page). For all others the
       # following rules count instances: where agents each see a part, with `check_down: false`, for older daemons,
       # in a daemon's first minute, while a cluster lacks etcd, and where daemons that are no cluster probe the same service.
@@ -275,9 +353,9 @@ groups:
 
       # The services about which no outage alert begins: a window mutes them, `notify_after` has not
       # passed, their only critical targets are of instances that are starting, or they fail with a
-      # declared dependency. That must not be one that only warns, as it is to an agent that sees one
-      # pod of many. An agent on a node that is left to the hub begins none at all, unless that verdict
-      # is old: the node may have returned since.
+      # declared dependency. That must not be one that never pages, or that only warns, as it is to an
+      # agent that sees one pod of many. An agent on a node that is left to the hub begins none at all,
+      # unless that verdict is old: the node may have returned since.
       - record: service:rollcall_withheld:group
         expr: |
           group by (job, instance, service_name) (
@@ -307,7 +385,8 @@ groups:
                   >
                 sum by (job, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
                 unless on (job, service_name) service:rollcall_paging:bool
-              ),
+              )
+              or service:rollcall_never_pages:group,
             "dependency", "$1", "service_name", "(.+)")
           )
 
@@ -705,6 +784,12 @@ groups:
           "namespace", "$1", "target_namespace", "(.+)")
           * on (job, service_name) group_left (incident)
           group by (job, service_name, incident) (topk by (job, service_name) (1, timestamp(service:rollcall_page_incident:group)))
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_page_incident:group)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
         for: 1m
         labels:
           severity: critical
@@ -741,6 +826,12 @@ groups:
           lasted: >-
             {{ with printf "max(last_over_time(rollcall_service_outage_seconds{job=%q, service_name=%q}[150s]))"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeDuration | reReplaceAll " " "" }}{{ end }}
+          service_description: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "description" }}{{ end }}
+          service_runbook_url: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "runbook_url" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
       # Alertmanager notifies only of new alerts. So when an outage grows, a further one joins its page, and ends with it.
@@ -749,7 +840,7 @@ groups:
           group by (job, check, service_name, now_down) (
             rollcall_service_now_down or ALERTS{alertname="RollcallCheckDown", now_down!=""}
           )
-          * on (job, check, service_name) group_left (namespace, target_namespace, protocol, incident)
+          * on (job, check, service_name) group_left (namespace, target_namespace, protocol, incident, team, owner, env, environment, tier)
           topk by (job, check, service_name) (1, ALERTS{alertname="RollcallCheckDown", now_down="", alertstate="firing"})
         for: 0m
         labels:
@@ -847,6 +938,11 @@ groups:
             0 * target:rollcall_closed_by_maintenance:group
             and on (job, check, service_name, target) ALERTS{alertname="RollcallTargetDown", alertstate="firing"},
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallTargetDown"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_target_healthy == 0)
+          ) ^ 0
         for: 1m
         labels:
           severity: warning
@@ -868,6 +964,12 @@ groups:
           link: >-
             {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
             $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
+          service_description: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "description" }}{{ end }}
+          service_runbook_url: >-
+            {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "runbook_url" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallTargetDown.md'
 
       # A new target is unknown until its first probe, so that counts only if probes of the check
@@ -915,6 +1017,11 @@ groups:
             and on (job, target_namespace, check, service_name, protocol)
             ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"},
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallCheckUnknown"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_targets{state=~"unknown|stale"})
+          ) ^ 0
         for: 2m
         labels:
           severity: warning
@@ -939,6 +1046,11 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallTargetFlapping"}
             ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallTargetFlapping"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (last_over_time(rollcall_target_state_changes_total[30m]))
+          ) ^ 0
         for: 0m
         labels:
           severity: warning
@@ -980,6 +1092,11 @@ groups:
               unless on (job, service_name) ALERTS{alertname="RollcallProbeLatencyHigh", alertstate="firing"}
             ),
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallProbeLatencyHigh"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_check_timeout_seconds)
+          ) ^ 0
         for: 10m
         labels:
           severity: warning
@@ -1012,6 +1129,13 @@ groups:
               rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
             ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallCertificateExpiry", severity="warning"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (
+              rollcall_target_cert_expiry_timestamp_seconds or rollcall_target_cert_chain_expiry_timestamp_seconds
+            )
+          ) ^ 0
         for: 1h
         labels:
           severity: warning
@@ -1040,6 +1164,14 @@ groups:
               rollcall_alert_delivered{alert="RollcallCertificateExpiry"} == 1
             ),
           "namespace", "$1", "target_namespace", "(.+)"), "node", "$1", "target_node", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallCertificateExpiry", severity="critical"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (
+              rollcall_target_cert_expiry_timestamp_seconds or rollcall_target_cert_chain_expiry_timestamp_seconds
+            )
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
         for: 10m
         labels:
           severity: critical
@@ -1080,6 +1212,12 @@ groups:
             unless on (job, target_namespace, check, service_name)
             changes(rollcall_target_last_probe_timestamp_seconds[3m]) > 0,
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallProbesStalled"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_check_interval_seconds)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
         for: 2m
         labels:
           severity: critical
@@ -1209,6 +1347,11 @@ groups:
             )
               > 0.1,
           "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallProbesInconclusive"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (last_over_time(rollcall_probe_inconclusive_total[5m]))
+          ) ^ 0
         for: 10m
         labels:
           severity: warning
