@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import chart
 import installs
+import rules
 import values
 from lab import ROOT, run
 from missing import Sequel
@@ -24,6 +25,7 @@ def main():
     os.environ.update(GOGC="off", GOMAXPROCS="1")
     beside = (
         *chart.SCENARIOS,
+        *rules.SCENARIOS,
         *values.SCENARIOS,
         installs.none_is_left_out,
         compact_metrics,

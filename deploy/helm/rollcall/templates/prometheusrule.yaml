@@ -2,10 +2,22 @@
 {{- $disabled := .Values.prometheusRule.disabled | default dict -}}
 {{- $groups := list -}}
 {{- $alerts := list -}}
+{{- /* The names that the daemon gives the labels of services, such as part_of for app.kubernetes.io/part-of. */ -}}
+{{- $names := list -}}
+{{- range ((.Values.config | default dict).alerting | default dict).service_labels -}}
+  {{- $name := toString . | splitList "/" | last | replace "-" "_" | replace "." "_" -}}
+  {{- if not (regexMatch "^[A-Za-z][A-Za-z0-9_]*$" $name) -}}
+    {{- fail (printf "config.alerting.service_labels: %q cannot be a label" (toString .)) -}}
+  {{- end -}}
+  {{- $names = append $names $name -}}
+{{- end -}}
 {{- range $path, $_ := .Files.Glob "files/alerts/{rollcall,blackbox}*.yml" -}}
   {{- $text := $.Files.Get $path -}}
   {{- with $.Values.prometheusRule.runbookBase -}}
     {{- $text = replace `{{ or $externalLabels.runbook_base "docs/runbooks" }}` (trimSuffix "/" .) $text -}}
+  {{- end -}}
+  {{- with $names -}}
+    {{- $text = replace "team, owner, env, environment, tier" (uniq . | join ", ") $text -}}
   {{- end -}}
   {{- range $group := required (printf "%s has no groups" $path) ($text | fromYaml).groups -}}
     {{- $rules := list -}}
