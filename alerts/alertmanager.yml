@@ -43,9 +43,12 @@ route:
       receiver: page
       group_by: [alertname, incident]
       group_wait: 2s
-      # In Kubernetes, an alert about a target has the target's namespace. Add one such route
-      # for each team. Alerts about nodes and agents have none.
+      # An alert about a service has the service's labels, and in Kubernetes its namespace. Add a
+      # route by either for each team. Alerts about nodes and agents have neither.
       routes: &teams
+        - matchers:
+            - team="shop"
+          receiver: team-shop
         - matchers:
             - namespace="shop"
           receiver: team-shop
@@ -245,7 +248,7 @@ receivers:
       - url: http://127.0.0.1:9099/ticket # replace by your ticket system
         send_resolved: true
 
-  # The team that owns the namespace "shop".
+  # The team "shop", which also owns the namespace of that name.
   - name: team-shop
     webhook_configs:
       - url: http://127.0.0.1:9099/team-shop # replace by the team's pager or chat

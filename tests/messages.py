@@ -48,7 +48,7 @@ messages, refusals = inbox.messages, inbox.refusals
 
 def pagerduty(body: bytes) -> Message:
     message = receivers.pagerduty(body)
-    is_end = message.title.startswith(("[resolved]", "[maintenance]", "[escalated]"))
+    is_end = bool(re.match(r"(\[.*?\] )?\[(resolved|maintenance|escalated)\]", message.title))
     require((message.level == "resolve") == is_end, "event_action")
     message.text = json.loads(body)["payload"]["custom_details"]["firing"]
     require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
@@ -288,6 +288,36 @@ def incidents() -> None:
     expect("[resolved] 2 services were down for ", "dns", "ntp")
 
 
+def teams() -> None:
+    """A service's labels choose the receiver, and change neither the groups nor what is muted."""
+    own = f"{RUNBOOKS}/basket"
+    said = {"service_description": "Keeps what customers buy.", "service_runbook_url": own}
+    owners = {"basket": "shop", "prices": "shop", "ledger": "data"}
+    alerts = [of_incident("e5", service, **said) for service in owners]
+    for alert, team in zip(alerts, owners.values(), strict=True):
+        alert["labels"] |= {"team": team, "tier": alert["labels"]["service_name"], "cluster": "eu"}
+    post(alerts)
+    # The description and the runbook are those of one service.
+    links = [f"{RUNBOOKS}/RollcallCheckDown.md", PAGE]
+    got = expect("[eu] [critical] 2 services are down", "basket", "prices", links=links)
+    require(all("About" not in it.text for it in got.values()), "one service's description")
+    expect("[eu] [critical] ledger is down", "About: Keeps what customers buy.", links=[own, PAGE])
+
+    # A page mutes a ticket that began with other labels.
+    muted, told = direct("ledger", "ledger-1"), direct("audit", "audit-1", **said)
+    muted["labels"]["team"] = "shop"
+    post([muted, told])
+    expect("[warning] audit-1 of audit is down", "About: Keeps", links=[own, PAGE])
+    post([ended_now(alerts[2])])
+    require(all("ledger-1" not in it.title for it in messages), "a ticket is not muted")
+    expect("[eu] [resolved] ledger was down")
+
+    alert = direct("inert", service_description=MARKUP, service_runbook_url=f"{own}|x> <!here>")
+    alert["labels"]["cluster"] = MARKUP
+    post([alert])
+    expect("] [critical] inert is down", "About: <!channel> <@U1> @here", links=links)
+
+
 def large_incident() -> None:
     post([of_incident("c3", f"zone-{n:04}") for n in range(1000)])
     expect("[critical] 1,000 services are down", "and 990 more")
@@ -461,6 +491,27 @@ def longest() -> None:
         expect(f"(check é{count}")
 
 
+def longest_profile() -> None:
+    """The same with the name of a cluster, and a service's description and runbook."""
+    for count, fill in enumerate(("&", "\U0001f525", "="), start=21):
+        long, url, own = fill * 2000, "https://" + "x" * 282, "https://" + "y" * 492
+        name = f"é{count}{long}"
+        alerts: list[Json] = []
+        for n in range(count):
+            keys = ("description", "cause", "reason", "detail", "address", "pods", "hint")
+            said = dict.fromkeys((*keys, "service_description"), f"{n}{long}")
+            alerts.append(direct(name, f"{n}{long}", link=url, service_runbook_url=own, **said))
+            alerts[-1]["labels"] |= {"check": long, "cluster": long}
+        labels = dict.fromkeys(("target", "check", "cluster"), long)
+        other = labels | {"alertname": "Long", "service_name": f"a{name}"}
+        single = direct(f"b{name}", long)
+        single["labels"] |= labels
+        post([*alerts, single, {"labels": other, "annotations": {"summary": long}}])
+        expect(f"] [warning] {count} targets of ", "About: ", " more", links=[own, url])
+        expect(f" of aé{count}")
+        expect(f" of bé{count}")
+
+
 def thousands() -> None:
     alerts = [direct("fleet", f"fleet-{n:04}") for n in range(10_000)]
     post(alerts)
@@ -482,8 +533,8 @@ def main() -> int:
         return 77
     inbox.serve(HTTP, {"/slack": (slack_attachment, 200, {}), "/v2/enqueue": (pagerduty, 202, {})})
     threading.Thread(target=SmtpServer(("127.0.0.1", SMTP), Smtp).serve_forever, daemon=True).start()
-    pages = (page, cause, checks, incidents, intermittent, workloads, nodes)
-    small = (*pages, tickets, rules, sparse, markup, longest)
+    pages = (page, cause, checks, incidents, teams, intermittent, workloads, nodes)
+    small = (*pages, tickets, rules, sparse, markup, longest, longest_profile)
     try:
         # To inhibit, Alertmanager compares every ticket with every page. With the short waits here, it
         # has only ten seconds for that and the message, so each large scene gets one of its own.
