@@ -169,6 +169,23 @@ impl Availability {
             .collect()
     }
 
+    /// When the history of a service begins, or without one that of the daemon, if that is within the
+    /// window.
+    pub(crate) fn counted_since(
+        &self,
+        service: Option<&ServiceName>,
+        window: Window,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let ledger = self.0.lock();
+        let first = match service {
+            Some(service) => ledger.services.get(service)?.points().next()?.at,
+            None => 0,
+        };
+        let start = Timestamp::from_seconds(window.starts(now).next()? * HOUR);
+        ledger.uptime.time_of(first, now).filter(|since| *since > start)
+    }
+
     /// The buckets of a window, oldest first.
     pub(crate) fn buckets(
         &self,

@@ -128,6 +128,33 @@ async fn the_threshold_decides_what_reads_degraded_and_what_is_an_incident() {
     assert!(!rig.words().await.contains("shop") && rig.entries().await.is_empty());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_history_that_is_shorter_than_the_window_says_when_it_begins() {
+    // 14:20, so that the daemon misses a part of its first hour.
+    let _clock = clock::played::begin(Timestamp::from_millis(START.millis() + 1_200_000));
+    let rig = shop(json!({"services": ["*"]})).await;
+    rig.run_for(50).await;
+    rig.register(&["new new-1 http http://10.0.2.1/"]).await;
+    rig.pass("new-1");
+    rig.sample();
+    rig.run_for(5).await;
+    let (first, later) = ("since 2026-11-20 14:20:00 UTC", "since 2026-11-20 15:10:00 UTC");
+    let row = |name, since| format!("{name} up 30 days ago 100% available {since} now");
+    let words = rig.words().await;
+    has(&words, &[&row("db", first), &row("new", later), &format!("None recorded {first}")]);
+
+    let of_a_day = async || rig.get("/ui/status/?window=24h").await.body;
+    assert_eq!(of_a_day().await.matches("available since").count(), 3);
+    rig.run_for(23 * 60).await;
+    rig.sample();
+    assert_eq!(of_a_day().await.matches("available since").count(), 1);
+    has(&rig.words().await, &[&row("db", first)]);
+
+    clock::played::jump(30 * 86_400_000);
+    rig.run_for(1).await;
+    has(&rig.words().await, &["db up 30 days ago 100% available now", "in the last 30 days"]);
+}
+
 #[tokio::test]
 async fn nothing_internal_is_shown_unless_it_is_revealed() {
     let settings = |reveal: &[&str]| {

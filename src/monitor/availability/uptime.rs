@@ -72,6 +72,19 @@ impl Uptime {
         self.hours.get(next).map_or(self.seconds, |(_, seconds)| *seconds)
     }
 
+    /// When the running time was `at`; `None` if that was before the hours that are kept. If the daemon
+    /// was stopped later in the same hour, this is late by as long.
+    pub(super) fn time_of(&self, at: u32, now: Timestamp) -> Option<Timestamp> {
+        let next = self.hours.partition_point(|(_, seconds)| *seconds <= at);
+        let (hour, _) = match next.checked_sub(1) {
+            Some(own) => self.hours[own],
+            None => return self.hours.is_empty().then_some(now),
+        };
+        let end = ((hour + 1) * HOUR).min(self.wall.unwrap_or(now.millis().div_euclid(1000)));
+        let rest = self.at(hour + 1).saturating_sub(at);
+        Some(Timestamp::from_seconds(end - i64::from(rest)))
+    }
+
     /// The running time before which no window begins.
     pub(super) fn oldest(&self) -> u32 {
         self.at(i64::MIN)

@@ -20,7 +20,10 @@ use crate::{
         public::{cache::Contents, document::Document},
         view::DaemonView,
     },
-    model::clock::{self, Timestamp},
+    model::{
+        ServiceName,
+        clock::{self, Timestamp},
+    },
     monitor::{
         availability::Window,
         status_page::{Service, StatusPage},
@@ -52,6 +55,8 @@ struct Page<'a> {
     groups: Vec<Group<'a>>,
     pager: Option<Pager>,
     past: Vec<Event>,
+    /// When the daemon's history begins, if that is less than 30 days ago.
+    recorded_since: Option<Time>,
     /// The link to further past incidents.
     more: Option<String>,
 }
@@ -72,6 +77,8 @@ struct Row {
     is_not_due: bool,
     details: Vec<String>,
     bar: Bar,
+    /// When the service's history begins, if that is within the bar.
+    counted_since: Option<Time>,
 }
 
 pub(super) fn render(
@@ -85,6 +92,10 @@ pub(super) fn render(
     let (window, now) = (window.unwrap_or(Window::Month), clock::now());
     let events = Events::new(view, contents, now);
     let (shown, pager) = filter.page(&present.services);
+    let counted_since = |service: Option<&ServiceName>, window| {
+        let since = view.services.availability.counted_since(service, window, now);
+        since.map(|at| Time::new(at.millis()))
+    };
     let row = |Service { name, condition, .. }: &Service| {
         let passed = |at| format::span(now.since(Timestamp::from_millis(at)).as_secs());
         let outage = present.history.outage(name.as_str());
@@ -95,6 +106,7 @@ pub(super) fn render(
             is_not_due: is_not_due(view, name.as_str(), *condition),
             details: outage.map(|it| events.outages.details(it)).unwrap_or_default(),
             bar: Bar::new(view, name, window, now),
+            counted_since: counted_since(Some(name), window),
         }
     };
     let group = |members: &[Service]| {
@@ -126,6 +138,7 @@ pub(super) fn render(
         groups: shown.chunk_by(|a, b| a.group == b.group).map(group).collect(),
         pager,
         past,
+        recorded_since: counted_since(None, Window::Month),
         more,
     })?;
     Ok(Document::new("text/html; charset=utf-8", &policy(config), page))
