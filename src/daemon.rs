@@ -162,6 +162,7 @@ pub struct Daemon {
     dns: Option<dns::Sockets>,
     metrics: Option<TcpListener>,
     heartbeats: Option<TcpListener>,
+    web: Option<TcpListener>,
     data: DataDir,
     stop: Stop,
     hang_up: tokio::signal::unix::Signal,
@@ -179,6 +180,7 @@ impl Daemon {
             dns: dns::Sockets::bind(config.listen.dns).await?,
             metrics: listen_for_metrics(config.listen.metrics).await?,
             heartbeats: listen_if_on("heartbeats", config.heartbeat_listen.0).await?,
+            web: listen_if_on("the web page", config.web_listen.0).await?,
             config,
             reloader,
         })
@@ -197,10 +199,9 @@ impl Daemon {
 
     fn announce(&self) {
         if let Ok((http, grpc, dns)) = self.addresses() {
-            let metrics = self.metrics_address().map(tracing::field::display);
-            let heartbeats = self.heartbeats.as_ref().and_then(|socket| socket.local_addr().ok());
-            let heartbeats = heartbeats.map(tracing::field::display);
-            info!(%http, %grpc, %dns, metrics, heartbeats, data_dir = %self.config.data_dir.display(), "Listening");
+            let [metrics, heartbeats, web] = [&self.metrics, &self.heartbeats, &self.web]
+                .map(|socket| socket.as_ref()?.local_addr().ok().map(tracing::field::display));
+            info!(%http, %grpc, %dns, metrics, heartbeats, web, data_dir = %self.config.data_dir.display(), "Listening");
         }
     }
 
@@ -209,7 +210,7 @@ impl Daemon {
         self.announce();
         let bound = self.addresses();
         let metrics_port = self.metrics_address().map(|address| address.port());
-        let for_jobs = self.heartbeats.take();
+        let (for_jobs, for_web) = (self.heartbeats.take(), self.web.take());
         let Self {
             config, mut reloader, http, grpc, dns, metrics, data, mut stop, hang_up, ..
         } = self;
@@ -243,6 +244,7 @@ impl Daemon {
         tasks.spawn_some("metrics", open.map(|it| serve(it, router::monitoring_router)));
         let open = for_jobs.map(|socket| tls.for_jobs(socket));
         tasks.spawn_some("reports", open.map(|it| serve(it, router::heartbeat_router)));
+        tasks.spawn_some("web", for_web.map(|it| serve(tls.for_web(it), router::web_router)));
         dns::start(dns, &config, &core, &mut tasks, &end());
         tasks.spawn("sessions", sessions.run(end()));
         let saver = Saver::new(&config.data_dir, &core.check_table, &core.metrics);

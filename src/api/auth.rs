@@ -9,8 +9,8 @@
 //! 3. Whatever a request writes to the store, and by whichever path, the caller must be allowed to
 //!    write every row that changes (`rows`).
 //!
-//! Without `auth` in the configuration, every caller may do everything. Requests from browsers are
-//! checked either way (`browser`).
+//! Without `auth` in the configuration, every caller may do everything, or on `web_listen` read
+//! everything. Requests from browsers are checked either way (`browser`).
 
 use std::{net::IpAddr, sync::Arc};
 

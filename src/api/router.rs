@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
-    Router,
+    Extension, Router,
     extract::State,
     response::{IntoResponse as _, Redirect, Response},
 };
@@ -94,13 +94,28 @@ pub(crate) fn heartbeat_router(
     middleware::around(routes, &app).with_state(app)
 }
 
+/// What `web_listen` serves. While access control is off, its callers may only read.
+pub(crate) fn web_router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
+    let pages = web::routes().merge(web::public_routes());
+    let pages = pages.route("/", get(PUBLIC, async || Redirect::to("ui/")));
+    let (routes, rules) = pages.merge(health_routes()).into_parts();
+    let app = Arc::new(App::new(view, rules, limits, stop));
+    let text = "this port serves only the web page at /ui/, /-/healthy and /-/ready\n";
+    let routes = routes.fallback(async move || ApiError::not_found(text));
+    // Access control replaces this caller with the one that it identifies.
+    middleware::around(routes, &app).layer(Extension(Caller::reader())).with_state(app)
+}
+
 /// The routes that change nothing and show nothing but metrics and the status page.
 fn monitoring_routes() -> Routes {
+    health_routes().route("/metrics", get(READ_METRICS, metrics)).merge(web::public_routes())
+}
+
+/// What kubelet and load balancers ask.
+fn health_routes() -> Routes {
     Routes::new()
-        .route("/metrics", get(READ_METRICS, metrics))
         .route("/-/healthy", get(PUBLIC, async || "rollcall is alive\n"))
         .route("/-/ready", get(PUBLIC, ready))
-        .merge(web::public_routes())
 }
 
 /// Redirects to the path without repeated slashes and dot segments, as Consul does: some clients add

@@ -43,6 +43,13 @@ impl Tls {
         let Listener { socket, tls } = self.on(Port::Http, socket);
         Listener { socket, tls: tls.map(Acceptor::anonymous) }
     }
+
+    /// The listener for the web page. Where the API stays on loopback, only the metrics may have TLS.
+    pub(super) fn for_web(&self, socket: TcpListener) -> Listener {
+        let of =
+            |own: &Certificates| own.acceptor(Port::Http).or_else(|| own.acceptor(Port::Metrics));
+        Listener { socket, tls: self.0.as_ref().and_then(of) }
+    }
 }
 
 /// The listeners at these addresses, as the agent tells of them.

@@ -233,6 +233,35 @@ fn the_listener_for_jobs_asks_for_no_certificate() {
 }
 
 #[test]
+fn the_listener_for_the_web_page_has_the_tls_of_the_api_or_of_the_metrics() {
+    for listeners in ["listeners: [http]", "listeners: [metrics]"] {
+        let secured = Secured::start(listeners, "web_listen: 127.0.0.1:0");
+        let page = |own| {
+            Connection::new(secured.listener("web"), &secured.authority, own).status("/ui/").ok()
+        };
+        assert_eq!([page(Some(&secured.client)), page(None)], [Some(200), None], "{listeners}");
+    }
+}
+
+#[test]
+fn the_web_page_takes_no_tokens_from_other_hosts_in_clear() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("rollcall.yml");
+    for (settings, is_refused) in [
+        ("web_listen: 0.0.0.0:8580", false),
+        ("web_listen: 0.0.0.0:8580\nauth: {}", true),
+        ("web_listen: 0.0.0.0:8580\nauth: {}\ninsecure: true", false),
+        ("web_listen: 127.0.0.1:8580\nauth: {}", false),
+    ] {
+        fs::write(&file, settings).unwrap();
+        let output = program().arg("validate").arg(&file).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let is_named = text.contains("`web_listen` would be open to other hosts, without TLS");
+        assert_eq!((!output.status.success(), is_named), (is_refused, is_refused), "{text}");
+    }
+}
+
+#[test]
 fn a_listener_can_do_without_tls() {
     let secured = Secured::start("listeners: [metrics]", "");
     assert_eq!(secured.daemon.get("/v1/catalog/nodes").status, 200);

@@ -64,6 +64,11 @@ impl Caller {
         Self(Some(Arc::new(identity)))
     }
 
+    /// A caller without a name that may read everything, and change nothing.
+    pub(in crate::api) fn reader() -> Self {
+        Self::new(None, &Arc::new(Role::uniform(Level::Read)), None)
+    }
+
     pub(super) fn with_wrong_token() -> Self {
         Self(Some(Arc::new(Identity { has_wrong_token: true, ..Identity::default() })))
     }

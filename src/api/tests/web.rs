@@ -2,11 +2,12 @@
 
 use axum::response::{IntoResponse, Response};
 use regex::Regex;
+use serde_json::json;
 
 use super::*;
 use crate::{
     api::{
-        auth::AuditLine,
+        auth::{Access, AuditLine, Policy},
         state::App,
         web::{action, badge, directory::Directory, instance, overview, service},
     },
@@ -256,6 +257,76 @@ async fn the_public_port_leads_to_its_status_page_if_it_has_one() {
     let unknown = public("/").await;
     assert_eq!(unknown.status, 404);
     assert!(unknown.body.contains("the status page at /ui/status/"), "{}", unknown.body);
+}
+
+/// Asks `web_listen`, as a form of the page does.
+async fn on_web_port(rig: &Rig, request: http::request::Builder, form: &str) -> Answered {
+    let router = router::web_router(rig.view.clone(), &rig.limits, rig.stop.clone());
+    let request = request.header("sec-fetch-site", "same-origin");
+    answered(router, request.body(Body::from(form.to_owned())).unwrap()).await
+}
+
+#[tokio::test]
+async fn the_web_port_serves_the_pages_and_no_api() {
+    let rig = outage().await;
+    show_publicly(&rig, &["zoo"]);
+    let get = async |uri| on_web_port(&rig, Request::get(uri), "").await;
+    assert_eq!(get("/").await.header("location"), "ui/");
+    assert_eq!(rows(&get("/ui/").await.body), rows(&rig.get("/ui/").await.body));
+    for uri in ["/ui/incidents", "/ui/assets/live.js", "/ui/status/", "/-/healthy"] {
+        assert_eq!(get(uri).await.status, 200, "{uri}");
+    }
+    for uri in [
+        "/metrics",
+        "/probe",
+        "/-/reload",
+        "/v1/kv/a",
+        "/v1/agent/monitor",
+        "/v1/catalog/nodes",
+        "/v1/rollcall/probe/zoo-1",
+    ] {
+        let answer = get(uri).await;
+        assert!(answer.status == 404 && answer.body.contains("only the web page"), "{uri}");
+    }
+    let foreign = Request::get("/ui/").header("host", "evil.example");
+    assert_eq!(on_web_port(&rig, foreign, "").await.status, 403);
+}
+
+#[tokio::test]
+async fn without_access_control_the_web_port_has_no_button_and_takes_no_write() {
+    let rig = outage().await;
+    rig.sample();
+    let id = rig.view.incidents.present().history.incidents().next().unwrap().id.clone();
+    for uri in ["/ui/instance?id=zoo-1", "/ui/service?name=zoo", &format!("/ui/incident?id={id}")] {
+        let page = on_web_port(&rig, Request::get(uri), "").await;
+        assert!(page.status == 200 && !page.body.contains("method=\"post\""), "{}", page.body);
+        assert!(rig.get(uri).await.body.contains("method=\"post\""), "{uri}");
+    }
+    for (uri, form) in [
+        ("/ui/recheck", "id=zoo-1"),
+        ("/ui/maintenance", "id=zoo-1&enable=true"),
+        ("/ui/acknowledgement", &format!("id={id}&by=me")),
+    ] {
+        let answer = on_web_port(&rig, Request::post(uri), form).await;
+        assert!(answer.status == 401 && answer.body.contains("lacks write"), "{}", answer.body);
+    }
+}
+
+#[tokio::test]
+async fn with_access_control_roles_decide_on_the_web_port() {
+    const TOKEN: &str = "0123456789abcdef";
+    let mut rig = outage().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), TOKEN).unwrap();
+    let auth = json!({"tokens": [{"name": "ops", "role": "admin", "token_file": file.path()}]});
+    let policy = Policy::new(&serde_json::from_value(auth).unwrap()).unwrap();
+    rig.view.access = Access::new(Some(&policy), &[]);
+    rig.sample();
+    let id = rig.view.incidents.present().history.incidents().next().unwrap().id.clone();
+    assert_eq!(on_web_port(&rig, Request::get("/ui/"), "").await.status, 401);
+    let request = Request::post("/ui/acknowledgement").header("x-consul-token", TOKEN);
+    let answer = on_web_port(&rig, request, &format!("id={id}")).await;
+    assert!(answer.header("location").ends_with("done=acknowledged"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,6 +41,22 @@ pub(super) fn heartbeats(
     setting.blame(reader, problem, &format!("set to {address}"));
 }
 
+/// Refuses a `web_listen` that would get tokens from other hosts in clear. Without `auth` it takes
+/// none, and changes nothing.
+pub(super) fn web(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile, over: &Overrides) {
+    let Some(address) = file.web_listen.0.address().filter(|_| file.auth.is_some()) else { return };
+    let has_tls =
+        file.tls.as_ref().is_some_and(|tls| tls.covers(Port::Http) || tls.covers(Port::Metrics));
+    if address.ip().is_loopback() || has_tls || over.insecure.unwrap_or(file.insecure) {
+        return;
+    }
+    let problem = Problem::error("`web_listen` would be open to other hosts, without TLS")
+        .help("configure `tls` for `http` or `metrics`, or listen on 127.0.0.1 behind a proxy")
+        .help("if this is intended, set `insecure: true`");
+    let setting = Setting { root, path: ["web_listen", ""], flag: false };
+    setting.blame(reader, problem, &format!("set to {address}"));
+}
+
 /// What speaks against opening the listener with this key of `listen` to other hosts, if anything.
 /// DNS has no TLS, and the metrics listener changes nothing, but would get tokens in clear.
 pub(super) fn unprotected(file: &ConfigFile, key: &str) -> Option<Problem> {

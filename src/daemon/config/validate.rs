@@ -16,6 +16,7 @@ use crate::{
 pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile, overrides: &Overrides) {
     listeners(reader, root, file, overrides);
     exposure::heartbeats(reader, root, file, overrides);
+    exposure::web(reader, root, file, overrides);
     exposure::limits(reader, root, file);
     let setting = |section, key, flag| Setting { root, path: [section, key], flag };
     if let Some(name) = overrides.node_name.as_ref().or(file.node_name.as_ref())

@@ -89,7 +89,7 @@ pub(crate) struct Entry {
     depends_on: Vec<ServiceNameText>,
 }
 
-/// The value of `heartbeat_listen`.
+/// The value of `heartbeat_listen` and of `web_listen`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, serde::Serialize, JsonSchema)]
 #[serde(transparent)]
 #[schemars(inline)]
