@@ -19,7 +19,7 @@ metadata:
     app.kubernetes.io/version: "0.3.0"
 rules:
   - apiGroups: [""]
-    resources: [pods]
+    resources: [pods, namespaces]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [nodes]

@@ -106,6 +106,7 @@ def manifests_in_step():
 def least_permissions():
     """the agents get no permission that their settings do not need"""
     always = {"list pods", "watch pods", "create events"}
+    always |= {"list namespaces", "watch namespaces"}
     alone = always | {
         "list services",
         "watch services",
@@ -244,6 +245,7 @@ def bad_values():
         "config.auth.anonymous_role=reader"
     )
     disabled = "prometheusRule.enabled=true,prometheusRule.disabled"
+    hubs = "hub.secrets={a}"
     for value, named in {
         "image.pullPolicy=Sometimes": "pullPolicy",
         "cluster.enabled=true": "config.cluster.etcd.endpoints",
@@ -264,6 +266,15 @@ def bad_values():
         "hub.removal_taints={spot=true:NoSchedule}": "removal_taints",
         "hub.serviceAccountName=Mine": "serviceAccountName",
         "hub.hostNetwork=true": "hostNetwork",
+        "hub.secrets={Chat}": "secrets",
+        "hub.secrets={chat},hub.enabled=false": "need the hub",
+        f"{hubs},config.webhooks[0].url_file=/secrets/a/url": "webhook of transitions",
+        f"{hubs},config.tls.key_file=/secrets/a/key": "config.tls is for the agents",
+        "hub.service.enabled=true,rbac.create=false": "need the hub",
+        "hub.service.enabled=true,metrics.port=8580": "another metrics.port",
+        "hub.service.type=ExternalName": "type",
+        "hub.service.port=0": "port",
+        "config.kubernetes.namespaces={Shop}": "namespaces",
         f"fullnameOverride={'a' * 59}-hub": "a shorter fullnameOverride",
         "probe.enabled=true": "config.insecure",
         "config.auth.anonymous_role=reader": "TLS on the listener metrics",

@@ -4,13 +4,14 @@
 # cluster.sh), or a program is missing, says so and exits with 77.
 #
 #   tests/kubernetes/hub.sh BINARY              the short scenes, with direct alerts
-#   tests/kubernetes/hub.sh BINARY --workloads  workloads, Services and certificates that fail or change
+#   tests/kubernetes/hub.sh BINARY --workloads  workloads, Services and certificates that fail or change; teams
 #   tests/kubernetes/hub.sh BINARY --reports    agents that are restarted, cut off, forged or without a hub
 #   tests/kubernetes/hub.sh BINARY --nodes      lost DNS, nodes and hubs, a lost API server; the dashboard
 #   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/previous.sh builds
 #   tests/kubernetes/hub.sh BINARY SCENE...     these functions of hub_stage.py's modules
 #
-# All but the first also play to a second release, which leaves its alerts to the rules.
+# All but the first also play to a second release, which leaves its alerts to the rules. The scene
+# `teams` plays only to a release of values-teams.yaml.
 # PREVIOUS_BINARY names the last release's binary. KEEP_CLUSTER=1 leaves the cluster running. Logs
 # are in target/kubernetes/STAGE: hub, hub-workloads, hub-reports, hub-nodes or upgrade-hub.
 set -euo pipefail

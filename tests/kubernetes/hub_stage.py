@@ -11,6 +11,7 @@ import dashboard
 import hub_networks
 import hub_nodes
 import hub_reports
+import hub_teams
 import hub_workloads
 import monitoring
 import told
@@ -221,20 +222,20 @@ def play(chosen):
 
 def choose(arguments):
     choices = {
-        "--workloads": SIDE_BY_SIDE,
+        "--workloads": (*SIDE_BY_SIDE, hub_teams.teams),
         "--reports": hub_reports.ALONE,
         "--nodes": (*hub_networks.SCENES, *hub_nodes.SCENES),
         # The upgraded hub must page, by what kubelet says and by the agents' reports.
         "--upgrade": (upgrade, hub_workloads.all_fail, hub_reports.new_image),
     }
-    choices |= {it.__name__: (it,) for it in (upgrade, *SIDE_BY_SIDE, *ALONE)}
+    scenes = upgrade, *SIDE_BY_SIDE, *ALONE, hub_teams.teams
+    choices |= {it.__name__: (it,) for it in scenes}
     if unknown := set(arguments) - choices.keys():
         sys.exit(f"no such scene: {', '.join(unknown)}; there are {', '.join(choices)}")
     return {scene for it in arguments for scene in choices[it]}
 
 
-def main(arguments):
-    chosen = choose(arguments)
+def install_and_play(chosen):
     if chosen:
         told.releases.append(RULES)
     with ExitStack() as stack:
@@ -247,6 +248,15 @@ def main(arguments):
                 play(chosen)
             else:
                 play_round(SHORT, then=[hub_reports.forged])
+
+
+def main(arguments):
+    chosen = choose(arguments)
+    # That scene has a release and receivers of its own.
+    if chosen != {hub_teams.teams}:
+        install_and_play(chosen)
+    if hub_teams.teams in chosen:
+        hub_teams.teams()
     conclude()
 
 

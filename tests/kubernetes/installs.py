@@ -117,10 +117,14 @@ def await_ls(notes):
 
 
 @contextmanager
-def release(name, namespace, *files, **values):
-    """Installs a release, runs the `rollout status` and `ls` of its notes, and yields the notes."""
+def release(name, namespace, *files, settings=(), **values):
+    """Installs a release, runs the `rollout status` and `ls` of its notes, and yields the notes.
+
+    `settings` are for `--set`, which can change one entry of a list.
+    """
     files = [*files, write_yaml(f"{name}.yml", {"image": IMAGE, **values})]
     options = [f"--namespace={namespace}", *(f"--values={file}" for file in files)]
+    options += [f"--set={it}" for it in settings]
     notes = Notes(run("helm", "install", name, CHART, *options))
     try:
         rollouts, lists = notes.commands("rollout"), notes.commands("exec")
@@ -292,9 +296,11 @@ def overrides():
 
 # stage.py installs values.yaml.
 SHIPPED = {"values-secure.yaml": secure, "values-cluster.yaml": cluster}
+# hub_teams.py installs this one.
+TEAMS = CHART / "values-teams.yaml"
 
 
 def none_is_left_out():
     """every values file of the chart is installed"""
     files = {file.name for file in CHART.glob("values?*.yaml")}
-    expect("the files", files, set(SHIPPED))
+    expect("the files", files, {*SHIPPED, TEAMS.name})

@@ -12,7 +12,7 @@ from chart import (
     of_hub,
     only,
 )
-from lab import CHART, attempt, expect, helm, rendered
+from lab import CHART, ROOT, attempt, expect, helm, rendered
 
 CLUSTER = yaml.safe_load((CHART / "values-cluster.yaml").read_text())
 # Between them, these two give every kind of object.
@@ -412,7 +412,8 @@ def hub_configuration():
         "status_page": {"services": ["web.shop"]},
     }
     scope = {
-        "exclude_namespaces": ["kube-system"],
+        "exclude_namespaces": ["kube-system", "preview-*", "pr-[0-9]?"],
+        "namespace_selector": "env!=test",
         "label_selector": "team=shop",
         "services": False,
         "ingresses": False,
@@ -488,6 +489,156 @@ def hub_pods():
     expect("no account", all(each["kind"] != "ServiceAccount" for each in objects))
     for kind in "ClusterRoleBinding", "RoleBinding":
         expect(kind, [it["name"] for it in only(kind, objects)["subjects"]], ["mine"])
+
+
+def mounted(objects):
+    """The paths of a pod's Secrets and ConfigMaps, each of which is that of its volume."""
+    pod = workload(objects)["template"]["spec"]
+    sources = {}
+    for volume in pod["volumes"][2:]:
+        secret, other = volume.get("secret"), volume.get("configMap")
+        sources[volume["name"]] = (
+            f"/secrets/{secret['secretName']}"
+            if secret
+            else f"/configmaps/{other['name']}"
+        )
+    mounts = pod["containers"][0]["volumeMounts"][2:]
+    expect("the volumes", sources, {it["name"]: it["mountPath"] for it in mounts})
+    return [it["mountPath"] for it in mounts]
+
+
+def settings(objects):
+    return yaml.safe_load(configuration(objects))
+
+
+def secrets_of_hub():
+    """agents mount none of hub.secrets, and lack the receivers that need them and a fallback that would take their services"""
+
+    def chat(secret, **more):
+        return {"format": "slack", "url_file": f"/secrets/{secret}/url", **more}
+
+    def values(**config):
+        hub = {"secrets": ["chat", "both"]}
+        return {"hub": hub, "secrets": ["chat-2", "both"], "config": config}
+
+    fallback, similar = chat("chat-2", fallback=True), chat("chat-2")
+    in_url = {"format": "slack", "url": "https://example.org/secrets/chat/x"}
+    in_header = in_url | {"headers": {"X-Key": {"file": "/secrets/chat/key"}}}
+    for webhooks, kept in (
+        ([chat("chat")], None),
+        ([in_header, similar, in_url, chat("both")], [similar, in_url, chat("both")]),
+        ([fallback, chat("chat")], [fallback]),
+        ([fallback, chat("chat", labels={"team": "shop"}), similar], [similar]),
+        ([chat("chat", services=["web.*"]), fallback], None),
+    ):
+        given = values(webhooks=webhooks)
+        expect("the agents'", settings(of_agents(**given)).get("webhooks"), kept)
+        expect("the hub's", settings(of_hub(**given))["webhooks"], webhooks)
+
+    shared = ["/secrets/chat-2", "/secrets/both"]
+    expect("the agents' mounts", mounted(of_agents(**values())), shared)
+    expect("the hub's", mounted(of_hub(**values())), [*shared, "/secrets/chat"])
+
+    labels = {"labels": {"cluster": "a"}}
+    for secret, stays in ("chat", False), ("both", True):
+        alerting = labels | {"auth": {"bearer_file": f"/secrets/{secret}/token"}}
+        config = {"alertmanagers": ["http://a"], "alerting": alerting}
+        for part, wanted in (
+            (of_hub, config),
+            (of_agents, config if stays else {"alerting": labels}),
+        ):
+            found = settings(part(**values(**config)))
+            expect(secret, {it: found[it] for it in config if it in found}, wanted)
+
+
+def mounts_of_hub():
+    """the hub does not mount what only the agents' settings name"""
+    names = "check", "check-2", "both", "variable", "unnamed", "asked-for"
+    used = "check", "both", "variable", "asked-for"
+    checks = [{"http": {"auth": {"bearer_file": f"/secrets/{it}/a"}}} for it in used]
+    chats = [
+        {"format": "slack", "url_file": f"/secrets/{it}/url"}
+        for it in ("both", "check-2")
+    ]
+    values = {
+        "secrets": names,
+        "configMaps": ["services", "option"],
+        "hub": {"secrets": ["asked-for"]},
+        "extraEnv": [{"name": "SSL_CERT_DIR", "value": "/secrets/variable"}],
+        "extraArgs": ["--config-dir=/configmaps/option"],
+        "config": {
+            "services": [{"name": "billing", "checks": checks}],
+            "service_files": ["/configmaps/services", "/configmaps/option"],
+            "webhooks": chats,
+        },
+    }
+    every = [f"/secrets/{it}" for it in names]
+    every += ["/configmaps/services", "/configmaps/option"]
+    expect("the agents'", mounted(of_agents(**values)), every)
+    left_out = set(every) - set(mounted(of_hub(**values)))
+    expect("what the hub lacks", left_out, {"/secrets/check", "/configmaps/services"})
+
+
+def page_of_hub():
+    """hub.service leads to a port of the hub that has only the page, under the names that browsers use"""
+    on = {"hub": {"service": {"enabled": True}}}
+    expect("by default", "web_listen" in helm("template", **POLICY), False)
+    expect("the agents are the same", of_agents(**on, **POLICY) == of_agents(**POLICY))
+    without = "hub.service.type=null,hub.service.port=null,hub.service.annotations=null"
+    reused = helm("template", "--set", f"{without},hub.secrets=null", **on)
+    expect("with --reuse-values", reused == helm("template", **on))
+
+    proxy = {"namespaceSelector": {"matchLabels": {"role": "ingress"}}}
+    alerting = {"external_url": "https://rollcall.example.org:8443/eu"}
+    config = {"allowed_hosts": ["mine"], "alerting": alerting}
+    policy = {"enabled": True, "webFrom": [proxy]}
+    objects = of_hub(**on, config=config, networkPolicy=policy)
+    port = {"name": "http", "port": 80, "targetPort": "web"}
+    wanted = {"type": "ClusterIP", "selector": HUB_SELECTOR, "ports": [port]}
+    expect("the Service", named("Service", "rollcall-hub", objects)["spec"], wanted)
+    (hub,) = workload(objects)["template"]["spec"]["containers"]
+    expect("the pod's port", {"name": "web", "containerPort": 8580} in hub["ports"])
+    found = settings(objects)
+    expect("the listener", found["web_listen"], "[::]:8580")
+    expect("the API stays on loopback", "http" not in found["listen"])
+    ends = "", ".rollcall", ".rollcall.svc", ".rollcall.svc.cluster.local"
+    hosts = ["mine", *(f"rollcall-hub{it}" for it in ends), "rollcall.example.org"]
+    expect("the names", found["allowed_hosts"], hosts)
+    rule = {"ports": [{"port": 8580, "protocol": "TCP"}], "from": [proxy]}
+    expect("the policy", only("NetworkPolicy", objects)["spec"]["ingress"][1:], [rule])
+    by_address = {"alerting": {"external_url": "http://[fd00::1]"}}
+    found = settings(of_hub(**on, config=by_address))
+    expect("with an address", found["allowed_hosts"], hosts[1:-1])
+
+    own = {"type": "LoadBalancer", "port": 443, "annotations": {"a": "b"}}
+    values = yaml.safe_load((CHART / "values-secure.yaml").read_text())
+    values |= {"hub": {"service": {"enabled": True, **own}}, "fullnameOverride": "1.a"}
+    service = named("Service", "x1-a-hub", of_hub(**values))
+    expect("its annotations", service["metadata"]["annotations"], own["annotations"])
+    ports = [port | {"name": "https", "port": 443}]
+    expect("as told", service["spec"], wanted | {"type": own["type"], "ports": ports})
+    for given, words in (
+        (on, ("http://rollcall-hub.rollcall.svc:80/ui/", "change nothing")),
+        (values, ("https://x1-a-hub.rollcall.svc:443/ui/", "roles of config.auth")),
+    ):
+        said = helm("install", "--dry-run=client", **given).partition("NOTES:")[2]
+        expect(f"{words} in {said}", all(it in said for it in words))
+
+
+def teams_values():
+    """values-teams.yaml has under 30 lines, is what the manual shows, and gives the agents no receiver"""
+    text = (CHART / "values-teams.yaml").read_text()
+    expect("it is short", len(text.splitlines()) < 30)
+    shown = text.partition("\n")[2]
+    expect("the manual has it", shown in (ROOT / "docs/recipes.md").read_text())
+    values = yaml.safe_load(text)
+    agents, hub = of_agents(**values), of_hub(**values)
+    expect("the agents' mounts", mounted(agents), [])
+    expect("their receivers", settings(agents).get("webhooks"), None)
+    expect("their labels", settings(agents)["alerting"]["service_labels"], ["team"])
+    expect("the hub's", settings(hub)["webhooks"], values["config"]["webhooks"])
+    secrets = [f"/secrets/{it}" for it in ("shop", "data", "platform")]
+    expect("its mounts", mounted(hub), secrets)
 
 
 def virtual_nodes():
@@ -576,6 +727,10 @@ SCENARIOS = (
     agents_beside_hub,
     hub_configuration,
     hub_pods,
+    secrets_of_hub,
+    mounts_of_hub,
+    page_of_hub,
+    teams_values,
     virtual_nodes,
     autoscaler,
     dead_mans_switch,

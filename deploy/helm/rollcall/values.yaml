@@ -29,8 +29,9 @@ config:
 
   # Who is told of outages. A chat:
   # webhooks: [{ format: slack, url: "https://hooks.slack.com/services/T000/B000/XXXX" }]
-  # The same from the key `url` of the Secret `chat`, with `secrets: [chat]` below:
+  # The same from the key `url` of the Secret `chat`, with `secrets: [chat]` under `hub`:
   # webhooks: [{ format: slack, url_file: /secrets/chat/url }]
+  # values-teams.yaml has a chat and a pager for each team.
   # Or an Alertmanager:
   # alertmanagers: ["http://alertmanager.monitoring:9093"]
   # A URL that the leading hub requests every minute, so that another service notices when it stops:
@@ -54,6 +55,16 @@ hub:
   removal_taints: []
   # Whether causes quote termination messages, Events and the like. These may hold lines of a log.
   quotes: true
+  # Like `secrets`, but only the hub mounts them. The agents do without the chats, pagers and Alertmanagers
+  # that need one; docs/hub.md says what those then do not hear.
+  secrets: []
+  # A Service for the web page, without the API. It is read-only, unless the roles of config.auth allow more.
+  # It speaks HTTPS if config.tls covers `http` or `metrics`.
+  service:
+    enabled: false
+    type: ClusterIP
+    port: 80
+    annotations: {}
   # An existing account. Empty: the chart creates one.
   serviceAccountName: ""
   resources:
@@ -72,6 +83,7 @@ hub:
 
 # Names of Secrets and ConfigMaps in the release's namespace, for `bearer_file`, `ca_file`,
 # `service_files` and the like. Each key appears as /secrets/NAME/KEY or /configmaps/NAME/KEY.
+# The hub mounts them too, except those that only the agents' settings name, such as a check's token.
 secrets: []
 configMaps: []
 
@@ -108,6 +120,8 @@ networkPolicy:
   metricsFrom: []
   # Who may reach the HTTP, gRPC and DNS listeners that are not on loopback, as with cluster.enabled.
   apiFrom: []
+  # Who may reach the web page of hub.service, such as an Ingress controller.
+  webFrom: []
   # Egress rules. They must allow the API server or etcd, DNS, the receivers of alerts, and every target.
   egress: []
 

@@ -116,6 +116,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     {{- $_ := unset $config "alerting" -}}
   {{- end -}}
 {{- end -}}
+{{- if include "rollcall.hub.enabled" . -}}
+  {{- include "rollcall.dropHubsReceivers" (list . $config) -}}
+{{- end -}}
 {{- if .Values.cluster.enabled -}}
   {{- if not (dig "cluster" "etcd" "endpoints" list $config) -}}
     {{- fail "cluster.enabled needs config.cluster.etcd.endpoints" -}}
@@ -194,8 +197,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- toYaml $ports -}}
 {{- end }}
 
-{{/* The Service that leads to the agent of the caller's node. Unlike a DaemonSet's, its name has no dot and begins with a letter. */}}
-{{- define "rollcall.localService" -}}
+{{/* What the names of Services begin with. Unlike a DaemonSet's, such a name has no dot and begins with a letter. */}}
+{{- define "rollcall.servicePrefix" -}}
 {{- $name := include "rollcall.fullname" . | replace "." "-" -}}
-{{- regexReplaceAll "^[0-9]" $name "x${0}" | trunc 57 | trimAll "-" -}}-local
+{{- regexReplaceAll "^[0-9]" $name "x${0}" | trunc 57 | trimAll "-" -}}
+{{- end }}
+
+{{/* The Service that leads to the agent of the caller's node. */}}
+{{- define "rollcall.localService" -}}
+{{- include "rollcall.servicePrefix" . -}}-local
 {{- end }}

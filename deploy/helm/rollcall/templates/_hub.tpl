@@ -67,6 +67,31 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- include "rollcall.labels" . | replace (include "rollcall.selectorLabels" .) (include "rollcall.hub.selectorLabels" .) -}}
 {{- end }}
 
+{{/* The port of the hub's pods for the web page, if that is behind a Service. */}}
+{{- define "rollcall.hub.webPort" -}}
+{{- if and (include "rollcall.hub.enabled" .) ((.Values.hub).service).enabled -}}8580{{- end -}}
+{{- end }}
+
+{{/* That Service: its name, type, port, annotations and scheme, with the defaults that `--reuse-values` leaves out. */}}
+{{- define "rollcall.hub.service" -}}
+{{- $scheme := include "rollcall.https" (list . "http") | default (include "rollcall.https" (list . "metrics")) | default "http" -}}
+{{- $own := dict "name" (print (include "rollcall.servicePrefix" .) "-hub") "scheme" $scheme -}}
+{{- merge $own .Values.hub.service (dict "type" "ClusterIP" "port" 80) | toYaml -}}
+{{- end }}
+
+{{/* The names by which browsers reach that Service. */}}
+{{- define "rollcall.hub.hosts" -}}
+{{- $name := (include "rollcall.hub.service" . | fromYaml).name -}}
+{{- $inNamespace := printf "%s.%s" $name (include "rollcall.namespace" .) -}}
+{{- $hosts := list $name $inNamespace (print $inNamespace ".svc") (print $inNamespace ".svc.cluster.local") -}}
+{{- $external := (((.Values.config).alerting).external_url | default "" | urlParse).hostname -}}
+{{- /* An IPv6 address needs no entry, and would be refused as one. */ -}}
+{{- if regexMatch `^[\w-]+(\.[\w-]+)*\.?$` $external -}}
+  {{- $hosts = append $hosts $external -}}
+{{- end -}}
+{{- toJson $hosts -}}
+{{- end }}
+
 {{/* The hub's configuration file: the keys of .Values.config that are not about how to probe. */}}
 {{- define "rollcall.hub.config" -}}
 {{- $given := deepCopy (.Values.config | default dict) -}}
@@ -77,6 +102,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 -}}
 {{- $metrics := pick (include "rollcall.config" . | fromYaml).listen "metrics" -}}
 {{- $_ := set $config "listen" (merge $metrics ($given.listen | default dict)) -}}
+{{- with include "rollcall.hub.webPort" . -}}
+  {{- $_ := set $config "web_listen" (print "[::]:" .) -}}
+  {{- $hosts := include "rollcall.hub.hosts" $ | fromJsonArray -}}
+  {{- $_ := set $config "allowed_hosts" (concat ($given.allowed_hosts | default list) $hosts | uniq) -}}
+{{- end -}}
 {{- if kindIs "map" $given.alerting -}}
   {{- $_ := set $config "alerting" (omit $given.alerting "check_down") -}}
 {{- end -}}
@@ -87,7 +117,8 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
   {{- end -}}
 {{- end -}}
 {{- $kubernetes := pick ($given.kubernetes | default dict)
-  "namespaces" "exclude_namespaces" "label_selector" "pods" "services" "ingresses" "routes" "agents_per_target" "peers"
+  "namespaces" "exclude_namespaces" "namespace_selector" "label_selector"
+  "pods" "services" "ingresses" "routes" "agents_per_target" "peers"
 -}}
 {{- $_ := set $kubernetes "enabled" true -}}
 {{- $_ := set $kubernetes "agent_selector" (include "rollcall.selector" .) -}}

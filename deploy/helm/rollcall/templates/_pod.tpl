@@ -28,6 +28,7 @@
 {{- $own := ternary (include "rollcall.hub.values" . | fromYaml) .Values $isHub -}}
 {{- $selector := include (print $part ".selectorLabels") . -}}
 {{- $config := include (print $part ".config") . | fromYaml -}}
+{{- $mounts := include "rollcall.mounts" (list . $isHub) | fromJsonArray -}}
 {{- $labels := deepCopy (.Values.podLabels | default dict) -}}
 {{- $annotations := deepCopy (.Values.podAnnotations | default dict) -}}
 {{- if and .Values.metrics.annotations (not .Values.podMonitor.enabled) -}}
@@ -166,6 +167,10 @@ spec:
       ports:
         - name: metrics
           containerPort: {{ .Values.metrics.port }}
+        {{- with and $isHub (include "rollcall.hub.webPort" .) }}
+        - name: web
+          containerPort: {{ . }}
+        {{- end }}
       # Neither probe fails while the API server is away, so its outage restarts no {{ $role }}.
       readinessProbe:
         httpGet:
@@ -191,14 +196,9 @@ spec:
           readOnly: true
         - name: data
           mountPath: /data
-        {{- range $index, $secret := .Values.secrets }}
-        - name: secret-{{ $index }}
-          mountPath: /secrets/{{ $secret }}
-          readOnly: true
-        {{- end }}
-        {{- range $index, $configMap := .Values.configMaps }}
-        - name: configmap-{{ $index }}
-          mountPath: /configmaps/{{ $configMap }}
+        {{- range $mounts }}
+        - name: {{ .name }}
+          mountPath: {{ .path }}
           readOnly: true
         {{- end }}
         {{- with .Values.extraVolumeMounts }}
@@ -212,15 +212,9 @@ spec:
     - name: data
       emptyDir: {}
     {{- end }}
-    {{- range $index, $secret := .Values.secrets }}
-    - name: secret-{{ $index }}
-      secret:
-        secretName: {{ quote $secret }}
-    {{- end }}
-    {{- range $index, $configMap := .Values.configMaps }}
-    - name: configmap-{{ $index }}
-      configMap:
-        name: {{ quote $configMap }}
+    {{- range $mounts }}
+    - name: {{ .name }}
+      {{- toYaml .source | nindent 6 }}
     {{- end }}
     {{- with .Values.extraVolumes }}
     {{- toYaml . | nindent 4 }}

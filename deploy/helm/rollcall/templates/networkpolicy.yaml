@@ -37,6 +37,14 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+    {{- with and (eq $part "rollcall.hub") (include "rollcall.hub.webPort" $) }}
+    - ports:
+        - { port: {{ . }}, protocol: TCP }
+      {{- with $policy.webFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
   egress:
     {{- with $policy.egress }}
     - ports:

@@ -23,7 +23,7 @@ metadata:
     {{- include "rollcall.labels" . | nindent 4 }}
 rules:
   - apiGroups: [""]
-    resources: [pods]
+    resources: [pods, namespaces]
     verbs: [list, watch]
   {{- if include "rollcall.hub.reports" . }}
   {{- include "rollcall.existenceRules" . | nindent 2 }}

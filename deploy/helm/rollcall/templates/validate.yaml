@@ -46,6 +46,14 @@
   {{- end -}}
 {{- end -}}
 
+{{- if and (not (include "rollcall.hub.enabled" .)) (or (.Values.hub).secrets ((.Values.hub).service).enabled) -}}
+  {{- fail "hub.secrets and hub.service need the hub, which is off; without it, name the Secrets in `secrets`" -}}
+{{- end -}}
+
+{{- if eq (include "rollcall.hub.webPort" .) (toString (int .Values.metrics.port)) -}}
+  {{- fail "hub.service takes that port of the hub's pods; choose another metrics.port" -}}
+{{- end -}}
+
 {{- /* The agents' admission policy would keep the hub from its own Lease, so that none would lead. */ -}}
 {{- if and (include "rollcall.hub.reports" .) (eq (include "rollcall.serviceAccountName" .) (include "rollcall.hub.serviceAccountName" .)) -}}
   {{- fail "hub.reports needs the hub and the agents to have different service accounts; change hub.serviceAccountName, or set hub.reports=false" -}}
