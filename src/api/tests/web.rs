@@ -7,7 +7,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     api::{
-        auth::{Access, AuditLine, Policy},
+        auth::AuditLine,
         state::App,
         web::{action, badge, directory::Directory, instance, overview, service},
     },
@@ -319,8 +319,8 @@ async fn with_access_control_roles_decide_on_the_web_port() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), TOKEN).unwrap();
     let auth = json!({"tokens": [{"name": "ops", "role": "admin", "token_file": file.path()}]});
-    let policy = Policy::new(&serde_json::from_value(auth).unwrap()).unwrap();
-    rig.view.access = Access::new(Some(&policy), &[]);
+    let policy = auth::Policy::new(&serde_json::from_value(auth).unwrap()).unwrap();
+    rig.view.access = auth::Access::new(Some(&policy), &[]);
     rig.sample();
     let id = rig.view.incidents.present().history.incidents().next().unwrap().id.clone();
     assert_eq!(on_web_port(&rig, Request::get("/ui/"), "").await.status, 401);
