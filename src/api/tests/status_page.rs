@@ -134,7 +134,7 @@ async fn a_history_that_is_shorter_than_the_window_says_when_it_begins() {
     let _clock = clock::played::begin(Timestamp::from_millis(START.millis() + 1_200_000));
     let rig = shop(json!({"services": ["*"]})).await;
     rig.run_for(50).await;
-    rig.register(&["new new-1 http http://10.0.2.1/"]).await;
+    rig.register(&["db db-1 http http://10.0.0.1/", "new new-1 http http://10.0.2.1/"]).await;
     rig.pass("new-1");
     rig.sample();
     rig.run_for(5).await;
@@ -144,7 +144,7 @@ async fn a_history_that_is_shorter_than_the_window_says_when_it_begins() {
     has(&words, &[&row("db", first), &row("new", later), &format!("None recorded {first}")]);
 
     let of_a_day = async || rig.get("/ui/status/?window=24h").await.body;
-    assert_eq!(of_a_day().await.matches("available since").count(), 3);
+    assert_eq!(of_a_day().await.matches("available since").count(), 2);
     rig.run_for(23 * 60).await;
     rig.sample();
     assert_eq!(of_a_day().await.matches("available since").count(), 1);
