@@ -73,6 +73,7 @@ pub(super) async fn start(
             client: client.clone(),
             lease,
             hub_lease: config.kubernetes.hub_lease.clone(),
+            label_keys: config.kubernetes.label_keys.clone(),
             check_table: Arc::clone(&core.check_table),
             metrics: metrics.clone(),
             coverage: coverage.clone(),

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use super::notices::Latest;
+use super::{notices::Latest, profiles::Profile};
 use crate::{
     judge::workload::{Condition, Example, Tally, Verdict, node},
     model::{InstanceId, ServiceName},
@@ -58,6 +58,8 @@ pub(crate) struct Subject {
     /// Whether it is a Service, an Ingress, a route, a network or a configured service.
     pub(crate) is_target: bool,
     pub(crate) depends_on: Option<String>,
+    /// Empty for a node and a network.
+    pub(crate) profile: Profile,
     /// Only a configured service has these.
     pub(crate) tags: Vec<ArcStr>,
     pub(crate) notify_after: Option<String>,
@@ -115,6 +117,7 @@ impl Subject {
             name,
             is_target: false,
             depends_on: None,
+            profile: Profile::default(),
             tags: Vec::new(),
             notify_after: None,
         })

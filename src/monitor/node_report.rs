@@ -8,6 +8,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use super::profiles::Profile;
 use crate::{judge::incident::Millis, model::closed_set};
 
 pub(crate) const ANNOTATION: &str = "rollcall.dev/report";
@@ -106,6 +107,8 @@ pub(crate) struct Configured {
     pub(crate) depends_on: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) notify_after: Option<String>,
+    #[serde(skip_serializing_if = "Profile::is_empty")]
+    pub(crate) profile: Profile,
 }
 
 impl NodeReport {
@@ -116,7 +119,7 @@ impl NodeReport {
         serde_json::from_str(text).map_err(|_| Flaw::Malformed)
     }
 
-    /// Leaves out the latest failures until it fits.
+    /// Leaves out descriptions and runbooks, and then the latest failures, until it fits.
     pub(crate) fn into_text(mut self) -> String {
         self.critical.sort_by_key(|it| it.since);
         loop {
@@ -124,7 +127,15 @@ impl NodeReport {
             if text.len() <= MAX_SIZE {
                 return text;
             }
-            self.critical.truncate(self.critical.len() * 9 / 10);
+            let mut has_shrunk = false;
+            for Configured { profile, .. } in
+                self.critical.iter_mut().flat_map(|it| &mut it.configured)
+            {
+                has_shrunk |= profile.description.take().or(profile.runbook_url.take()).is_some();
+            }
+            if !has_shrunk {
+                self.critical.truncate(self.critical.len() * 9 / 10);
+            }
         }
     }
 

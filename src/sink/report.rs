@@ -37,6 +37,7 @@ use crate::{
             ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, Path,
             RENEW_EVERY, is_component,
         },
+        profiles::{LabelKeys, Profile},
         services::NOTIFY_AFTER,
     },
     probe::http::reported_components,
@@ -66,6 +67,7 @@ pub(crate) struct Reporter {
     /// That of the one which the hub renews.
     pub(crate) hub_lease: Option<String>,
     pub(crate) check_table: Arc<CheckTable>,
+    pub(crate) label_keys: LabelKeys,
     pub(crate) metrics: Metrics,
     /// Is less than all while failures do not reach the Lease, or no hub reads it.
     pub(crate) coverage: watch::Sender<Coverage>,
@@ -222,6 +224,7 @@ impl Reporter {
                     tags: instance.tags().to_vec(),
                     depends_on: meta.get(dependencies::KEY).map(ToString::to_string),
                     notify_after: meta.get(NOTIFY_AFTER).map(ToString::to_string),
+                    profile: Profile::of(meta, &self.label_keys),
                 })
             };
             // What keeps the agent from one port of a pod that works may refuse it at another.

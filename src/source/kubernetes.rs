@@ -4,7 +4,8 @@
 //! `watch` keeps a small summary of each object, which `pod`, `service`, `ingress`, `route` and
 //! `agents` make and turn into instances, without any I/O. `targets` follows what belongs to no node,
 //! whoever probes it. `hub` follows the whole cluster and gives each agent its `work`. An agent's `assignment` is that
-//! work, or without a hub a share of its own choice, and `discovery` adds its pods.
+//! work, or without a hub a share of its own choice, and `discovery` adds its pods. `namespaces` has the defaults of all
+//! these objects.
 
 // An agent keeps its last list until it has a complete new one. `rollcall_discovery_up` turns 0
 // within about 45 seconds if the API server is silent. A 429 or a broken connection is first
@@ -44,9 +45,13 @@ mod identity;
 #[cfg(feature = "kubernetes")]
 mod ingress;
 #[cfg(feature = "kubernetes")]
+mod namespaces;
+#[cfg(feature = "kubernetes")]
 mod pattern;
 #[cfg(feature = "kubernetes")]
 mod pod;
+#[cfg(feature = "kubernetes")]
+mod profile;
 #[cfg(feature = "kubernetes")]
 mod retry;
 #[cfg(feature = "kubernetes")]

@@ -50,7 +50,7 @@ pub(crate) struct Sharding {
 }
 
 impl Share {
-    fn has(&self, target: &InstanceId) -> bool {
+    pub(crate) fn has(&self, target: &InstanceId) -> bool {
         match self {
             Self::All => true,
             Self::Among(sharding) => sharding.owns(target),

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::{
+    judge::Verdict,
     model::Status,
-    monitor::checks::grace::Grace,
+    monitor::checks::{Definition, grace::Grace},
     source::{Change, Discovered, SourceId, testing::discovered},
 };
 
@@ -136,4 +137,40 @@ async fn a_pod_that_was_never_reached_is_critical_only_while_kubelet_agrees() {
     );
     rig.agent.reconciler.apply(PODS, Change::Reset(Vec::new())).await.unwrap();
     assert_eq!(rig.check_table.graces().keys(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_metadata_changes_neither_status_nor_maintenance() {
+    for is_pushed in [false, true] {
+        let rig = Rig::new().await.with_sources(&[PODS]).await;
+        let upsert = async |team: &str| {
+            let mut one = discovered(PODS, "a", "1");
+            let meta = &mut one.registration.instance.meta;
+            let pairs = meta.iter().map(|(key, value)| (key.clone(), value.clone()));
+            *meta = Arc::new(pairs.chain([("team".into(), team.into())]).collect());
+            if is_pushed {
+                // As the hub's are.
+                let (ttl, shown) = (Definition::ENDLESS, [Duration::from_secs(1); 2]);
+                let pushed = Definition::of_ttl("tcp", "".into(), ttl, shown, Verdict::Unknown);
+                one.registration.checks[0].definition = Arc::new(pushed);
+            }
+            rig.agent.reconciler.apply(PODS, Change::Upsert(one)).await.unwrap();
+            rig.publish().await;
+            let view = rig.check_table.instance("a").unwrap();
+            assert_eq!(view.instance.meta["team"], team);
+            view
+        };
+        upsert("shop").await;
+        if is_pushed {
+            rig.heartbeat("a:tcp", "critical", "down").await;
+        } else {
+            rig.observe("a", "tcp", &[REFUSED]).await;
+        }
+        let since = rig.only_check().slot.read().changed;
+        wait(5.0).await;
+        assert_eq!(upsert("data").await.status(), Status::Critical);
+        assert_eq!(rig.only_check().slot.read().changed, since);
+        rig.agent.maintain("a", Some("disk".into())).await.unwrap();
+        assert_eq!(upsert("shop").await.maintenance.as_deref(), Some("disk"));
+    }
 }

@@ -145,6 +145,7 @@ impl Settings {
             // Nobody consumes their status, and a node that is cut off must not hold back a pod's.
             file.guard.exempt_services.push(kubernetes::PEERS.to_owned());
             file.kubernetes.read_environment();
+            file.kubernetes.label_keys = file.alerting.service_labels.clone();
         }
         file.data_dir = over.data_dir.unwrap_or(file.data_dir);
         file.listen.http = over.http.unwrap_or(file.listen.http);

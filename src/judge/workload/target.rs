@@ -25,6 +25,8 @@ pub(crate) enum Backend {
     /// A Service that selects no ready pod, and no workload that is watched.
     NoEndpoints(ArcStr),
     ScaledToZero(ArcStr),
+    /// A service that is down, but never pages.
+    DownWithoutPage(ArcStr),
     Starting,
     /// The name of its service.
     Down(ArcStr),
@@ -96,7 +98,10 @@ impl Wait {
             }
             Backend::Serving { .. } if failure.is_silence() => MAX_LAG,
             Backend::Serving { lag } => *lag,
-            Backend::Unknown | Backend::NoEndpoints(_) | Backend::ScaledToZero(_) => 0,
+            Backend::Unknown
+            | Backend::NoEndpoints(_)
+            | Backend::ScaledToZero(_)
+            | Backend::DownWithoutPage(_) => 0,
         };
         // It may have been away for less time than the agents need to see it come back.
         let lag = lag.max(failure.interval).min(MAX_LAG) + CONFIRMATION;
@@ -181,7 +186,9 @@ impl Memory {
 
 fn evidence(failure: &Failure, backend: &Backend) -> Evidence {
     let behind = match backend {
-        Backend::Down(service) => format!("; {service} behind it is down"),
+        Backend::Down(service) | Backend::DownWithoutPage(service) => {
+            format!("; {service} behind it is down")
+        }
         Backend::ScaledToZero(service) => format!("; {service} behind it wants no pod"),
         Backend::NoEndpoints(service) => format!("; the Service {service} has no endpoints"),
         Backend::Serving { .. } => "; pods behind it serve".to_owned(),

@@ -129,6 +129,7 @@ impl Rig {
             lease: "node-a".to_owned(),
             hub_lease: Some("hub".to_owned()),
             check_table: Arc::clone(&self.world.observed.check_table),
+            label_keys: vec!["team".to_owned()].try_into().unwrap(),
             metrics: self.metrics.clone(),
             coverage: self.coverage.clone(),
         };
@@ -387,4 +388,38 @@ async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move()
         (read, &texts[1]),
         (vec![Notice { example: String::new(), ..notice }], &Value::Null)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_configured_instance_is_reported_with_its_profile_if_it_has_one() {
+    let usual = json!({ "service": "web.shop", "instances": 1, "interval": 10_000 });
+    let profile = json!({ "labels": { "team": "shop" }, "description": "Sells" });
+    for (own, profile) in [
+        (&[("owner", "me")][..], None),
+        (&[("owner", "me"), ("team", "shop"), ("description", "Sells")], Some(profile)),
+    ] {
+        let rig = Rig::new("", Arc::default());
+        let mut registration = discovered(SourceId("outside"), "c", "c").registration;
+        let meta = own.iter().chain(&[(discovered::SHARED_INSTANCES, "1")]);
+        registration.instance.meta = Arc::new(meta.map(|it| (it.0.into(), it.1.into())).collect());
+        rig.world.observed.check_table.put(registration, Source::Config);
+        rig.run(rig.observe("c", FAILS, 5)).await;
+        let mut report: Value =
+            serde_json::from_str(rig.server.text.lock().as_ref().unwrap()).unwrap();
+        let found = &mut report["critical"][0]["configured"];
+        assert_eq!(found.as_object_mut().unwrap().remove("profile"), profile);
+        assert_eq!(*found, usual);
+    }
+}
+
+#[test]
+fn a_report_that_is_too_large_loses_descriptions_before_failures() {
+    let labels = [("team".into(), "shop".into())].into();
+    let profile =
+        Profile { labels, description: Some("x".repeat(300).into()), ..Profile::default() };
+    let configured = Some(Configured { profile, ..Configured::default() });
+    let critical = vec![Entry { configured, ..Entry::default() }; 500];
+    let kept = NodeReport::parse(&NodeReport { at: 0, critical }.into_text()).unwrap().critical;
+    let profile = &kept[0].configured.as_ref().unwrap().profile;
+    assert_eq!((kept.len(), profile.labels.len(), &profile.description), (500, 1, &None));
 }

@@ -7,9 +7,11 @@ use std::{collections::BTreeMap, num::NonZeroU32, ops::RangeInclusive, time::Dur
 
 use serde::de::{Visitor as _, value};
 
+use super::profile::PartialProfile;
 use crate::{
     judge::incident::dependencies::MAX_DEPENDENCIES,
     model::{closed_set, duration::Period, redact, share, spelling},
+    monitor::profiles,
     probe::{
         http::StatusSet,
         kubernetes::{Action, HttpGet, Transport},
@@ -33,7 +35,7 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration:
 const GRACES: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3600);
 
 closed_set! {
-    /// The kinds of objects that are probed.
+    /// The kinds of objects that have annotations. Agents of earlier releases cannot read work that has a Namespace.
     #[derive(serde::Serialize, serde::Deserialize)]
     pub(super) Kind {
         Pod = "Pod",
@@ -41,12 +43,15 @@ closed_set! {
         Ingress = "Ingress",
         HttpRoute = "HTTPRoute",
         GrpcRoute = "GRPCRoute",
+        Namespace = "Namespace",
     }
 }
 
-/// All keys, with the kinds they apply to.
+/// All keys, with the kinds they apply to. Those that describe one object, such as its ports or what it answers, do
+/// not apply to a Namespace.
 const KEYS: &[(&str, &[Kind])] = {
-    const ANY: &[Kind] =
+    const ANY: &[Kind] = Kind::ALL;
+    const PROBED: &[Kind] =
         &[Kind::Pod, Kind::Service, Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute];
     const WITH_PORTS: &[Kind] = &[Kind::Pod, Kind::Service];
     &[
@@ -62,14 +67,17 @@ const KEYS: &[(&str, &[Kind])] = {
         ("timeout", ANY),
         ("failures-before-critical", ANY),
         ("success-before-passing", ANY),
-        ("expected-status", ANY),
-        ("body-contains", ANY),
+        ("expected-status", PROBED),
+        ("body-contains", PROBED),
         ("slo-objective", ANY),
-        ("depends-on", ANY),
-        ("startup-grace", &[Kind::Pod]),
+        ("depends-on", PROBED),
+        ("startup-grace", &[Kind::Pod, Kind::Namespace]),
         ("active-replicas", &[Kind::Pod]),
-        ("maintenance-until", &[Kind::Pod]),
+        ("maintenance-until", &[Kind::Pod, Kind::Namespace]),
         ("address-family", WITH_PORTS),
+        ("description", ANY),
+        ("runbook-url", ANY),
+        ("severity", ANY),
     ]
 };
 
@@ -92,6 +100,8 @@ pub(super) struct Annotations {
     dependencies: Vec<String>,
     pub(super) family: Family,
     pub(super) tuning: Tuning,
+    /// It has no labels.
+    pub(super) profile: PartialProfile,
     /// What is wrong, one line for each annotation.
     pub(super) problems: Vec<String>,
 }
@@ -108,7 +118,7 @@ pub(super) struct Defined {
 }
 
 /// Settings for all checks of an object.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Tuning {
     pub(super) interval: Option<Duration>,
     pub(super) timeout: Option<Duration>,
@@ -143,7 +153,9 @@ impl Annotations {
             }
         }
         let for_prometheus = all.get(PROMETHEUS_PROBE).is_some_and(|value| value == "true");
-        if !read.checks.is_empty() || (for_prometheus && kind != Kind::Pod) {
+        if !read.checks.is_empty()
+            || (for_prometheus && ![Kind::Pod, Kind::Namespace].contains(&kind))
+        {
             read.probe.get_or_insert(true);
         }
         read
@@ -179,7 +191,7 @@ impl Annotations {
         if value.len() > MAX_VALUE {
             return Err(format!("is longer than {MAX_VALUE} bytes"));
         }
-        let tuning = &mut self.tuning;
+        let (tuning, profile) = (&mut self.tuning, &mut self.profile);
         match key {
             "probe" => self.probe = Some(boolean(value)?),
             "inherit" => self.inherit = Some(boolean(value)?),
@@ -198,6 +210,11 @@ impl Annotations {
             "expected-status" => tuning.expected_status = Some(statuses(value)?),
             "body-contains" => tuning.body_contains = Some(value.to_owned()),
             "slo-objective" => tuning.slo_objective = Some(objective(value)?),
+            "description" => {
+                profile.description = profiles::one_line(value, profiles::MAX_DESCRIPTION);
+            }
+            "runbook-url" => profile.runbook_url = Some(profiles::runbook_url(value)?),
+            "severity" => profile.never_pages = Some(is_warning(value)?),
             _ if self.checks.len() == MAX_CHECKS => {
                 return Err(format!("annotations can define at most {MAX_CHECKS} checks"));
             }
@@ -247,6 +264,14 @@ fn check(protocol: &str, value: &str) -> Result<(String, Action), String> {
 
 fn boolean(value: &str) -> Result<bool, String> {
     value.to_ascii_lowercase().parse().map_err(|_| "expected \"true\" or \"false\"".to_owned())
+}
+
+fn is_warning(severity: &str) -> Result<bool, String> {
+    match severity.to_ascii_lowercase().as_str() {
+        "warning" => Ok(true),
+        "critical" => Ok(false),
+        _ => Err("expected warning or critical".to_owned()),
+    }
 }
 
 fn duration(value: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {

@@ -14,6 +14,8 @@ use super::{
     agents::{self, Agent, Peer, Ring},
     config::AGENTS,
     events::Problems,
+    namespaces::{Namespace, Namespaces},
+    service::Shared,
     targets::{Lists, Targets},
     watch::{Cache, Watch},
     work::{ANNOTATION, Work},
@@ -46,6 +48,7 @@ pub(super) struct Assigner<'a> {
     pub(super) node: &'a ArcStr,
     /// The port at which agents answer each other.
     pub(super) peer_port: Option<u16>,
+    pub(super) namespaces: watch::Receiver<Cache<Namespace>>,
     /// `None` until the API server has answered, or has failed to.
     pub(super) assignment: watch::Sender<Option<Assignment>>,
 }
@@ -120,17 +123,21 @@ impl Assigner<'_> {
         let labelled = watcher::Config::default().labels(&config.agent_selector);
         let ready = metrics.register_agents();
         let pass_on = async {
+            let mut namespaces = self.namespaces.clone();
             loop {
                 tokio::select! {
                     Ok(()) = agents.changed() => {}
                     Ok(()) = shared.changed() => {}
+                    Ok(()) = namespaces.changed() => {}
                 }
+                let known = Namespaces::of(&namespaces.borrow_and_update(), config);
                 let (agents, shared) = (agents.borrow_and_update(), shared.borrow_and_update());
                 // Everything depends on the agents, but must not wait for ever if they cannot be listed.
                 if agents.objects.is_some() || agents.has_failed {
                     let all = agents.objects.iter().flat_map(|it| it.values());
                     set_count(&ready, all.filter(|it| it.is_ready).count());
-                    self.assignment.send_replace(Some(self.of_cluster(&agents, &shared)));
+                    let assignment = self.of_cluster(&agents, &shared, known.as_ref());
+                    self.assignment.send_replace(Some(assignment));
                 }
             }
         };
@@ -141,7 +148,12 @@ impl Assigner<'_> {
         );
     }
 
-    fn of_cluster(&self, agents: &Cache<Agent>, shared: &Lists) -> Assignment {
+    fn of_cluster(
+        &self,
+        agents: &Cache<Agent>,
+        shared: &Lists,
+        namespaces: Option<&Namespaces>,
+    ) -> Assignment {
         let all = agents.objects.iter().flat_map(|it| it.values());
         let known: Vec<&Agent> = all.map(Arc::as_ref).collect();
         let (mut lists, mut problems) = (Vec::new(), Vec::new());
@@ -152,8 +164,9 @@ impl Assigner<'_> {
         let sharding =
             agents::sharding(&known, self.node, self.config.agents_per_target.get().into());
         for (source, objects) in shared {
-            let own: Vec<_> =
-                objects.iter().filter(|it| agents::owns(it, &known, &sharding)).collect();
+            let Some(namespaces) = namespaces else { break };
+            let own = objects.iter().filter(|it| agents::owns(it, &known, &sharding));
+            let own: Vec<_> = own.filter_map(|it| Shared::within(it, namespaces)).collect();
             problems.extend(own.iter().filter_map(|it| it.problems.clone()));
             let instances = own.iter().filter_map(|it| it.instance.clone());
             lists.push((SourceId(source), instances.collect()));

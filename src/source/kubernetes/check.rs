@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::annotations::{Annotations, Family, Tuning};
@@ -111,6 +112,18 @@ impl Draft {
 }
 
 impl Tuned {
+    /// With those of the `defaults` that its object's `own` annotations leave open.
+    pub(super) fn with_defaults(&self, own: &Tuning, defaults: &Tuning) -> Self {
+        Self {
+            interval: own.interval.or(defaults.interval).map_or(self.interval, Period::from),
+            timeout: own.timeout.or(defaults.timeout).map_or(self.timeout, Period::from),
+            failures: own.failures.or(defaults.failures).unwrap_or(self.failures),
+            successes: own.successes.or(defaults.successes).unwrap_or(self.successes),
+            slo_objective: own.slo_objective.or(defaults.slo_objective),
+            ..self.clone()
+        }
+    }
+
     pub(super) fn prepare(&self, destination: Destination) -> Result<CheckSpec, String> {
         // kubelet keeps its period whatever the results, so that a recovery is seen in time.
         let mut pace = Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() };
@@ -219,9 +232,17 @@ pub(super) fn registration(
 }
 
 /// Marks an instance as one whose failures a hub tells people of.
-pub(super) fn reported(mut found: Discovered) -> Discovered {
+pub(super) fn reported(found: Discovered) -> Discovered {
+    with_meta(found, [(REPORTED.into(), "true".into())])
+}
+
+/// Adds to the metadata of an instance.
+pub(super) fn with_meta(
+    mut found: Discovered,
+    more: impl IntoIterator<Item = (ArcStr, ArcStr)>,
+) -> Discovered {
     let meta = &mut found.registration.instance.meta;
     let pairs = meta.iter().map(|(key, value)| (key.clone(), value.clone()));
-    *meta = Arc::new(pairs.chain([(REPORTED.into(), "true".into())]).collect());
+    *meta = Arc::new(pairs.chain(more).collect());
     found
 }

@@ -8,9 +8,10 @@ use serde::Deserialize;
 use crate::{
     model::{
         duration::Period,
+        pattern,
         section::{Flaw, Section, flaws},
     },
-    monitor::hub,
+    monitor::{hub, profiles::LabelKeys},
     source::SourceId,
 };
 
@@ -44,10 +45,13 @@ pub struct Config {
     /// Whether to follow a cluster: that of `KUBECONFIG` or `~/.kube/config` if there is one, else
     /// the one that the daemon runs in.
     pub enabled: bool,
-    /// The only namespaces whose objects are probed. Default: all.
+    /// The only namespaces whose objects are probed, as names or patterns such as `shop-*`. Default: all.
     pub namespaces: Vec<String>,
-    /// Namespaces whose objects are not probed.
+    /// Namespaces whose objects are not probed, as names or patterns.
     pub exclude_namespaces: Vec<String>,
+    /// Only the objects of Namespaces with these labels are probed, such as `env in (prod, staging),!legacy`.
+    /// Default: all.
+    pub(crate) namespace_selector: String,
     /// Only pods, Services, Ingresses and routes with these labels are seen, such as
     /// `team=shop,tier!=batch`. A pod that is not seen does not get its readiness gate set. Default: all.
     pub label_selector: String,
@@ -92,6 +96,9 @@ pub struct Config {
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
     #[serde(skip)]
     pub(crate) has_host_network: bool,
+    /// Those of `alerting.service_labels`.
+    #[serde(skip)]
+    pub(crate) label_keys: LabelKeys,
 }
 
 /// The settings of the [hub](hub.md).
@@ -140,6 +147,7 @@ impl Default for Config {
             enabled: false,
             namespaces: Vec::new(),
             exclude_namespaces: Vec::new(),
+            namespace_selector: String::new(),
             label_selector: String::new(),
             pods: Pods::All,
             services: true,
@@ -156,6 +164,7 @@ impl Default for Config {
             hub_lease: None,
             local_service: None,
             has_host_network: false,
+            label_keys: LabelKeys::default(),
         }
     }
 }
@@ -204,8 +213,14 @@ impl Config {
         all.into_iter().filter(|(_, is_on)| *is_on).map(|(id, _)| id)
     }
 
+    #[cfg(feature = "kubernetes")]
+    pub(super) const fn has_namespace_selector(&self) -> bool {
+        !self.namespace_selector.is_empty()
+    }
+
+    /// Whether a namespace is selected by its name.
     pub(super) fn selects(&self, namespace: &str) -> bool {
-        let has = |list: &[String]| list.iter().any(|name| name == namespace);
+        let has = |patterns: &[String]| pattern::any_matches(patterns, namespace);
         (self.namespaces.is_empty() || has(&self.namespaces)) && !has(&self.exclude_namespaces)
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the watches, and turns what they know into the lists of an agent's sources.
 
-use std::{collections::BTreeSet, convert::Infallible, error::Error, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, error::Error, time::Duration};
 
 use arcstr::ArcStr;
 use futures_util::future::OptionFuture;
@@ -16,6 +16,7 @@ use super::{
     events::{self, Complaints, Problems},
     gate::Gated,
     identity::ClusterId,
+    namespaces::{self, Namespace, Namespaces},
     pod::{Pod, Site},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
@@ -105,6 +106,7 @@ impl Source for Objects {
 
 struct Caches {
     pods: watch::Receiver<Cache<Pod>>,
+    namespaces: watch::Receiver<Cache<Namespace>>,
     assignment: watch::Receiver<Option<Assignment>>,
     coverage: watch::Receiver<Coverage>,
     deleted: watch::Receiver<BTreeSet<ArcStr>>,
@@ -134,7 +136,17 @@ impl Discovery {
         let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);
         let (sender, assignment) = watch::channel(None);
         let (node, peer_port) = (&self.node, self.peer_port);
-        let assigner = Assigner { config, client, metrics, node, peer_port, assignment: sender };
+        let of_namespaces = namespaces::metrics_of_agent(config, metrics);
+        let (namespaces, namespaces_run) = namespaces::follow(config, client, &of_namespaces);
+        let assigner = Assigner {
+            config,
+            client,
+            metrics,
+            node,
+            peer_port,
+            namespaces: namespaces.clone(),
+            assignment: sender,
+        };
         let selected = watcher::Config::default().labels(&config.label_selector);
         let on_node = selected.fields(&format!("spec.nodeName={}", self.node));
         let (complaints, queue) = Complaints::new(self.metrics.invalid_annotations.clone());
@@ -145,6 +157,7 @@ impl Discovery {
             self.reconcile(
                 Caches {
                     pods,
+                    namespaces,
                     assignment,
                     coverage: self.coverage.clone(),
                     deleted: self.deleted.clone()
@@ -152,6 +165,7 @@ impl Discovery {
                 complaints
             ),
             OptionFuture::from(pods_run),
+            Box::pin(namespaces_run),
             assigner.run(),
             Box::pin(events::send(client.clone(), &self.node, queue)),
         );
@@ -171,6 +185,7 @@ impl Discovery {
             let wait = expires.map(|at| at.since(clock::now()));
             tokio::select! {
                 Ok(()) = caches.pods.changed() => {}
+                Ok(()) = caches.namespaces.changed() => {}
                 Ok(()) = caches.assignment.changed() => {}
                 Ok(()) = caches.coverage.changed() => {}
                 Ok(()) = caches.deleted.changed() => {}
@@ -181,6 +196,7 @@ impl Discovery {
 
     fn find(&self, caches: &mut Caches) -> Findings {
         let pods = caches.pods.borrow_and_update().list();
+        let namespaces = Namespaces::of(&caches.namespaces.borrow_and_update(), &self.config);
         let coverage = *caches.coverage.borrow_and_update();
         let Some(assignment) = caches.assignment.borrow_and_update().clone() else {
             return Findings::default();
@@ -200,15 +216,22 @@ impl Discovery {
             }
             findings.lists.push((source, (instances, Vec::new())));
         }
+        // All agents see a Namespace, so they share these as they do targets.
+        let invalid = namespaces
+            .iter()
+            .flat_map(Namespaces::all)
+            .filter(|it| it.problems.is_some() && it.name.parse().is_ok_and(|id| share.has(&id)));
+        findings.problems.extend(invalid.filter_map(|it| it.problems.clone()));
         publish(&self.sharding, Some(share));
-        if let Some(pods) = pods {
+        if let Some((pods, namespaces)) = pods.zip(namespaces) {
+            let pods: Vec<_> = pods.iter().map(|it| it.within(&namespaces, &self.config)).collect();
             let site = Site { node: &self.node, has_host_network, coverage };
             self.find_pods(&pods, site, &mut findings);
         }
         findings
     }
 
-    fn find_pods(&self, pods: &[Arc<Pod>], site: Site<'_>, findings: &mut Findings) {
+    fn find_pods(&self, pods: &[Pod], site: Site<'_>, findings: &mut Findings) {
         let now = clock::now();
         let (mut instances, mut gated, mut starting) = (Vec::new(), Vec::new(), 0);
         for pod in pods {

@@ -38,7 +38,12 @@ impl Problems {
         kind: Kind,
         lines: Vec<String>,
     ) -> Option<Self> {
-        (!lines.is_empty()).then(|| Self { kind, object: Box::new(object.object_ref(&())), lines })
+        (!lines.is_empty()).then(|| {
+            let mut object = Box::new(object.object_ref(&()));
+            // The Event about a Namespace is put into that, where its users look.
+            object.namespace = object.namespace.take().or_else(|| object.name.clone());
+            Self { kind, object, lines }
+        })
     }
 
     fn labels(&self) -> [&str; 3] {

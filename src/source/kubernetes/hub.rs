@@ -1,6 +1,7 @@
 //! The hub: one daemon that judges all workloads and nodes of a cluster by what the API server says of them.
 //!
-//! `summary`, `pods` and `services` keep a little of each object. `planner` divides the agents' work, and `inbox` adds what
+//! `summary`, `pods` and `services` keep a little of each object, and `defaults` adds what its Namespace says.
+//! `planner` divides the agents' work, and `inbox` adds what
 //! they have reported; both go through the `node_leases`. `verdicts` has all that judged, with the
 //! `warnings` that it asks for, and `instances` registers it. Every replica does that.
 //! The holder of the `lease` also tells people, and keeps what it has told in `state`.
@@ -17,6 +18,7 @@ use tokio::{
 pub(crate) mod acknowledgements;
 mod caches;
 mod configured;
+mod defaults;
 mod inbox;
 mod instances;
 mod jobs;
@@ -239,7 +241,8 @@ impl Hub {
         outage_ended: Option<Millis>,
     ) -> (Option<Arc<Reports>>, Duration) {
         let stopwatch = Stopwatch::start();
-        let (mut objects, listing) = (Objects { warnings, ..caches.objects() }, stopwatch.stop());
+        let (mut objects, listing) =
+            (Objects { warnings, ..caches.objects(&self.config) }, stopwatch.stop());
         let setting = Setting {
             grace: millis_of(self.own.grace.get()),
             sees_all: self.config.label_selector.is_empty(),

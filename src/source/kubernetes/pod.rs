@@ -29,11 +29,13 @@ pub(super) use self::expected::Expected;
 use self::probes::Inherited;
 use super::{
     Config, Pods,
-    annotations::{Annotations, Kind},
-    check,
+    annotations::{Annotations, Kind, Tuning},
+    check::{self, Tuned},
     config::PODS,
     events::Problems,
     gate::{self, Checks, Gated},
+    namespaces::Namespaces,
+    profile::PartialProfile,
     workload::Workload,
 };
 use crate::{
@@ -53,15 +55,21 @@ use crate::{
 };
 
 /// What is kept of a pod that has not ended.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Pod {
     namespace: String,
     name: String,
     uid: String,
     workload: Workload,
-    /// `None` until it has an address.
+    /// Whether it opts in or out, if it says.
+    probe: Option<bool>,
+    is_probed: bool,
+    /// `None` until it has an address. It also has them if only its Namespace could have it probed.
     checks: Option<Vec<Check>>,
+    tuning: Tuning,
+    profile: PartialProfile,
     startup_grace: Duration,
+    has_own_grace: bool,
     maintenance_until: Option<String>,
     depends_on: Option<String>,
     /// The ids of the checks that are kubelet's probes, if it has any.
@@ -72,9 +80,10 @@ pub(super) struct Pod {
     pub(super) problems: Option<Problems>,
 }
 
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 struct Check {
     assigned: CheckSpec,
+    tuned: Tuned,
     role: Role,
     initial_delay: Duration,
     /// Of its container; of all together for a check from an annotation.
@@ -121,7 +130,12 @@ impl Pod {
         let mut annotations = Annotations::read(Kind::Pod, pod.annotations());
         let is_watched = config.selects(&namespace) && config.pods != Pods::Off;
         let is_probed = is_watched && config.watches(annotations.probe);
-        let checks = if is_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
+        let (may_be_probed, invalid) =
+            (is_watched && annotations.probe != Some(false), annotations.problems.len());
+        let checks = if may_be_probed { checks(pod, &mut annotations) } else { Some(Vec::new()) };
+        if !is_probed {
+            annotations.problems.truncate(invalid);
+        }
         let inherited = checks.iter().flatten().filter(|it| it.role != Role::Other);
         let inherited: Vec<_> = inherited.map(|it| it.assigned.definition.id.as_str()).collect();
         Some(Self {
@@ -132,7 +146,12 @@ impl Pod {
             name: pod.name_any(),
             uid: pod.uid()?,
             workload: Workload::of(pod),
+            probe: annotations.probe,
+            is_probed,
             checks,
+            profile: PartialProfile::of(&pod.metadata, &annotations, config),
+            tuning: annotations.tuning,
+            has_own_grace: annotations.startup_grace.is_some(),
             startup_grace: annotations.startup_grace.unwrap_or(config.startup_grace.get()),
             maintenance_until: annotations.maintenance_until.map(|end| end.to_string()),
             gate: Gated::of(pod),
@@ -140,11 +159,38 @@ impl Pod {
         })
     }
 
+    /// The same with the defaults of its Namespace. If that is not selected, only its gate is left.
+    pub(super) fn within(&self, namespaces: &Namespaces, config: &Config) -> Self {
+        let mut pod = self.clone();
+        let Some(defaults) = namespaces.defaults(&self.namespace) else {
+            return Self { is_probed: false, problems: None, ..pod };
+        };
+        pod.is_probed =
+            config.selects(&self.namespace) && config.watches(self.probe.or(defaults.probe));
+        pod.profile = self.profile.or(&defaults.profile);
+        if let Some(grace) = defaults.startup_grace.filter(|_| !self.has_own_grace) {
+            pod.startup_grace = grace;
+        }
+        if self.maintenance_until.is_none() {
+            pod.maintenance_until = defaults.maintenance_until.map(|end| end.to_string());
+        }
+        for check in pod.checks.iter_mut().flatten() {
+            let tuned = check.tuned.with_defaults(&self.tuning, &defaults.tuning);
+            if tuned != check.tuned
+                && let Ok(assigned) = tuned.prepare(Destination::Assigned)
+            {
+                (check.assigned, check.tuned) = (assigned, tuned);
+            }
+        }
+        pod
+    }
+
     pub(super) fn plan(&self, site: Site<'_>, now: Timestamp) -> Plan {
-        let mut plan = Plan { is_starting: self.checks.is_none(), ..Plan::default() };
+        let checks = if self.is_probed { self.checks.as_deref() } else { Some(&[][..]) };
+        let mut plan = Plan { is_starting: checks.is_none(), ..Plan::default() };
         let mut holds_gate = plan.is_starting;
         let (mut running, mut graces, mut lives) = (Vec::new(), Vec::new(), Vec::new());
-        for check in self.checks.iter().flatten().filter(|check| check.can_run_at(site)) {
+        for check in checks.into_iter().flatten().filter(|check| check.can_run_at(site)) {
             let (stage, until) = check.stage(self.startup_grace, now);
             plan.expires = plan.expires.into_iter().chain(until).min();
             let Stage::Running(grace) = stage else {
@@ -177,6 +223,7 @@ impl Pod {
         let revision = BuildHasherDefault::<DefaultHasher>::default().hash_one(lives);
         plan.instance = check::registration(PODS, &id, &service, &meta, running)
             .map(|registration| Discovered { registration, graces, revision })
+            .map(|it| check::with_meta(it, self.profile.clone().complete().to_meta()))
             .map(|it| if is_reported { check::reported(it) } else { it });
         let checks = match &plan.instance {
             _ if holds_gate => Checks::Pending,
@@ -311,9 +358,10 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
         let hosts = probe.hosts(&hosts, &addresses, spec.host_network == Some(true));
         // What cannot be sent is left to kubelet, like an `exec` probe.
         let made = probe.draft.at(&hosts, Destination::Assigned, &annotations.tuning);
-        checks.extend(made.into_iter().flatten().map(|(assigned, _)| Check {
+        checks.extend(made.into_iter().flatten().map(|(assigned, tuned)| Check {
             role: probe.role_at(assigned.endpoint.as_ref().map(|at| &at.host), primary),
             assigned,
+            tuned,
             initial_delay: probe.initial_delay,
             life: *life,
         }));
@@ -326,8 +374,9 @@ fn checks(pod: &core::Pod, annotations: &mut Annotations) -> Option<Vec<Check>> 
     let annotated = check::annotated(annotations, &hosts, Destination::Assigned, &taken, port_of);
     let lives: Vec<_> = containers.iter().map(|(_, life)| *life).collect();
     let life = Life::of_all(&lives, gate::holds(pod, "ContainersReady"));
-    checks.extend(annotated.into_iter().map(|(assigned, _)| Check {
+    checks.extend(annotated.into_iter().map(|(assigned, tuned)| Check {
         assigned,
+        tuned,
         role: Role::Other,
         initial_delay: Duration::ZERO,
         life,

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    sync::Arc,
 };
 
 use arcstr::ArcStr;
@@ -17,12 +18,14 @@ use kube::{Resource, ResourceExt as _};
 
 use super::{
     Config,
-    annotations::{Annotations, Kind, MAX_CHECKS},
+    annotations::{Annotations, Kind, MAX_CHECKS, Tuning},
     check::{self, Draft, Prepared, Timing, Tuned},
     config::{INGRESSES, SERVICES},
     endpoints::{self, Slice},
     events::Problems,
     ingress,
+    namespaces::Namespaces,
+    profile::PartialProfile,
 };
 use crate::{
     judge::incident::{Millis, dependencies},
@@ -44,10 +47,14 @@ pub(super) const ANY_HOST: &str = "default";
 pub(super) type Backends = BTreeMap<String, Vec<(String, String)>>;
 
 /// What is kept of such an object if it is probed or has invalid annotations.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Shared {
     /// Decides which agents are responsible for it.
     pub(super) id: InstanceId,
+    pub(super) namespace: ArcStr,
+    /// What its own annotations and labels say. The instance has its profile only [within](Self::within) a Namespace.
+    pub(super) profile: PartialProfile,
+    pub(super) tuning: Tuning,
     pub(super) instance: Option<Discovered>,
     /// Those of the instance, as a hub hands them on.
     pub(super) checks: Vec<Tuned>,
@@ -107,10 +114,14 @@ impl Shared {
         let (prepared, checks) = checks.into_iter().unzip();
         let instance = check::registration(source, &id, &id, &meta, prepared)
             .map(|registration| Discovered { registration, graces: Vec::new(), revision: 0 });
+        let profile = PartialProfile::of(object.meta(), &annotations, config);
         let problems = Problems::of(object, kind, annotations.problems);
         let id = id.parse().ok()?;
         (instance.is_some() || problems.is_some()).then_some(Self {
             id,
+            namespace: namespace.into(),
+            profile,
+            tuning: annotations.tuning,
             instance,
             checks,
             problems,
@@ -118,6 +129,27 @@ impl Shared {
             backends,
             created: object.creation_timestamp().map_or(0, |it| it.0.as_millisecond()),
         })
+    }
+
+    /// The same with the defaults of its Namespace; `None` if that is not selected.
+    pub(super) fn within(this: &Arc<Self>, namespaces: &Namespaces) -> Option<Arc<Self>> {
+        let tuning = &namespaces.defaults(&this.namespace)?.tuning;
+        let profile = namespaces.profile(&this.namespace, &this.profile);
+        let has_tuning = *tuning != Tuning::default();
+        if !has_tuning && profile.is_empty() {
+            return Some(Arc::clone(this));
+        }
+        let mut shared = Self::clone(this);
+        if let Some(instance) = shared.instance.as_mut().filter(|_| has_tuning) {
+            for (check, tuned) in instance.registration.checks.iter_mut().zip(&mut shared.checks) {
+                let new = tuned.with_defaults(&this.tuning, tuning);
+                if let Ok(prepared) = new.prepare(Destination::Chosen) {
+                    (*check, *tuned) = (prepared, new);
+                }
+            }
+        }
+        shared.instance = shared.instance.map(|it| check::with_meta(it, profile.to_meta()));
+        Some(Arc::new(shared))
     }
 }
 

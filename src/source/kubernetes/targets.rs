@@ -20,6 +20,7 @@ use super::{
     config::{GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
     endpoints::{SERVICE_NAME, Slice},
     gateway::{Gateway, GrpcMethod, HttpMethod, Route, RouteSpec, Spec},
+    profile,
     route::{self, Gateways, Method},
     service::{self, Shared},
     watch::{Cache, Watch},
@@ -86,8 +87,9 @@ impl Targets<'_> {
 
     async fn all_routes(&self) {
         // A route may be attached to a Gateway that the configuration does not select.
-        let summarise =
-            |it: &Gateway| Some(Gateway { metadata: essence(&it.metadata), ..it.clone() });
+        let summarise = |it: &Gateway| {
+            Some(Gateway { metadata: essence(&it.metadata, self.config), ..it.clone() })
+        };
         let (gateways, watch) = Watch::new(GATEWAYS, summarise, self.metrics);
         let watch = watch.optional();
         tokio::join!(
@@ -105,7 +107,7 @@ impl Targets<'_> {
         let summarise = |it: &Route<M>| {
             // Without Gateways, one that asks to be probed has a complaint.
             route::target(it, &Gateways::new(), self.config)?;
-            Some(Route { metadata: essence(&it.metadata), ..it.clone() })
+            Some(Route { metadata: essence(&it.metadata, self.config), ..it.clone() })
         };
         let (mut routes, watch) = Watch::new(source, summarise, self.metrics);
         let watch = watch.optional();
@@ -129,7 +131,7 @@ impl Targets<'_> {
         let summarise = |it: &Service| {
             let shared = Shared::of_service(it, &[], self.config)?;
             Some(if shared.instance.is_some() && service::needs_slices(it) {
-                let (metadata, spec) = (essence(&it.metadata), it.spec.clone());
+                let (metadata, spec) = (essence(&it.metadata, self.config), it.spec.clone());
                 Kept::NeedsSlices(Box::new(Service { metadata, spec, status: None }))
             } else {
                 Kept::Whole(Arc::new(shared))
@@ -204,14 +206,16 @@ fn needing_slices(services: &Cache<Kept>) -> BTreeSet<String> {
     names.collect()
 }
 
-/// What checks depend on of an object's metadata.
-fn essence(metadata: &ObjectMeta) -> ObjectMeta {
+/// What an instance depends on of an object's metadata.
+fn essence(metadata: &ObjectMeta, config: &Config) -> ObjectMeta {
+    let labels = profile::labels(metadata, config);
     let ours = metadata.annotations.iter().flatten().filter(|(key, _)| annotations::is_ours(key));
     ObjectMeta {
         name: metadata.name.clone(),
         namespace: metadata.namespace.clone(),
         uid: metadata.uid.clone(),
         annotations: Some(ours.map(|(key, value)| (key.clone(), value.clone())).collect()),
+        labels: Some(labels.iter().map(|(name, it)| (name.to_string(), it.to_string())).collect()),
         creation_timestamp: metadata.creation_timestamp.clone(),
         deletion_timestamp: metadata.deletion_timestamp.clone(),
         ..ObjectMeta::default()

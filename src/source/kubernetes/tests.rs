@@ -7,9 +7,10 @@ use super::Config;
 use crate::{model::duration::Period, source::Discovered};
 
 mod agents;
-mod api;
+pub(super) mod api;
 mod assignment;
 mod deletions;
+mod namespaces;
 mod pods;
 mod routes;
 mod services;
@@ -33,7 +34,7 @@ pub(super) fn object<K: DeserializeOwned>(mut base: Value, patch: &Value) -> K {
 }
 
 /// A patch that sets these annotations, which lack their prefix.
-fn annotated(annotations: &[(&str, &str)]) -> Value {
+pub(super) fn annotated(annotations: &[(&str, &str)]) -> Value {
     let all = annotations.iter().map(|(key, value)| (format!("rollcall.dev/{key}"), json!(value)));
     json!({ "metadata": { "annotations": all.collect::<serde_json::Map<_, _>>() } })
 }
@@ -62,6 +63,12 @@ fn http(instance: Option<&Discovered>, index: usize) -> crate::probe::http::Http
     let spec = instance.unwrap().registration.checks[index].definition.probe.to_spec();
     let crate::probe::ProbeSpec::Http(spec) = spec else { panic!("{spec:?}") };
     spec
+}
+
+/// With the labels `team` and `env`.
+pub(super) fn labelling() -> Config {
+    let keys = vec!["example.org/team".to_owned(), "env".to_owned()];
+    Config { label_keys: keys.try_into().unwrap(), ..config() }
 }
 
 fn config() -> Config {

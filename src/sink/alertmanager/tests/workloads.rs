@@ -30,6 +30,7 @@ impl Rig {
             tags: Vec::new(),
             notify_after: None,
             depends_on: None,
+            profile: crate::monitor::profiles::Profile::default(),
         });
         let evidence = Evidence { pods: vec!["web-1".into()], failing: 1, ..Evidence::default() };
         let verdict = Verdict { condition, evidence, ..Verdict::default() };

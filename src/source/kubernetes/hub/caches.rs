@@ -18,7 +18,7 @@ use super::{
     planner::Plan,
     pods::Owned,
     services::Service,
-    summary::{self, Machine, Namespace, Owner},
+    summary::{self, Machine, Owner},
     verdicts::Objects,
 };
 use crate::{
@@ -27,8 +27,10 @@ use crate::{
     source::{
         SourceId,
         kubernetes::{
+            Config,
             agents::Agent,
             config::{AGENTS, PODS},
+            namespaces::{self, Namespace, Namespaces},
             targets::{Lists, Targets},
             watch::{Cache, Watch},
         },
@@ -37,7 +39,6 @@ use crate::{
 
 /// Watches that have metrics like a source.
 const NODES: SourceId = SourceId("kubernetes-nodes");
-const NAMESPACES: SourceId = SourceId("kubernetes-namespaces");
 const DEPLOYMENTS: SourceId = SourceId("kubernetes-deployments");
 const STATEFUL_SETS: SourceId = SourceId("kubernetes-statefulsets");
 const DAEMON_SETS: SourceId = SourceId("kubernetes-daemonsets");
@@ -53,8 +54,10 @@ type Reader<T> = watch::Receiver<Cache<T>>;
 pub(super) struct Caches {
     pods: Reader<Owned>,
     nodes: Reader<Machine>,
-    /// Verdicts do not wait for these, since a role that the user has written may not allow them.
     namespaces: Reader<Namespace>,
+    /// Otherwise verdicts wait only for the first answer about Namespaces, which a role that the user has written may
+    /// not allow.
+    has_namespace_selector: bool,
     owners: [Reader<Owner>; 4],
     deleted_jobs: mpsc::Receiver<Arc<Owner>>,
     cleaned_up: CleanedUp,
@@ -134,8 +137,8 @@ impl Caches {
         let of_pod = |it: &core::Pod| Owned::of(it, config);
         let pods = watches.add((PODS, Api::all), &config.label_selector, of_pod);
         let nodes = watches.add((NODES, Api::all), "", |it| summary::node(it, &own.removal_taints));
-        let (namespaces, watch) = Watch::of_hub(NAMESPACES, Namespace::of, &hub.metrics);
-        watches.run(watch.optional(), Api::all, "");
+        let (namespaces, watch) = namespaces::follow(config, &hub.client, &hub.metrics);
+        watches.all.push(watch.boxed());
         let (deleted, deleted_jobs) = mpsc::channel(MAX_DELETED);
         let (jobs, watch) = Watch::of_hub(JOBS, |it: &Job| Owner::of_job(it, config), &hub.metrics);
         watches.run(watch.passing_on(deleted), Api::all, "");
@@ -150,8 +153,17 @@ impl Caches {
         let reports =
             own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone(), plan));
         let cleaned_up = CleanedUp::default();
-        let caches =
-            Self { pods, nodes, namespaces, owners, deleted_jobs, cleaned_up, services, reports };
+        let caches = Self {
+            pods,
+            nodes,
+            namespaces,
+            has_namespace_selector: config.has_namespace_selector(),
+            owners,
+            deleted_jobs,
+            cleaned_up,
+            services,
+            reports,
+        };
         (caches, join_all(watches.all))
     }
 
@@ -172,6 +184,12 @@ impl Caches {
     /// Whether all are being watched, and what the API server refuses.
     pub(super) fn state(&self) -> (bool, Option<String>) {
         let mut all = vec![self.pods.borrow().state(), self.nodes.borrow().state()];
+        let namespaces = self.namespaces.borrow();
+        all.push(if self.has_namespace_selector {
+            namespaces.state()
+        } else {
+            (namespaces.objects.is_some(), None)
+        });
         all.extend(self.owners.iter().map(|it| it.borrow().state()));
         all.extend(self.services.as_ref().map(|it| it.borrow().state()));
         if let Some(OfReports { leases, agents, targets: (lists, count) }) = &self.reports {
@@ -196,7 +214,7 @@ impl Caches {
         leases.iter().filter(|it| nodes.contains(&it.node)).flat_map(|it| &it.notices).collect()
     }
 
-    pub(super) fn objects(&self) -> Objects {
+    pub(super) fn objects(&self, config: &Config) -> Objects {
         fn list<T>(reader: &Reader<T>) -> Vec<Arc<T>> {
             reader.borrow().list().unwrap_or_default()
         }
@@ -205,17 +223,20 @@ impl Caches {
         let leases = reports.map(|it| list(&it.leases)).unwrap_or_default();
         let pods = list(&self.pods);
         let targets = reports.map(|it| it.targets.0.borrow().clone()).unwrap_or_default();
-        Objects {
+        let mut objects = Objects {
             leases,
             pods,
             owners: self.owners.iter().flat_map(list).chain(self.cleaned_up.all()).collect(),
-            namespaces: list(&self.namespaces),
+            namespaces: Namespaces::new(list(&self.namespaces), config),
+            label_keys: config.label_keys.clone(),
             nodes: list(&self.nodes),
             services: self.services.as_ref().map(list).unwrap_or_default(),
             are_services_unknown: self.services.is_none(),
             shared: targets.into_values().flatten().collect(),
             agents: reports.map(|it| list(&it.agents)).unwrap_or_default(),
             ..Objects::default()
-        }
+        };
+        objects.apply_namespaces(config);
+        objects
     }
 }

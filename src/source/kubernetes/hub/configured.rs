@@ -22,6 +22,7 @@ use crate::{
     monitor::{
         hub::{Report, Subject},
         node_report::Configured,
+        profiles::Profile,
     },
 };
 
@@ -50,9 +51,14 @@ struct Service {
 
 impl Services {
     pub(super) fn judge(&mut self, objects: &Objects, setting: Setting) -> Vec<Report> {
+        let mut profiles = BTreeMap::<&ArcStr, Profile>::new();
         for (id, Failing { instance, .. }) in &objects.configured {
+            // Agents may say anything, and no annotation makes tickets of a configured service.
+            let own = Profile::of(&instance.profile.to_meta().collect(), &objects.label_keys);
+            let profile = profiles.entry(&instance.service).or_default();
+            *profile = Profile { never_pages: false, ..profile.merged(&own) };
             let service = self.0.entry(instance.service.clone()).or_default();
-            service.known.clone_from(instance);
+            service.known = Configured { profile: profile.clone(), ..instance.clone() };
             service.instances.entry(id.clone()).or_default();
         }
         let each = self.0.values_mut().filter_map(|service| {
@@ -142,9 +148,10 @@ impl Service {
     }
 
     fn subject(&self) -> Option<Subject> {
-        let Configured { service, tags, depends_on, notify_after, .. } = self.known.clone();
+        let Configured { service, tags, depends_on, notify_after, profile, .. } =
+            self.known.clone();
         let names = [Subject::CONFIGURED.into(), ArcStr::new(), service.clone()];
         let plain = Subject::new(&format!("{service}.configured"), &service, names)?;
-        Some(Subject { is_target: true, tags, depends_on, notify_after, ..plain })
+        Some(Subject { is_target: true, tags, depends_on, notify_after, profile, ..plain })
     }
 }

@@ -27,7 +27,7 @@ use crate::{
         },
     },
     model::Reason,
-    monitor::node_report::{Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component},
+    monitor::node_report::{Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component},
     source::kubernetes::pod::Expected,
 };
 
@@ -159,7 +159,11 @@ fn of_configured<'a>(
         checks.clone().filter_map(|(id, it)| agreed((id, it.interval.into()), nodes, &own, now));
     let failures: Vec<_> = each.collect();
     let instance = checks.map(|it| it.1).max_by_key(|it| it.interval)?;
-    (!failures.is_empty()).then(|| Failing { instance: instance.clone(), failures })
+    // An agent of an earlier release reports none.
+    let all = own.iter().filter_map(|it| it.1.configured.as_ref());
+    let profile = all.map(|it| &it.profile).find(|it| !it.is_empty()).cloned().unwrap_or_default();
+    (!failures.is_empty())
+        .then(|| Failing { instance: Configured { profile, ..instance.clone() }, failures })
 }
 
 /// A check fails only if it does for all its agents, so that one which is cut off pages no team.

@@ -56,7 +56,10 @@ impl Instances {
             endpoint: Endpoint::new(Host::Ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED)), 0),
             tags: tags.iter().cloned().collect(),
             meta: Arc::new(
-                meta.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+                meta.into_iter()
+                    .map(|(key, value)| (key.into(), value.into()))
+                    .chain(subject.profile.to_meta())
+                    .collect(),
             ),
         };
         let check =

@@ -13,7 +13,7 @@ use super::{
     messages,
     references::{self, Reference},
     services::Labels,
-    summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis},
+    summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis, millis_of},
 };
 use crate::{
     judge::{
@@ -27,7 +27,9 @@ use crate::{
     source::kubernetes::{
         Config,
         annotations::{Annotations, Kind},
+        namespaces::Defaults,
         pod::{Expected, is_batch, is_sidecar, may_complete, spec_containers},
+        profile::PartialProfile,
         workload::Workload,
     },
 };
@@ -51,8 +53,12 @@ pub(super) struct Owned {
     /// For the pod of a Job, that Job.
     pub(super) owner: Key,
     pub(super) is_watched: bool,
-    /// Whether it asks to be watched.
-    pub(super) opts_in: bool,
+    /// Whether it opts in or out, if it says.
+    pub(super) probe: Option<bool>,
+    /// What its annotations say of these.
+    maintenance_until: Option<Millis>,
+    has_own_interval: bool,
+    pub(super) profile: PartialProfile,
     /// Whether it is only kept for its logs.
     pub(super) has_ended: bool,
     pub(super) depends_on: Option<String>,
@@ -73,8 +79,7 @@ impl Owned {
         let (spec, no_status) = (pod.spec.as_ref()?, PodStatus::default());
         let status = pod.status.as_ref().unwrap_or(&no_status);
         let annotations = Annotations::read(Kind::Pod, pod.annotations());
-        let (is_watched, opts_in) =
-            (config.watches(annotations.probe), annotations.probe == Some(true));
+        let is_watched = config.watches(annotations.probe);
         let has_ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
         let is_disrupted =
             condition(status, "DisruptionTarget").is_some_and(|it| it.status == "True");
@@ -98,7 +103,7 @@ impl Owned {
             images,
             release,
             is_ending: has_ended || is_disrupted || pod.metadata.deletion_timestamp.is_some(),
-            excused_until: if is_watched { maintenance } else { Some(Millis::MAX) },
+            excused_until: excused_until(is_watched, maintenance),
             may_complete,
             readiness,
             probe_period: longest(probe_period).unwrap_or(DEFAULT_PERIOD.into()) * 1000,
@@ -122,7 +127,10 @@ impl Owned {
             uid: pod.uid().unwrap_or_default().into(),
             owner: owner(pod, &namespace),
             is_watched,
-            opts_in,
+            probe: annotations.probe,
+            maintenance_until: maintenance,
+            has_own_interval: annotations.tuning.interval.is_some(),
+            profile: PartialProfile::of(&pod.metadata, &annotations, config),
             has_ended,
             depends_on: annotations.depends_on(&namespace),
             active_replicas: annotations.active_replicas,
@@ -132,6 +140,25 @@ impl Owned {
             checks: checks.into(),
             kubelet: (slowest * 1000, inherited == probes().count()),
             pod: summary,
+        })
+    }
+
+    /// The same with the defaults of its Namespace; `None` if they change nothing.
+    pub(super) fn within(&self, defaults: &Defaults, is_watched: bool) -> Option<Self> {
+        let maintenance = defaults.maintenance_until.map(jiff::Timestamp::as_millisecond);
+        let excused_until = excused_until(is_watched, self.maintenance_until.or(maintenance));
+        let startup_grace = self.pod.startup_grace.or(defaults.startup_grace.map(millis_of));
+        let interval = defaults.tuning.interval.filter(|_| !self.has_own_interval).map(millis_of);
+        let is_same = (is_watched, excused_until, startup_grace)
+            == (self.is_watched, self.pod.excused_until, self.pod.startup_grace)
+            && self.checks.iter().all(|check| interval.is_none_or(|it| it == check.interval));
+        (!is_same).then(|| {
+            let mut owned = Self { is_watched, ..self.clone() };
+            (owned.pod.excused_until, owned.pod.startup_grace) = (excused_until, startup_grace);
+            for check in &mut owned.checks {
+                check.interval = interval.unwrap_or(check.interval);
+            }
+            owned
         })
     }
 
@@ -147,6 +174,10 @@ impl Owned {
     pub(super) const fn is_ready(&self) -> bool {
         matches!(self.pod.readiness, Readiness::Ready { .. }) && !self.pod.is_ending
     }
+}
+
+const fn excused_until(is_watched: bool, maintenance: Option<Millis>) -> Option<Millis> {
+    if is_watched { maintenance } else { Some(Millis::MAX) }
 }
 
 fn owner(pod: &core::Pod, namespace: &str) -> Key {

@@ -80,15 +80,29 @@ impl Selections {
         self.0.get(&service)?.lost
     }
 
+    /// A workload whose pods a Service has, or has lost.
+    pub(super) fn workload_of(&self, service: u64) -> Option<&Key> {
+        self.0.get(&service)?.workloads.first().map(|it| &it.0)
+    }
+
     /// Those on the Services that have had an outage.
-    pub(super) fn reports(&self, objects: &Objects) -> impl Iterator<Item = Report> {
+    pub(super) fn reports(
+        &self,
+        objects: &Objects,
+        workloads: &Workloads<'_>,
+    ) -> impl Iterator<Item = Report> {
         objects.services.iter().filter_map(|service| {
             let mut verdict = self.0.get(&service.key())?.verdict.clone()?;
             let id = format!("{}.{}.svc", service.name, service.namespace);
             verdict.evidence.link = Some(Link { group: id.as_str().into(), summary: None });
             let names =
                 [Kind::Service.as_str().into(), service.namespace.clone(), service.name.clone()];
-            let subject = Subject { is_target: true, ..Subject::new(&id, &id, names)? };
+            let profile = workloads.profile_of_service(
+                (&service.namespace, &service.name),
+                &service.profile,
+                self.workload_of(service.key()),
+            );
+            let subject = Subject { is_target: true, profile, ..Subject::new(&id, &id, names)? };
             Some(Report::new(Arc::new(subject), verdict))
         })
     }

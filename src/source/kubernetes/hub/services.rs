@@ -12,6 +12,7 @@ use crate::{
     source::kubernetes::{
         Config,
         annotations::{Annotations, Kind},
+        profile::PartialProfile,
     },
 };
 
@@ -20,13 +21,17 @@ use crate::{
 pub(super) struct Labels(Box<[u64]>);
 
 /// What is kept of a Service that has a selector.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Service {
     pub(super) namespace: ArcStr,
     pub(super) name: ArcStr,
     selector: Labels,
     /// Whether it is an outage if it loses its pods.
     pub(super) is_watched: bool,
+    /// Whether it asks to be probed.
+    pub(super) opts_in: bool,
+    pub(super) profile: PartialProfile,
     /// Whether it selects by a role that some pod must always have.
     pub(super) selects_primary: bool,
     pub(super) is_dns: bool,
@@ -43,11 +48,12 @@ impl Service {
         let namespace = service.metadata.namespace.as_deref().filter(|it| config.selects(it))?;
         let selector = Labels::of(service.spec.as_ref()?.selector.as_ref());
         let name = service.metadata.name.as_deref().filter(|_| !selector.0.is_empty())?;
+        let annotations = Annotations::read(Kind::Service, service.annotations());
         // With a label selector, it may have pods that the hub does not see.
         let is_watched = config.label_selector.is_empty()
             && service.metadata.deletion_timestamp.is_none()
             && service.spec.as_ref()?.type_.as_deref() != Some("ExternalName")
-            && Annotations::read(Kind::Service, service.annotations()).probe != Some(false);
+            && annotations.probe != Some(false);
         let mut values = service.spec.as_ref()?.selector.as_ref()?.values();
         let selects_primary = values.any(|it| ["primary", "master", "leader"].contains(&&**it));
         let label = service.labels().get("k8s-app").map(String::as_str);
@@ -58,7 +64,20 @@ impl Service {
                 | ("openshift-dns", "dns-default", _)
         );
         let (namespace, name) = (namespace.into(), name.into());
-        Some(Self { namespace, name, selector, is_watched, selects_primary, is_dns })
+        let (opts_in, profile) = (
+            annotations.probe == Some(true),
+            PartialProfile::of(&service.metadata, &annotations, config),
+        );
+        Some(Self {
+            namespace,
+            name,
+            selector,
+            is_watched,
+            opts_in,
+            profile,
+            selects_primary,
+            is_dns,
+        })
     }
 
     pub(super) fn key(&self) -> u64 {

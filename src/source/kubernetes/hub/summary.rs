@@ -25,6 +25,7 @@ use crate::{
     source::kubernetes::{
         Config,
         annotations::{self, Annotations},
+        profile::PartialProfile,
     },
 };
 
@@ -76,12 +77,19 @@ impl Key {
 }
 
 /// A Deployment, a `StatefulSet`, a `DaemonSet` or a Job.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Owner {
     pub(super) key: Key,
     /// The workload that it is, or that it is a run of.
     pub(super) workload: Key,
     pub(super) is_watched: bool,
+    /// Whether its pods opt in or out, if they say or it opts out for them.
+    pub(super) probe: Option<bool>,
+    /// Whether it asks to be watched itself.
+    pub(super) opts_in: bool,
+    /// Its own, or else its template's.
+    pub(super) profile: PartialProfile,
     pub(super) depends_on: Option<String>,
     /// Those of its template.
     pub(super) labels: Labels,
@@ -108,10 +116,16 @@ impl Owner {
         let (own, of_pods) = (read(Some(meta)), read(template.metadata.as_ref()));
         let key = Key::new(namespace, meta.name.as_deref()?, kind);
         let labels = template.metadata.as_ref().and_then(|it| it.labels.as_ref());
+        let probe = own.probe.filter(|is_on| !is_on).or(of_pods.probe);
+        let of_template =
+            template.metadata.as_ref().map(|it| PartialProfile::of(it, &of_pods, config));
         Some(Self {
             workload: key.clone(),
             key,
-            is_watched: own.probe != Some(false) && config.watches(of_pods.probe),
+            is_watched: config.watches(probe),
+            probe,
+            opts_in: own.probe == Some(true),
+            profile: PartialProfile::of(meta, &own, config).or(&of_template.unwrap_or_default()),
             depends_on: of_pods.depends_on(namespace).or(own.depends_on(namespace)),
             labels: Labels::of(labels),
             family: labels.and_then(family),
@@ -192,19 +206,6 @@ impl Owner {
     /// If a Job is deleted this soon, Kubernetes has cleaned it up, and nobody has dealt with its failure.
     pub(super) fn has_just_finished(&self, now: Millis) -> bool {
         self.controller.run.as_ref().is_some_and(|it| now - it.ended < STEADY)
-    }
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Namespace {
-    pub(super) name: ArcStr,
-    pub(super) is_deleted: bool,
-}
-
-impl Namespace {
-    pub(super) fn of(it: &core::Namespace) -> Option<Self> {
-        let is_deleted = it.metadata.deletion_timestamp.is_some();
-        Some(Self { name: bounded(it.metadata.name.as_deref()?, MAX_KIND), is_deleted })
     }
 }
 

@@ -1,6 +1,9 @@
 //! Has the probed Services, Ingresses and routes judged, after the workloads behind them.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use arcstr::ArcStr;
 
@@ -72,13 +75,42 @@ impl Probed {
     fn is_service(&self) -> bool {
         self.subject.kind == Kind::Service.as_str()
     }
+
+    /// With what other objects add to it.
+    fn subject(
+        &self,
+        objects: &Objects,
+        selections: &Selections,
+        workloads: &Workloads<'_>,
+    ) -> Subject {
+        let (Subject { namespace, name, depends_on, .. }, own) =
+            (&self.subject, &self.shared.profile);
+        let profile = if self.is_service() {
+            let led_to = selections.workload_of(service_key(namespace, name));
+            workloads.profile_of_service((namespace, name), own, led_to)
+        } else {
+            objects.namespaces.profile(namespace, own)
+        };
+        let depends_on = workloads.resolve(depends_on.as_deref());
+        Subject { depends_on, profile, ..self.subject.clone() }
+    }
+
+    fn report(&self, subject: Subject, memory: &Memory) -> Report {
+        let mut verdict = memory.verdict.clone();
+        // Workloads that name it may follow.
+        verdict.evidence.link = (self.is_service() && verdict.condition == Condition::Down)
+            .then(|| Link { group: subject.service.shared(), summary: None });
+        Report { follows: memory.follows.clone(), ..Report::new(Arc::new(subject), verdict) }
+    }
 }
 
-/// Replaces the `memories`. `verdicts` are those on the `workloads`, by the id of their instances.
+/// Replaces the `memories`. `verdicts` are those on the `workloads`, by the id of their instances, and
+/// `earlier` has the reports on them.
 pub(super) fn judge(
     memories: &mut Memories,
     (objects, selections): (&Objects, &Selections),
     (workloads, verdicts): (&Workloads<'_>, &BTreeMap<ArcStr, workload::Memory>),
+    earlier: &[Report],
     (setting, are_nodes_being_lost): (Setting, bool),
 ) -> Vec<Report> {
     let (mut last, mut reports) = (std::mem::take(memories), Vec::new());
@@ -86,17 +118,29 @@ pub(super) fn judge(
         objects.targets.iter().partition(|it| it.is_service());
     // What each probed Service is to an Ingress or a route that leads to it.
     let mut fronts = BTreeMap::<(&str, &str), Backend>::new();
+    let losses: Vec<_> = selections.reports(objects, workloads).collect();
+    let tickets = earlier.iter().chain(&losses).filter(|it| it.subject.profile.never_pages);
+    let mut tickets: HashSet<_> = tickets.map(|it| it.subject.service.shared()).collect();
     for probed in services.into_iter().chain(others) {
-        let Probed { shared, subject, failures, .. } = probed;
+        let (Probed { shared, failures, .. }, subject) =
+            (probed, probed.subject(objects, selections, workloads));
+        tickets.extend(subject.profile.never_pages.then(|| subject.service.shared()));
+        // A target that pages must not leave that to an outage which does not.
+        let seen = |backend| match backend {
+            Backend::Down(it) if !subject.profile.never_pages && tickets.contains(&it) => {
+                Backend::DownWithoutPage(it)
+            }
+            other => other,
+        };
         let memory = last.remove(subject.id.as_str()).unwrap_or_default();
         let behind = |namespace: &str, name: &str| match selections.loss(namespace, name) {
             Some(loss) if loss.condition == Condition::Down && !probed.is_service() => {
-                Backend::Down(format!("{name}.{namespace}.svc").into())
+                seen(Backend::Down(format!("{name}.{namespace}.svc").into()))
             }
             Some(_) => Backend::Starting,
             None => {
-                let own = workloads.backend(namespace, name, verdicts);
-                let found = through(fronts.get(&(namespace, name)), own);
+                let own = seen(workloads.backend(namespace, name, verdicts));
+                let found = seen(through(fronts.get(&(namespace, name)), own));
                 if found == Backend::Unknown {
                     unwatched(objects, workloads, namespace, name)
                 } else {
@@ -127,23 +171,19 @@ pub(super) fn judge(
         if probed.is_service() {
             let own =
                 Backend::of(&subject.service.shared(), &memory.verdict, Some(probed.interval()));
-            fronts.insert((&subject.namespace, &subject.name), own);
+            fronts.insert((&probed.subject.namespace, &probed.subject.name), own);
         }
-        let depends_on = workloads.resolve(subject.depends_on.as_deref());
-        let mut verdict = memory.verdict.clone();
-        // Workloads that name it may follow.
-        verdict.evidence.link = (probed.is_service() && verdict.condition == Condition::Down)
-            .then(|| Link { group: subject.service.shared(), summary: None });
-        reports.push(Report {
-            follows: memory.follows.clone(),
-            ..Report::new(Arc::new(Subject { depends_on, ..subject.clone() }), verdict)
-        });
+        reports.push(probed.report(subject, &memory));
         if memory.is_open() {
-            memories.insert(subject.id.shared(), memory);
+            memories.insert(probed.subject.id.shared(), memory);
         }
     }
-    // The loss of its pods says more about a Service than its probes do.
-    for lost in selections.reports(objects) {
+    with_losses(reports, losses)
+}
+
+/// The loss of its pods says more about a Service than its probes do.
+fn with_losses(mut reports: Vec<Report>, losses: Vec<Report>) -> Vec<Report> {
+    for lost in losses {
         match reports.iter_mut().find(|it| it.subject.id == lost.subject.id) {
             Some(probed) if lost.verdict.condition == Condition::Down => {
                 probed.verdict = lost.verdict;

@@ -22,7 +22,7 @@ use super::{
     pods::Owned,
     selections::Selections,
     services::Service,
-    summary::{Key, Machine, Namespace, Owner},
+    summary::{Key, Machine, Owner},
     targets::{self, Probed},
     ties::Surroundings,
     workloads::{Workloads, is_listed, kind_of},
@@ -32,13 +32,16 @@ use crate::{
         incident::Millis,
         quote::without_quotes,
         workload::{
-            self, Condition, Controller, Kind, Memory,
+            self, Condition, Controller, Kind, Memory, Tally, Verdict,
             node::{self, Nodes},
             warning::Warning,
         },
     },
-    monitor::hub::{Report, Reports, Subject},
-    source::kubernetes::{agents::Agent, service::Shared},
+    monitor::{
+        hub::{Report, Reports, Subject},
+        profiles::LabelKeys,
+    },
+    source::kubernetes::{agents::Agent, namespaces::Namespaces, service::Shared},
 };
 
 /// How long kubelets and agents get to reach an API server that has come back.
@@ -53,8 +56,9 @@ pub(super) struct Objects {
     pub(super) pods: Vec<Arc<Owned>>,
     pub(super) owners: Vec<Arc<Owner>>,
     pub(super) nodes: Vec<Arc<Machine>>,
-    /// Empty if the hub cannot list them.
-    pub(super) namespaces: Vec<Arc<Namespace>>,
+    pub(super) namespaces: Namespaces,
+    /// The labels that reports may give a configured service.
+    pub(super) label_keys: LabelKeys,
     pub(super) services: Vec<Arc<Service>>,
     pub(super) are_services_unknown: bool,
     pub(super) shared: Vec<Arc<Shared>>,
@@ -201,12 +205,14 @@ impl Verdicts {
         self.selections.judge(objects, &workloads, &changed, now);
         self.networks.judge(objects, &self.nodes, setting);
         all.extend(self.explain(&workloads, now));
-        all.extend(targets::judge(
+        let of_targets = targets::judge(
             &mut self.targets,
             (objects, &self.selections),
             (&workloads, &self.workloads),
+            &all,
             (setting, self.nodes.are_being_lost(now)),
-        ));
+        );
+        all.extend(of_targets);
         all.extend(self.configured.judge(objects, setting));
         self.is_installation = false;
         self.is_settled &= self.judged.values().all(|it| it.is_settled)
@@ -218,6 +224,7 @@ impl Verdicts {
         for Report { verdict, .. } in all.iter_mut().filter(|_| !setting.quotes) {
             verdict.evidence.cause = without_quotes(&verdict.evidence.cause);
         }
+        all.iter_mut().filter(|it| it.subject.profile.never_pages).for_each(make_ticket);
         by_service(all)
     }
 
@@ -321,6 +328,17 @@ pub(super) fn are_same<'a, T: PartialEq + 'a>(
 ) -> bool {
     let now = now.into_iter();
     last.len() == now.len() && last.iter().zip(now).all(|(a, b)| Arc::ptr_eq(a, b) || a == b)
+}
+
+/// Makes a report at most degraded. The memory keeps the whole verdict, so a change of severity takes effect at once.
+fn make_ticket(Report { verdict, follows, .. }: &mut Report) {
+    // The outage that explains it has a ticket or a page of its own.
+    if !mem::take(follows).is_empty() {
+        let pods = Tally { wanted: 1, starting: 1, ..Tally::default() };
+        *verdict = Verdict { pods, ..Verdict::default() };
+    }
+    verdict.condition = verdict.condition.min(Condition::Degraded);
+    (verdict.is_exempt, verdict.is_interrupted) = (true, false);
 }
 
 fn by_service(all: Vec<Report>) -> Reports {

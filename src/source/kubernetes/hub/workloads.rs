@@ -18,7 +18,9 @@ use crate::{
     judge::workload::{
         Controller, Demand, Kind, MINUTE, Memory, target::Backend, warning::Finding,
     },
-    monitor::hub::Subject,
+    model::Millis,
+    monitor::{hub::Subject, profiles::Profile},
+    source::kubernetes::{namespaces::Namespaces, profile::PartialProfile},
 };
 
 #[derive(Debug, Default)]
@@ -27,13 +29,21 @@ pub(super) struct Workload<'a> {
     depends_on: Option<&'a String>,
     /// Those of its template, which count even while it has no pod.
     labels: Option<&'a Labels>,
+    /// That of its newest controller, or else of its newest pod, and when that was created.
+    profile: Option<(Millis, &'a PartialProfile)>,
     family: Option<u64>,
     is_primary: bool,
     pub(super) pods: Vec<&'a Arc<Owned>>,
     is_watched: bool,
 }
 
-impl Workload<'_> {
+impl<'a> Workload<'a> {
+    fn offer_profile(&mut self, created: Millis, profile: &'a PartialProfile) {
+        if self.profile.is_none_or(|it| it.0 <= created) {
+            self.profile = Some((created, profile));
+        }
+    }
+
     pub(super) fn is_wanted(&self) -> bool {
         let Controller { is_deleted, wanted, .. } = self.controller;
         !is_deleted
@@ -55,6 +65,9 @@ impl Workload<'_> {
 pub(super) struct Workloads<'a> {
     pub(super) all: BTreeMap<&'a Key, Workload<'a>>,
     services: HashMap<u64, &'a Service>,
+    namespaces: &'a Namespaces,
+    /// Whether any of them has a label of its own.
+    has_labels: bool,
     /// The keys of the Services of the cluster's DNS.
     pub(super) dns: Vec<u64>,
 }
@@ -73,6 +86,7 @@ impl<'a> Workloads<'a> {
                 is_primary: owner.is_primary,
                 ..Workload::default()
             });
+            known.offer_profile(owner.controller.created, &owner.profile);
             known.is_watched |= owner.is_watched && sees_all;
             let ended = |it: &Controller| it.run.as_ref().map(|run| run.ended);
             if ended(&owner.controller) > ended(&known.controller) {
@@ -85,6 +99,9 @@ impl<'a> Workloads<'a> {
             let workload = all.entry(owner.map_or(&pods[0].owner, |it| &it.workload));
             let workload = workload.or_insert_with(|| unlisted(&pods[0]));
             for owned in pods {
+                if owner.is_none() && workload.labels.is_none() {
+                    workload.offer_profile(owned.pod.created, &owned.profile);
+                }
                 workload.is_watched |=
                     owner.map_or(owned.is_watched && !owned.has_ended, |it| it.is_watched);
                 workload.controller.created = workload.controller.created.min(owned.pod.created);
@@ -92,22 +109,25 @@ impl<'a> Workloads<'a> {
             }
             workload.pods.extend(pods);
         }
-        for key in awaited {
+        let namespaces = &objects.namespaces;
+        for key in awaited.iter().filter(|it| namespaces.defaults(&it.namespace).is_some()) {
             all.entry(key).or_insert(Workload { is_watched: true, ..Workload::default() });
         }
         all.retain(|_, it| it.is_watched);
         let services = objects.services.iter().map(|it| (it.key(), &**it)).collect();
         let dns = objects.services.iter().filter(|it| it.is_dns).map(|it| it.key()).collect();
-        let mut sorted = Self { all, services, dns };
+        let has_labels = all.values().filter_map(|it| it.profile).any(|it| !it.1.labels.is_empty());
+        let mut sorted = Self { all, services, namespaces, has_labels, dns };
         sorted.add_surroundings(objects);
         sorted
     }
 
     /// Adds to each controller what other objects say about it.
     fn add_surroundings(&mut self, objects: &Objects) {
-        let deleted = objects.namespaces.iter().filter(|it| it.is_deleted);
+        let deleted = objects.namespaces.all().filter(|it| it.is_deleted);
         let deleted: HashSet<_> = deleted.map(|it| &it.name).collect();
-        let emptied = if objects.namespaces.is_empty() { emptied(objects) } else { HashSet::new() };
+        let are_unknown = objects.namespaces.all().next().is_none();
+        let emptied = if are_unknown { emptied(objects) } else { HashSet::new() };
         let demands: Vec<_> = self.all.iter().map(|(key, it)| self.demand(key, it)).collect();
         for ((key, Workload { controller, .. }), demand) in self.all.iter_mut().zip(demands) {
             controller.is_deleted |= deleted.contains(&key.namespace);
@@ -163,11 +183,42 @@ impl<'a> Workloads<'a> {
         last: Option<&Arc<Subject>>,
     ) -> Option<Arc<Subject>> {
         let depends_on = self.resolve(workload.depends_on.map(String::as_str));
-        if let Some(last) = last.filter(|it| it.depends_on == depends_on) {
+        let profile = match (workload.profile, last) {
+            // Nothing is left of it to say otherwise.
+            (None, Some(last)) => last.profile.clone(),
+            (None, None) => self.namespaces.profile(&key.namespace, &PartialProfile::default()),
+            (Some((_, own)), _) => self.namespaces.profile(&key.namespace, own),
+        };
+        if let Some(last) = last.filter(|it| it.depends_on == depends_on && it.profile == profile) {
             return Some(Arc::clone(last));
         }
         let names = [&key.kind, &key.namespace, &key.name].map(ArcStr::clone);
-        Some(Arc::new(Subject { depends_on, ..Subject::new(&key.id(), &key.service(), names)? }))
+        Some(Arc::new(Subject {
+            depends_on,
+            profile,
+            ..Subject::new(&key.id(), &key.service(), names)?
+        }))
+    }
+
+    /// That of a Service. Before its Namespace's labels come those of a workload that it leads to, or has `led_to`.
+    pub(super) fn profile_of_service(
+        &self,
+        (namespace, name): (&str, &str),
+        own: &PartialProfile,
+        led_to: Option<&Key>,
+    ) -> Profile {
+        let service = self.service(service_key(namespace, name)).filter(|_| self.has_labels);
+        let behind = service.and_then(|service| {
+            // Unlike `behind`, it does not look at every pod.
+            let found = self.from(namespace, "").find(|(key, it)| {
+                let labels = it.labels.or(it.pods.first().map(|pod| &pod.labels));
+                kind_of(key) != Kind::Job && labels.is_some_and(|it| service.selects(it))
+            });
+            found.map(|it| it.1).or_else(|| self.all.get(led_to?))?.profile
+        });
+        let labels = behind.map(|it| it.1.labels.clone()).unwrap_or_default();
+        self.namespaces
+            .profile(namespace, &own.or(&PartialProfile { labels, ..Default::default() }))
     }
 
     /// Those in a namespace, from the first with this name on.
@@ -259,7 +310,8 @@ pub(super) fn kind_of(key: &Key) -> Kind {
 
 /// The workload of a pod whose owner is of another kind, or is gone.
 fn unlisted(owned: &Owned) -> Workload<'_> {
-    let kind = Some(kind_of(&owned.owner)).filter(|it| *it != Kind::BarePod || !owned.opts_in);
+    let kind =
+        Some(kind_of(&owned.owner)).filter(|it| *it != Kind::BarePod || owned.probe != Some(true));
     let (kind, created) = (kind.unwrap_or(Kind::Replicas), owned.pod.created);
     // Other programs have kinds of the same names, so it is deleted only if its pods are too.
     let is_deleted = is_listed(&owned.owner);

@@ -5,6 +5,7 @@ use crate::source::kubernetes::{
     agents::{Agent, Peer, Ring, owns, sharding},
     service::Shared,
 };
+use crate::source::kubernetes::{annotations::Tuning, profile::PartialProfile};
 
 fn agent(node: usize, is_ready: bool) -> Agent {
     let pod = json!({
@@ -57,6 +58,9 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
             let nodes = nodes.iter().map(|&node| node.into()).collect();
             let target = Shared {
                 id,
+                namespace: "shop".into(),
+                profile: PartialProfile::default(),
+                tuning: Tuning::default(),
                 instance: None,
                 checks: Vec::new(),
                 problems: None,

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 #[derive(Debug, Clone)]
-pub(super) enum Answer {
+pub(in crate::source::kubernetes) enum Answer {
     /// Objects at version 7, and the token of the next page.
     Page(Vec<Value>, &'static str),
     Object(Value),
@@ -30,13 +30,15 @@ pub(super) enum Answer {
 }
 
 /// A watch that has nothing to say.
-pub(super) const QUIET: Answer = Answer::Open(String::new());
+pub(in crate::source::kubernetes) const QUIET: Answer = Answer::Open(String::new());
 
 /// The requests so far, as `SECOND RESOURCE list|watch TOKEN|VERSION`.
-pub(super) type Log = Arc<Mutex<Vec<String>>>;
+pub(in crate::source::kubernetes) type Log = Arc<Mutex<Vec<String>>>;
 
 /// A client of a server that answers by the decoded URL.
-pub(super) fn serve(mut answer: impl FnMut(&str) -> Answer + Send + 'static) -> (Client, Log) {
+pub(in crate::source::kubernetes) fn serve(
+    mut answer: impl FnMut(&str) -> Answer + Send + 'static,
+) -> (Client, Log) {
     let (log, began) = (Log::default(), Instant::now());
     let written = Arc::clone(&log);
     let service = tower::service_fn(move |request: Request<Body>| {

@@ -15,6 +15,7 @@ use crate::{
             assignment::{Assigner, Assignment},
             config::{AGENTS, SERVICES},
             service::Shared,
+            watch::Cache,
             work::{ANNOTATION, Target, Work},
         },
         sharding::Share,
@@ -41,6 +42,7 @@ async fn after(seconds: u64, list: Answer, events: &[Value]) -> Assignment {
         metrics: &Kubernetes::register(&Daemon::new()),
         node: &"a".into(),
         peer_port: Some(9850),
+        namespaces: watch::channel(Cache::default()).1,
         assignment,
     };
     timeout(Duration::from_secs(seconds), assigner.run()).await.unwrap_err();

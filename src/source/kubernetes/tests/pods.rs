@@ -24,7 +24,7 @@ const SITE: Site<'static> =
     Site { node: "node1", has_host_network: false, coverage: Coverage::None };
 const APP: &str = "app http 10.244.1.5:8080 10s/1s 3/1";
 
-fn whole(patch: &Value) -> core::Pod {
+pub(super) fn whole(patch: &Value) -> core::Pod {
     let base = json!({
         "metadata": {
             "name": "web-5d8f-x", "namespace": "shop", "uid": "1",

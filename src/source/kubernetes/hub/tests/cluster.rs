@@ -13,7 +13,9 @@ use crate::{
         agents::Agent,
         config::REPORT_LEASE,
         hub::{node_leases::NodeLease, services::Service},
+        namespaces::{Namespace, Namespaces},
         service::Shared,
+        tests::annotated,
         work,
     },
     source::sharding::slot_of,
@@ -24,6 +26,9 @@ pub(super) const NODES: [&str; 3] = ["node0", "node1", "node2"];
 /// Objects are JSON, by name, which is also their UID.
 pub(super) struct Cluster {
     pub(super) now: Millis,
+    pub(super) config: Config,
+    /// The Namespace `shop`, if the hub has it.
+    pub(super) namespace: Option<Value>,
     pub(super) pods: BTreeMap<String, Value>,
     pub(super) deployments: BTreeMap<String, Value>,
     pub(super) stateful_sets: BTreeMap<String, Value>,
@@ -67,6 +72,8 @@ impl Cluster {
     pub(super) fn of(replicas: usize) -> Self {
         let mut cluster = Self {
             now: NOW,
+            config: Config::default(),
+            namespace: None,
             pods: BTreeMap::new(),
             deployments: BTreeMap::new(),
             stateful_sets: BTreeMap::new(),
@@ -131,6 +138,22 @@ impl Cluster {
         let spec = json!({ "defaultBackend": backend, "rules": [{ "host": "a.test" }] });
         self.ingresses.insert(name.into(), with("ing", spec));
         self
+    }
+
+    /// Gives the Namespace these labels, and these annotations, which lack their prefix.
+    pub(super) fn set_namespace(
+        &mut self,
+        labels: &Value,
+        annotations: &[(&str, &str)],
+    ) -> &mut Self {
+        let plain = json!({ "metadata": { "name": "shop", "labels": labels } });
+        self.namespace = Some(object(plain, &annotated(annotations)));
+        self
+    }
+
+    /// The targets that agents have been given.
+    pub(super) fn work(&self) -> Vec<Arc<work::Target>> {
+        self.written.values().flat_map(|it| work::Work::unpack(&it.text).unwrap().targets).collect()
     }
 
     pub(super) fn pod(&mut self, name: &str) -> &mut Value {
@@ -202,7 +225,7 @@ impl Cluster {
         ) -> Vec<Arc<T>> {
             all.into_iter().filter_map(|it| summarise(&parsed(&it))).map(Arc::new).collect()
         }
-        let config = &Config::default();
+        let config = &self.config;
         let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
         let nodes = NODES.map(|it| json!({ "metadata": metadata(it, it), "status": ready }));
         let lost = self.node_lost.map(|at| {
@@ -234,7 +257,10 @@ impl Cluster {
             each(self.stateful_sets.values().cloned(), |it| Owner::of_stateful_set(it, config));
         let deployments =
             each(self.deployments.values().cloned(), |it| Owner::of_deployment(it, config));
-        Objects {
+        let namespaces = each(self.namespace.clone(), |it| Namespace::of(it, config));
+        let mut objects = Objects {
+            namespaces: Namespaces::new(namespaces, config),
+            label_keys: config.label_keys.clone(),
             warnings: self.warnings.all(),
             pods: each(self.pods.values().cloned(), |it| Owned::of(it, config)),
             owners: [deployments, sets].concat(),
@@ -244,7 +270,9 @@ impl Cluster {
             agents: each(agents, Agent::of),
             leases: each(leases, |it| NodeLease::of(it, "node-")),
             ..Objects::default()
-        }
+        };
+        objects.apply_namespaces(config);
+        objects
     }
 
     pub(super) fn wait(&mut self, seconds: u32) -> &mut Self {

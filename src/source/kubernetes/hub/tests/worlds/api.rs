@@ -6,7 +6,10 @@ use super::super::*;
 use crate::{
     model::hash,
     monitor::node_report::ANNOTATION,
-    source::kubernetes::hub::{node_leases::NodeLease, services::Service, summary::Namespace},
+    source::kubernetes::{
+        hub::{node_leases::NodeLease, services::Service},
+        namespaces::{Namespace, Namespaces},
+    },
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -197,7 +200,9 @@ impl Api {
         let (pods, is_listed): (Vec<_>, _) =
             (self.pods.keys().cloned().collect(), self.roll(0..2) == 0);
         let namespace = json!({ "metadata": { "name": "shop", "deletionTimestamp": self.time() } });
-        self.namespace = Namespace::of(&parsed(namespace)).filter(|_| is_listed).map(Arc::new);
+        self.namespace = Namespace::of(&parsed(namespace), &Config::default())
+            .filter(|_| is_listed)
+            .map(Arc::new);
         self.terminate(&pods);
         self.remove(&pods[usize::from(!is_listed)..]);
     }
@@ -238,7 +243,7 @@ impl Api {
             nodes: self.nodes.values().cloned().collect(),
             leases: self.leases.values().cloned().collect(),
             services: self.service.iter().cloned().collect(),
-            namespaces: self.namespace.iter().cloned().collect(),
+            namespaces: Namespaces::new(self.namespace.clone(), &Config::default()),
             ..Objects::default()
         };
         let [lazy, eager] = &mut self.hubs;
