@@ -140,7 +140,8 @@ pub(super) fn judge(
             Some(_) => Backend::Starting,
             None => {
                 let own = seen(workloads.backend(namespace, name, verdicts));
-                let found = seen(through(fronts.get(&(namespace, name)), own));
+                let found =
+                    through(fronts.get(&(namespace, name)).cloned().map(seen).as_ref(), own);
                 if found == Backend::Unknown {
                     unwatched(objects, workloads, namespace, name)
                 } else {
@@ -210,7 +211,9 @@ fn unwatched(objects: &Objects, workloads: &Workloads<'_>, namespace: &str, name
 /// What workloads are to a request that passes their Service, the `front`, if that is probed.
 fn through(front: Option<&Backend>, own: Backend) -> Backend {
     match (front, own) {
-        (_, own @ Backend::Down(_)) | (None, own) => own,
+        (_, own @ Backend::Down(_))
+        | (Some(Backend::DownWithoutPage(_)), own @ Backend::DownWithoutPage(_))
+        | (None, own) => own,
         (Some(Backend::Serving { lag }), Backend::Serving { lag: other }) => {
             Backend::Serving { lag: other.max(*lag) }
         }

@@ -3,9 +3,10 @@
 use super::*;
 use crate::source::kubernetes::{
     agents::{Agent, Peer, Ring, owns, sharding},
+    annotations::Tuning,
+    profile::PartialProfile,
     service::Shared,
 };
-use crate::source::kubernetes::{annotations::Tuning, profile::PartialProfile};
 
 fn agent(node: usize, is_ready: bool) -> Agent {
     let pod = json!({
