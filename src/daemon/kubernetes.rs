@@ -67,7 +67,11 @@ pub(super) async fn start(
         None => Coverage::None,
     });
     if let Some(lease) = config.kubernetes.report_lease.clone() {
-        let passing = report::notices::run(client.clone(), lease.clone(), core.notices.subscribe());
+        let (check_table, keys) =
+            (Arc::clone(&core.check_table), config.kubernetes.label_keys.clone());
+        let labels = move |it: &str| report::notices::labels_for_hub(&check_table, &keys, it);
+        let passing =
+            report::notices::run(client.clone(), lease.clone(), core.notices.subscribe(), labels);
         tasks.spawn_until(&sources.stop, "notices", passing);
         let reporter = Reporter {
             client: client.clone(),

@@ -11,7 +11,7 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::judge::incident::Millis;
+use crate::{judge::incident::Millis, model::compact::Pairs};
 
 /// Where an agent lists its notices for the hub, among the annotations of its node's Lease.
 #[cfg(feature = "kubernetes")]
@@ -55,6 +55,9 @@ pub(crate) struct Notice {
     /// An address that presents it, or what a probe without a result has said.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) example: String,
+    /// Those of the services that a hub may not know, as an agent reports them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) labels: BTreeMap<ArcStr, Pairs>,
 }
 
 /// The notices at one moment, and what is needed to tell whether an earlier one is over.
@@ -69,10 +72,25 @@ pub(crate) struct Notices {
     pub(crate) unheard: BTreeSet<ArcStr>,
 }
 
+impl Notice {
+    /// One that is not urgent.
+    pub(crate) const fn new(topic: Topic, services: BTreeSet<ArcStr>, example: String) -> Self {
+        Self {
+            topic,
+            services,
+            is_urgent: false,
+            is_of_issuer: false,
+            example,
+            labels: BTreeMap::new(),
+        }
+    }
+}
+
 impl Notices {
     pub(crate) fn add(&mut self, notice: &Notice) {
         let known = self.due.entry(notice.topic.clone()).or_insert_with(|| notice.clone());
         known.services.extend(notice.services.iter().cloned());
+        known.labels.extend(notice.labels.clone());
         known.is_urgent |= notice.is_urgent;
     }
 

@@ -135,8 +135,9 @@ impl Outlook<'_> {
         let all = self.notices.due.values();
         let parts = all.map(|notice| {
             let mut part = notice.clone();
-            part.services
-                .retain(|it| self.audience.hears_of(it, &self.labels(it)) && !(self.is_muted)(it));
+            part.services.retain(|it| {
+                self.audience.hears_of(it, &self.labels(notice, it)) && !(self.is_muted)(it)
+            });
             let may_page = |name| self.profiles.get(name).is_none_or(|it| !it.never_pages);
             part.is_urgent &= part.services.iter().any(may_page);
             part
@@ -146,8 +147,9 @@ impl Outlook<'_> {
         })
     }
 
-    fn labels(&self, service: &str) -> Pairs {
-        self.profiles.get(service).map(|it| it.labels.clone()).unwrap_or_default()
+    fn labels(&self, notice: &Notice, service: &str) -> Pairs {
+        let known = || self.profiles.get(service).map(|it| &it.labels);
+        notice.labels.get(service).or_else(known).cloned().unwrap_or_default()
     }
 
     fn may_last(&self, topic: &Topic, last: &Message) -> bool {
@@ -215,7 +217,8 @@ impl Outlook<'_> {
             lines.push(inert(&format!("Also: {}", list(further, MAX_SERVICES))));
         }
         let first = services.first().cloned().unwrap_or_default();
-        let about = About::of(self.profiles.get(&first).map(Arc::as_ref), &self.labels(&first));
+        let about =
+            About::of(self.profiles.get(&first).map(Arc::as_ref), &self.labels(notice, &first));
         let prefix = if event == Event::Updated { "Update: " } else { "" };
         let troubles = services.iter().map(|it| FailureKey::of(it, false)).collect();
         Message {

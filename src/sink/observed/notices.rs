@@ -50,7 +50,7 @@ pub(super) fn add(
 pub(super) fn add_cut(notices: &mut Notices, services: BTreeSet<ArcStr>) {
     if !services.is_empty() {
         let (topic, example) = (Topic::NoResult(CUT_OFF.into()), String::new());
-        notices.add(&Notice { topic, services, is_urgent: false, is_of_issuer: false, example });
+        notices.add(&Notice::new(topic, services, example));
     }
 }
 
@@ -60,13 +60,11 @@ fn without_result(check: &Check) -> Notice {
         Some(Outcome::Inconclusive(reason)) => (reason.as_str(), stats.detail.map(String::from)),
         _ => ("", None),
     };
-    Notice {
-        topic: Topic::NoResult(reason.into()),
-        services: [check.service.shared()].into(),
-        is_urgent: false,
-        is_of_issuer: false,
-        example: example.unwrap_or_default(),
-    }
+    Notice::new(
+        Topic::NoResult(reason.into()),
+        [check.service.shared()].into(),
+        example.unwrap_or_default(),
+    )
 }
 
 /// One that has expired fails its check, and is then told as an outage.
@@ -91,11 +89,8 @@ pub(in crate::sink) fn expiring(check: &Check, stats: &Stats, now: Timestamp) ->
     } else {
         urgent.or(overdue).filter(|_| check.definition.probe.minds_expiry())?
     };
-    Some(Notice {
-        topic: Topic::Certificate(expiry.millis()),
-        services: [check.service.shared()].into(),
-        is_urgent: urgent.is_some(),
-        is_of_issuer: expiry < own.0,
-        example: check.target.destination().map(ToString::to_string).unwrap_or_default(),
-    })
+    let example = check.target.destination().map(ToString::to_string).unwrap_or_default();
+    let notice =
+        Notice::new(Topic::Certificate(expiry.millis()), [check.service.shared()].into(), example);
+    Some(Notice { is_urgent: urgent.is_some(), is_of_issuer: expiry < own.0, ..notice })
 }

@@ -17,7 +17,14 @@ use tokio::{
 use tracing::warn;
 
 use super::{Error, SPACING, TIMEOUT};
-use crate::monitor::notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic};
+use crate::{
+    model::compact::Pairs,
+    monitor::{
+        checks::{CheckTable, discovered},
+        notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic},
+        profiles::{LabelKeys, Profile},
+    },
+};
 
 /// How long a notice stays after its end. Its target may have moved to an agent that has yet to probe it.
 const LINGER: Duration = Duration::from_secs(300);
@@ -31,8 +38,26 @@ const MAX_SERVICES: usize = 10;
 /// What the Lease is to have, each with since when it is over.
 type Listed = BTreeMap<Topic, (Notice, Option<Instant>)>;
 
-/// Never returns.
-pub(crate) async fn run(client: Client, lease: String, mut latest: watch::Receiver<Latest>) {
+/// The labels of a service, unless it is an object of the cluster, whose labels the hub has.
+pub(crate) fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service: &str) -> Pairs {
+    let instances = check_table.service(service);
+    let own = instances
+        .iter()
+        .map(|it| &it.instance.meta)
+        .filter(|it| discovered::object_uid(it).is_none());
+    own.map(|it| Profile::of(it, keys))
+        .reduce(|one, other| one.merged(&other))
+        .unwrap_or_default()
+        .labels
+}
+
+/// `labels` gives those that the hub needs for a service. Never returns.
+pub(crate) async fn run(
+    client: Client,
+    lease: String,
+    mut latest: watch::Receiver<Latest>,
+    labels: impl Fn(&str) -> Pairs,
+) {
     let api = Api::<Lease>::default_namespaced(client);
     let (mut stored, mut listed, mut has_failed) = (None, Listed::new(), false);
     loop {
@@ -40,6 +65,11 @@ pub(crate) async fn run(client: Client, lease: String, mut latest: watch::Receiv
             changed(&mut latest).await;
             continue;
         };
+        let mut notices = Notices::clone(&notices);
+        for notice in notices.due.values_mut() {
+            let each = notice.services.iter().take(MAX_SERVICES).map(|it| (it.clone(), labels(it)));
+            notice.labels = each.filter(|(_, labels)| !labels.is_empty()).collect();
+        }
         let result = exchange((&api, &lease), &notices, &mut listed, &mut stored).await;
         if let (Err(error), false) = (&result, has_failed) {
             warn!(lease, %error, "Cannot pass notices on to the hub; will retry");

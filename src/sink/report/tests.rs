@@ -354,7 +354,8 @@ async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move()
     use crate::monitor::notices::{ANNOTATION, Notice, Notices, Topic};
     let (topic, services) = (Topic::NoResult("internal".into()), ["web".into()].into());
     let example = "secret.example".to_owned();
-    let notice = Notice { topic, services, is_urgent: false, is_of_issuer: false, example };
+    let notice = Notice::new(topic, services, example);
+    let labels = |_: &str| [("team".into(), "shop".into())].into();
     let unheard = Notices { unheard: notice.services.clone(), ..Notices::default() };
     let writes = Arc::new(Mutex::new(Vec::<Value>::new()));
     let log = Arc::clone(&writes);
@@ -377,7 +378,7 @@ async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move()
         (Notices::default(), 320, 2),
     ] {
         let latest = watch::Sender::new(Some(Arc::new(found)));
-        let running = notices::run(client.clone(), "node-a".to_owned(), latest.subscribe());
+        let running = notices::run(client.clone(), "node-a".to_owned(), latest.subscribe(), labels);
         drop(timeout(Duration::from_secs(seconds), running).await);
         assert_eq!(writes.lock().len(), expected);
     }
@@ -386,7 +387,14 @@ async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move()
     let read: Vec<Notice> = serde_json::from_str(texts[0].as_str().unwrap()).unwrap();
     assert_eq!(
         (read, &texts[1]),
-        (vec![Notice { example: String::new(), ..notice }], &Value::Null)
+        (
+            vec![Notice {
+                example: String::new(),
+                labels: [("web".into(), labels("web"))].into(),
+                ..notice
+            }],
+            &Value::Null
+        )
     );
 }
 

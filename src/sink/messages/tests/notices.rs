@@ -35,7 +35,7 @@ impl Rig {
             Topic::NoResult(_) => self.notices.unheard.extend(services.clone()),
         }
         let example = "a.example:443".to_owned();
-        self.notices.add(&Notice { topic, services, is_urgent, is_of_issuer: false, example });
+        self.notices.add(&Notice { is_urgent, ..Notice::new(topic, services, example) });
     }
 
     fn expiring(services: &str) -> Self {
@@ -213,4 +213,14 @@ fn a_certificate_goes_to_the_team_of_its_service_and_rings_only_if_that_may_page
         rig.find(Topic::Certificate(EXPIRY), "web", true);
         assert_eq!(rig.within(60).len(), expected, "{team} {never_pages}");
     }
+}
+
+#[test]
+fn a_hub_takes_the_labels_of_a_service_that_it_does_not_know_from_the_notice() {
+    let mut rig = Rig::expiring("billing");
+    rig.audience.selection = Selection::among(&json!([{ "labels": { "team": "shop" } }]));
+    assert_eq!(rig.within(60).len(), 0);
+    let labels = [("team".into(), "shop".into())].into();
+    rig.notices.due.values_mut().next().unwrap().labels.insert("billing".into(), labels);
+    assert_eq!(rig.within(60).len(), 1);
 }
