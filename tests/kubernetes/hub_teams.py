@@ -184,7 +184,8 @@ def page():
     hubs = [
         f"http://{it['status']['podIP']}:8580" for it in items("pods", RELEASE, HUBS)
     ]
-    for base in SERVICE, *hubs:
+    # The Service leads to either, and a standby learns the leader's ids within 10 s.
+    for base in *hubs, SERVICE:
         until(f"{base}{route}", lambda it=base: browse(it + route)[0], 200)
         text = browse(base + route)[1]
         expect("the page names the service", str(UNLABELLED) in text)

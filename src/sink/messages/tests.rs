@@ -387,7 +387,7 @@ fn a_receiver_hears_only_of_its_services() {
     }
     assert_eq!(
         (rig.all.len(), rig.last().title.as_str()),
-        (3, "Again: web is down: connection timed out")
+        (3, "Again: web is down: connection timed out; it needs redis, which failed first")
     );
     let said = format!("{:?}", rig.all);
     assert!(!said.contains("mail") && !said.contains("api"), "{said}");

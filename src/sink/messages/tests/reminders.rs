@@ -152,7 +152,10 @@ fn an_acknowledgement_holds_for_a_daemon_that_finds_the_incident_later() {
     (rig.world.history, rig.plan) = Default::default();
     rig.world.fail("db");
     let titles = rig.within(HOUR + 5);
-    assert_eq!(titles[2..], ["Reminder after 1h: db is down: connection timed out"]);
+    assert_eq!(
+        titles[2..],
+        ["Acknowledged by ada: web", "Reminder after 1h: db is down: connection timed out"]
+    );
 }
 
 #[test]

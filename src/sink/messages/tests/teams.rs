@@ -101,7 +101,7 @@ fn each_acknowledgement_is_told_once_and_says_what_is_left() {
 
     let mut rig = Rig::new(fleet());
     rig.world.fail("db api");
-    rig.within(60);
+    rig.within(30);
     rig.acknowledge_only("api", "ada", "");
     rig.within(1);
     assert_eq!(rig.last().lines(), ["Not acknowledged: db"]);
