@@ -1,3 +1,5 @@
+//! How keys become labels, and what is kept of metadata.
+
 use super::*;
 
 fn keys(all: &[&str]) -> Result<LabelKeys, String> {

@@ -284,7 +284,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
               |                         ^^^ not a valid key here
               |
               = help: did you mean `tags`?
-              = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
+              = help: valid keys: `name`, `description`, `runbook_url`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
 
             error: 1 error, 0 warnings
         "#]],
@@ -302,7 +302,7 @@ fn json_is_read_as_well() {
             4 |         {"name": "a\/b", "prot": 1}
               |                          ^^^^^^ not a valid key here
               |
-              = help: valid keys: `name`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
+              = help: valid keys: `name`, `description`, `runbook_url`, `tags`, `meta`, `depends_on`, `notify_after`, `instances`, `checks`, `check_defaults`
 
             error: 1 error, 0 warnings
         "#]],
