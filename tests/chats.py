@@ -332,7 +332,7 @@ def error_page(scene: Scene) -> None:
 
 
 def reminders(scene: Scene) -> None:
-    """two incidents are recalled after a minute; after `ack` and a restart, only the other is"""
+    """two incidents are recalled after a minute; the chat hears of an `ack`, and after a restart only the other is recalled"""
     services = [scene.web("taken"), scene.web("left")]
     config = scene.configure(services, [scene.chat(remind_every="1m"), scene.pager()])
     with scene.daemon(config):
@@ -348,6 +348,8 @@ def reminders(scene: Scene) -> None:
         hint = re.search(r"to stop reminders: rollcall (ack \w+)", reminder.text)
         require(hint, f"no command in {reminder}")
         scene.command(*hint[1].split(), "--note", "restoring the database")
+        (notice,) = scene.told("slack 🟡 Acknowledged by *: taken")
+        require("restoring the database" in notice.text, f"no note in {notice}")
     with scene.daemon(config):
         scene.told(f"slack 🔴 Reminder after *: left {DOWN}")
         scene.silence()

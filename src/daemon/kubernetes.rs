@@ -67,12 +67,6 @@ pub(super) async fn start(
         None => Coverage::None,
     });
     if let Some(lease) = config.kubernetes.report_lease.clone() {
-        let (check_table, keys) =
-            (Arc::clone(&core.check_table), config.kubernetes.label_keys.clone());
-        let labels = move |it: &str| report::notices::labels_for_hub(&check_table, &keys, it);
-        let passing =
-            report::notices::run(client.clone(), lease.clone(), core.notices.subscribe(), labels);
-        tasks.spawn_until(&sources.stop, "notices", passing);
         let reporter = Reporter {
             client: client.clone(),
             lease,
@@ -82,6 +76,8 @@ pub(super) async fn start(
             metrics: metrics.clone(),
             coverage: coverage.clone(),
         };
+        let passing = reporter.pass_on_notices(core.notices.subscribe());
+        tasks.spawn_until(&sources.stop, "notices", passing);
         let readiness = core.readiness.subscribe();
         let paths = report::paths::probes::of_pod(config.kubernetes.local_service.clone()).await;
         let reporting = reporter.run(paths, move || *readiness.borrow() == Readiness::Ready);

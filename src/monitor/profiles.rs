@@ -97,6 +97,7 @@ impl Profile {
     }
 
     /// The metadata from which [`Self::of`] reads it again.
+    #[cfg(any(test, feature = "kubernetes"))]
     pub(crate) fn to_meta(&self) -> impl Iterator<Item = (ArcStr, ArcStr)> {
         let texts = [
             (DESCRIPTION, self.description.clone()),

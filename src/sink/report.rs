@@ -21,7 +21,7 @@ use tokio::{
 use tracing::{info, warn};
 
 mod isolation;
-pub(crate) mod notices;
+mod notices;
 pub(crate) mod paths;
 mod presence;
 #[cfg(test)]

@@ -53,12 +53,11 @@ impl Format {
     }
 
     pub(super) fn takes(&self, message: &Message) -> bool {
-        match self {
-            Self::Template(template) if message.is_acknowledgement() => {
-                template.knows_acknowledgements()
-            }
-            _ => message.event != Event::Merged || self.keeps_state(),
+        let is_unaware = matches!(self, Self::Template(it) if !it.knows_acknowledgements());
+        if message.is_acknowledgement() {
+            return !is_unaware;
         }
+        message.event != Event::Merged || self.keeps_state()
     }
 
     /// The body without what a receiver may refuse although it is not essential; `None` for a template.
@@ -222,7 +221,7 @@ fn teams(message: &Message, mention: Option<&str>) -> Value {
                 "type": "AdaptiveCard",
                 "version": "1.4",
                 "body": body,
-                "actions": Vec::from_iter(message.links().map(action)),
+                "actions": message.links().map(action).collect::<Vec<_>>(),
             },
         }],
     });
@@ -322,7 +321,7 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         "dedup_key": key,
         "event_action": "trigger",
         "client": "rollcall",
-        "links": Vec::from_iter(message.links().map(link)),
+        "links": message.links().map(link).collect::<Vec<_>>(),
         "payload": {
             "summary": fit(&summary, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),

@@ -2,7 +2,7 @@
 //!
 //! They are written only when they change. The Lease goes with its node, so they need no renewal.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
@@ -16,7 +16,7 @@ use tokio::{
 };
 use tracing::warn;
 
-use super::{Error, SPACING, TIMEOUT};
+use super::{Error, Reporter, SPACING, TIMEOUT};
 use crate::{
     model::compact::Pairs,
     monitor::{
@@ -38,8 +38,21 @@ const MAX_SERVICES: usize = 10;
 /// What the Lease is to have, each with since when it is over.
 type Listed = BTreeMap<Topic, (Notice, Option<Instant>)>;
 
+impl Reporter {
+    /// Never returns.
+    pub(crate) fn pass_on_notices(
+        &self,
+        latest: watch::Receiver<Latest>,
+    ) -> impl Future<Output = ()> + use<> {
+        let (check_table, keys) = (Arc::clone(&self.check_table), self.label_keys.clone());
+        run(self.client.clone(), self.lease.clone(), latest, move |it| {
+            labels_for_hub(&check_table, &keys, it)
+        })
+    }
+}
+
 /// The labels of a service, unless it is an object of the cluster, whose labels the hub has.
-pub(crate) fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service: &str) -> Pairs {
+fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service: &str) -> Pairs {
     let instances = check_table.service(service);
     let own = instances
         .iter()
@@ -52,7 +65,7 @@ pub(crate) fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service
 }
 
 /// `labels` gives those that the hub needs for a service. Never returns.
-pub(crate) async fn run(
+pub(super) async fn run(
     client: Client,
     lease: String,
     mut latest: watch::Receiver<Latest>,

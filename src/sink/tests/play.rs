@@ -447,12 +447,11 @@ impl World {
             let file = folder.join(format!("{kind}{}", team.map_or("", |it| it.name)));
             let post = |message: Value| {
                 let all = &mut *self.heard.lock().unwrap();
-                match team {
-                    Some(team) => {
-                        hear(all.teams.entry(team.name).or_default(), &message, self.now())
-                    }
-                    None => hear(all, &message, self.now()),
-                }
+                let own = match team {
+                    Some(team) => all.teams.entry(team.name).or_default(),
+                    None => all,
+                };
+                hear(own, &message, self.now());
             };
             run_messages((incidents.clone(), audience), file, stop, post).await;
         };

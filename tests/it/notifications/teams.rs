@@ -59,6 +59,7 @@ fn each_team_hears_of_its_services_and_acknowledges_only_these() {
     wait_for("all are told", || {
         inbox.has("/data", "[north] db is down")
             && inbox.has("/shop", "it needs db, which failed first")
+            && inbox.at("/shop").iter().any(|it| it.1.to_string().contains('🔴'))
             && inbox.has("/rest", "mail is down")
             && ["db", "mail"].iter().all(|it| !inbox.pages_of(it).is_empty())
     });

@@ -64,9 +64,9 @@ async fn what_has_waited_is_sent_as_it_stands_now() {
         ("away down up down up wait", "Opened Ended"),
         ("away down minor down minor down", "Opened @Updated"),
     ] {
-        let word = |it: &Message| match it.event {
-            _ if it.is_acknowledgement() => "Acknowledged".to_owned(),
-            event => format!("{}{event:?}", if it.is_urgent() { "@" } else { "" }),
+        let word = |it: &Message| match it.acknowledged_by {
+            Some(_) => "Acknowledged".to_owned(),
+            None => format!("{}{:?}", if it.is_urgent() { "@" } else { "" }, it.event),
         };
         let words: Vec<_> = after(steps).await.iter().map(word).collect();
         assert_eq!(words.join(" "), expected, "{steps}");

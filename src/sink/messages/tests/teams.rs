@@ -138,12 +138,12 @@ fn a_delayed_pager_rings_after_its_delay_also_over_a_restart() {
 
 #[test]
 fn a_delayed_pager_hears_nothing_of_what_has_ended_or_its_team_has_acknowledged() {
-    let ways: [(fn(&mut Rig), usize); 3] = [
-        (|rig| _ = rig.world.heal("db api"), 0),
-        (|rig| rig.acknowledge_only("api", "ada", ""), 0),
-        (|rig| rig.acknowledge_only("db", "dana", ""), 1),
+    let ways: [fn(&mut Rig); 3] = [
+        |rig| _ = rig.world.heal("db api"),
+        |rig| rig.acknowledge_only("api", "ada", ""),
+        |rig| rig.acknowledge_only("db", "dana", ""),
     ];
-    for (way, rings) in ways {
+    for (way, rings) in ways.into_iter().zip([0, 0, 1]) {
         let mut rig = Rig::delayed_pager(fleet());
         rig.world.fail("db api");
         rig.is_silent_for(290);

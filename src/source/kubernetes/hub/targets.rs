@@ -126,11 +126,14 @@ pub(super) fn judge(
             (probed, probed.subject(objects, selections, workloads));
         tickets.extend(subject.profile.never_pages.then(|| subject.service.shared()));
         // A target that pages must not leave that to an outage which does not.
-        let seen = |backend| match backend {
-            Backend::Down(it) if !subject.profile.never_pages && tickets.contains(&it) => {
-                Backend::DownWithoutPage(it)
+        let seen = |backend| {
+            if let Backend::Down(it) = &backend
+                && !subject.profile.never_pages
+                && tickets.contains(it)
+            {
+                return Backend::DownWithoutPage(it.clone());
             }
-            other => other,
+            backend
         };
         let memory = last.remove(subject.id.as_str()).unwrap_or_default();
         let behind = |namespace: &str, name: &str| match selections.loss(namespace, name) {

@@ -157,7 +157,8 @@ async fn a_new_profile_changes_only_the_metadata() {
     let later = after(labelling(), &json!({}), plain(), Some(("MODIFIED", changed))).await;
     for (before, later) in before.first().into_iter().zip(later.first()) {
         let (before, mut later) = (before.unwrap(), later.unwrap().clone());
-        let [old, new] = [before, &later].map(|it| it.registration.instance.meta.clone());
+        let [old, new] =
+            [before, &later].map(|it| std::sync::Arc::clone(&it.registration.instance.meta));
         assert_eq!(new.len(), old.len() + 2);
         later.registration.instance.meta = old;
         assert_eq!(*before, later);
