@@ -26,7 +26,7 @@ mod tests;
 pub(crate) mod why;
 
 pub(crate) use self::{
-    acknowledgement::{Acknowledgement, Coverage},
+    acknowledgement::{ANONYMOUS, Acknowledgement, Coverage},
     cause::{Fact, Kind as FactKind, list},
     firing::Agreement,
     history::History,

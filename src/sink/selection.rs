@@ -93,10 +93,10 @@ impl Selection {
         self.tag().map_or_else(|| incident.to_owned(), |tag| format!("{incident}{SEPARATOR}{tag}"))
     }
 
-    /// The id of the incident in such an id, and which of `all` has made it. `None` if none has.
-    pub(crate) fn read_id<'a>(id: &'a str, all: &'a [Self]) -> Option<(&'a str, &'a Self)> {
+    /// The id of the incident in such an id, and which of `all` has made it. `None` if it is not the id of a part.
+    pub(crate) fn read_id<'a>(id: &'a str, all: &'a [Self]) -> Option<(&'a str, Option<&'a Self>)> {
         let (incident, tag) = id.split_once(SEPARATOR)?;
-        Some((incident, all.iter().find(|it| it.tag().as_deref() == Some(tag))?))
+        Some((incident, all.iter().find(|it| it.tag().as_deref() == Some(tag))))
     }
 
     /// The same for webhooks that choose alike, at every daemon. `None` if it takes all services.
@@ -170,8 +170,8 @@ mod tests {
         assert_eq!(all[0].id_of("a1"), "a1");
         for selection in &all[1..] {
             let id = selection.id_of("a1");
-            assert_eq!(Selection::read_id(&id, &all), Some(("a1", selection)));
-            assert_eq!(Selection::read_id(&id, &all[..1]), None);
+            assert_eq!(Selection::read_id(&id, &all), Some(("a1", Some(selection))));
+            assert_eq!(Selection::read_id(&id, &all[..1]), Some(("a1", None)));
         }
     }
 }

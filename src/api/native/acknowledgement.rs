@@ -20,7 +20,7 @@ use crate::{
         route::{Methods, put},
         view::DaemonView,
     },
-    judge::incident::{self, Incident},
+    judge::incident::{self, ANONYMOUS, Incident},
     model::clock::Timestamp,
     monitor::incidents::{
         IncidentState,
@@ -28,9 +28,6 @@ use crate::{
     },
     sink::selection::Selection,
 };
-
-/// Stands for a name that is not known.
-const ANONYMOUS: &str = "anonymous";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -100,7 +97,7 @@ pub(in crate::api) async fn acknowledge(
     let given =
         view.incidents.acknowledge((scope.incident, scope.only.as_ref()), by, &note).await?;
     let all = visible(view, caller, &present, scope.incident).into_iter();
-    let earlier = all.filter(|it| it.by != given.by && scope.is_touched_by(it));
+    let earlier = all.filter(|it| !it.has_author_of(&given) && scope.is_touched_by(it));
     let earlier = earlier.map(Acknowledgement::of).collect();
     Ok(Receipt { given: Acknowledgement::of(&given), earlier })
 }
@@ -159,7 +156,9 @@ impl<'a> Scope<'a> {
         let (id, selection) =
             Selection::read_id(id, &selections).map_or((id, None), |it| (it.0, Some(it.1)));
         let incident = present.history.incidents().find(|it| it.is_known_as(id))?;
-        Some(Self { incident, only: selection.map(|it| it.services_in(incident)) })
+        // The links of a webhook that has been changed still lead to the incident, but acknowledge nothing.
+        let only = selection.map(|it| it.map(|it| it.services_in(incident)).unwrap_or_default());
+        Some(Self { incident, only })
     }
 
     /// A service in the incident in which it fails.

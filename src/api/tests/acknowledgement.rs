@@ -17,7 +17,7 @@ async fn named(rig: &Rig, service: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn an_acknowledgement_is_shown_replaced_and_withdrawn_and_changes_no_status() {
+async fn an_acknowledgement_is_shown_joined_by_others_and_withdrawn_and_changes_no_status() {
     let rig = outage().await;
     let ((id, path), index) = (named(&rig, "redis").await, rig.index());
     assert_eq!(listed(&rig, "redis").await.get("acknowledgement"), Some(&Value::Null));
@@ -29,9 +29,14 @@ async fn an_acknowledgement_is_shown_replaced_and_withdrawn_and_changes_no_statu
     assert_eq!(listed(&rig, "mail").await["acknowledgement"], Value::Null);
     assert_eq!(rig.index(), index);
 
-    let again = rig.put(&path, "").await.json();
+    let mut again = rig.put(&path, "").await.json();
+    assert_eq!(again.as_object_mut().unwrap().remove("earlier"), Some(json!([given])));
     assert_eq!((&again["by"], &again["note"]), (&json!("anonymous"), &json!("")));
     assert_eq!(listed(&rig, "web").await["acknowledgement"], again);
+    for _ in 0..2 {
+        rig.put(&path, r#"{"note": "somebody else"}"#).await;
+        assert_eq!(listed(&rig, "web").await["acknowledgements"].as_array().unwrap().len(), 3);
+    }
     for _ in 0..2 {
         assert_eq!(rig.ask(Method::DELETE, &path).await.json(), Value::Null);
         assert_eq!(listed(&rig, "redis").await["acknowledgement"], Value::Null);

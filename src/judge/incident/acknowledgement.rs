@@ -17,6 +17,9 @@ use crate::{
     model::{Millis, hash},
 };
 
+/// Stands for a name that is not known.
+pub(crate) const ANONYMOUS: &str = "anonymous";
+
 /// Most services by which its incident is recognised.
 const MAX_SERVICES: usize = 16;
 
@@ -62,6 +65,11 @@ impl Acknowledgement {
 
     pub(crate) const fn is_for_whole(&self) -> bool {
         !self.services.is_empty()
+    }
+
+    /// Whether the same person seems to have given both. Those without a name differ only in their notes.
+    pub(crate) fn has_author_of(&self, other: &Self) -> bool {
+        self.by == other.by && (self.by != ANONYMOUS || self.note == other.note)
     }
 
     /// Tells it apart from all others.

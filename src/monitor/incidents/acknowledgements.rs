@@ -118,7 +118,7 @@ impl Incidents {
         if !new.holds_for(incident) {
             return Err(Error::Ending);
         }
-        let is_repeated = |it: &Acknowledgement| (&it.by, &it.only) == (&new.by, &new.only);
+        let is_repeated = |it: &Acknowledgement| it.has_author_of(&new) && it.only == new.only;
         let add = |list: &mut List| {
             list.retain(|it| {
                 !it.is_about(incident) || (it.holds_for(incident) && !is_repeated(it))

@@ -18,7 +18,7 @@ pub(super) fn message(
     let mut covered: Vec<_> = failing.filter(|it| given.covers(part, it)).cloned().collect();
     covered.sort_by_key(|it| part.services[it].follows_another());
     let is_further = |it: &&&Acknowledgement| {
-        it.by != given.by && covered.iter().any(|name| it.covers(part, name))
+        !it.has_author_of(given) && covered.iter().any(|name| it.covers(part, name))
     };
     let others: Vec<_> =
         earlier.iter().filter(is_further).map(|it| it.by.as_str().into()).collect();

@@ -55,7 +55,7 @@ pub(super) async fn acknowledge(
         let Some(incident) = present.history.incidents().find(|it| it.is_known_as(id)) else {
             continue;
         };
-        let only = selection.services_in(incident);
+        let only = selection.unwrap().services_in(incident);
         let fails =
             |name: &&&str| only.contains(**name) && incident.services[**name].ended.is_none();
         let services = script.teams.iter().flat_map(|it| it.services).filter(fails);
