@@ -22,6 +22,7 @@ mod message;
 mod notices;
 mod plan;
 mod standby;
+mod successors;
 mod template;
 #[cfg(test)]
 pub(crate) mod testing;

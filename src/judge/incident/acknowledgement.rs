@@ -79,10 +79,23 @@ impl Acknowledgement {
 
     /// Whether it was given for this incident, which may have got worse since.
     pub(crate) fn is_about(&self, incident: &Incident) -> bool {
-        let member = |name| incident.services.get(name);
-        let roots = self.services.iter().filter_map(member).filter(|it| it.dependency.is_none());
-        let mut named = roots.chain(self.only.iter().filter_map(member));
-        incident.began <= self.at && named.any(|it| it.ended.is_none_or(|ended| ended >= self.at))
+        let is_root = |name: &&ArcStr| incident.chain_of(name).next().is_none();
+        let mut named = self.services.iter().filter(is_root).chain(&self.only);
+        named.any(|name| {
+            let member = self.member(incident, name);
+            member.is_some_and(|it| it.ended.is_none_or(|ended| ended >= self.at))
+        })
+    }
+
+    /// The part of a service in an incident, unless that is a later outage. The failure of a service that has come from
+    /// another incident is the same while it follows only other people's services.
+    fn member<'a>(&self, incident: &'a Incident, service: &str) -> Option<&'a Member> {
+        let is_continued = |member: &Member| {
+            member.dependency.is_some()
+                && member.earlier.is_some_and(|it| it.since <= self.at)
+                && !incident.chain_of(service).any(|it| self.only.contains(it))
+        };
+        incident.services.get(service).filter(|it| incident.began <= self.at || is_continued(it))
     }
 
     /// Whether it covers any service of the incident.
@@ -100,7 +113,7 @@ impl Acknowledgement {
         let is_as_before = |it: &Member| it.worsened <= self.at;
         self.is_for_whole()
             || (self.only.contains(service)
-                && incident.services.get(service).is_some_and(is_as_before))
+                && self.member(incident, service).is_some_and(is_as_before))
     }
 }
 
@@ -150,7 +163,9 @@ impl Member {
     pub(super) fn follow_worsening(&mut self, failing: &Failing, counts: Counts, now: Millis) {
         let has_further = failing.count > self.failing;
         let has_spread = has_further && failing.count > self.peak && failing.errors.is_none();
-        if has_spread || !self.tracker.has_just_been_down(now) {
+        let has_paged = self.tracker.has_just_been_down(now)
+            || (self.dependency.is_some() && self.earlier_page().is_some());
+        if has_spread || !has_paged {
             // The time of the failure is the same for a daemon that only learns of it later.
             let is_new = self.description.facts.is_empty();
             let is_dated = failing.judged.is_none() && (has_further || is_new);

@@ -349,11 +349,13 @@ impl History {
         let position = round.positions.get(name).filter(|it| it.is_failing);
         let is_elsewhere = |incident: usize| incident != index && !joining.contains(&incident);
         let (mut since, mut outlasted, mut left) = (sample.failing[name].first.0, None, None);
+        let mut before = None;
         match position {
             // It stays a part of the outage that has explained it so far.
             Some(it) if it.is_dependent && (dependency.is_none() || is_elsewhere(it.incident)) => {
                 let from = &mut self.active[it.incident];
-                let member = from.services.get(name).filter(|_| dependency.is_none());
+                before = from.services.get(name).cloned();
+                let member = before.as_ref().filter(|_| dependency.is_none());
                 // A failure that began after the recovery may be the first sign of a relapse.
                 outlasted = member.and_then(|member| {
                     let former = member.dependency.as_ref()?;
@@ -376,13 +378,16 @@ impl History {
         let member = incident.services.entry(name.clone()).or_default();
         if begins {
             member.since = since.max(member.ended.take().unwrap_or(since));
-            (member.outlasted, member.description.failing) = (outlasted, 0);
+            (member.outlasted, member.earlier, member.description.failing) = (outlasted, None, 0);
             (member.description.errors, member.description.why) = (None, None);
             member.description.facts.clear();
         }
         (member.dependency, member.delay) = (dependency.cloned(), delay);
         member.common_cause.take_if(|_| begins || dependency.is_some());
         member.outlasted.take_if(|_| dependency.is_some());
+        if let Some(before) = before {
+            member.continue_from(before);
+        }
         if begins {
             let entry = Entry { at: member.since, service: name.clone(), step: Step::Failed };
             incident.note(entry);

@@ -82,7 +82,7 @@ impl Incident {
             let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
                 continue;
             };
-            if !was_firing {
+            if !was_firing && member.earlier_page().is_none() {
                 member.labels = sample.labels.get(name).cloned().unwrap_or_default();
             }
             let inputs = Inputs {
@@ -102,6 +102,9 @@ impl Incident {
                 member.follow_worsening(failing, counts, now);
             }
             member.tracker.step(&inputs, now);
+            if let (Some(earlier), Page::Quiet) = (&mut member.earlier, member.tracker.page()) {
+                earlier.paged_since = None;
+            }
             member.update(name, failing, counts);
             has_new_root |= root.is_none() && !was_firing && member.tracker.page().is_firing();
         }

@@ -67,7 +67,10 @@ pub(crate) struct Member {
     /// another; services without it are in one incident by inference.
     pub(crate) dependency: Option<ArcStr>,
     /// The dependency that has recovered without it.
-    pub(super) outlasted: Option<ArcStr>,
+    pub(crate) outlasted: Option<ArcStr>,
+    /// Present if its failure has begun in another incident, behind a dependency.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) earlier: Option<Earlier>,
     /// What is wrong at the place with which it has failed, and with how many instances that was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) common_cause: Option<(ArcStr, usize)>,
@@ -94,6 +97,15 @@ pub(crate) struct Member {
     /// They decide who is told, so they stay as they are while its page fires.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
     pub(crate) labels: Pairs,
+}
+
+/// What a service has been through before it came to its present incident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Earlier {
+    /// When it began to fail.
+    pub(crate) since: Millis,
+    /// When its page opened, until it ceases to page.
+    pub(super) paged_since: Option<Millis>,
 }
 
 /// A service at the worst moment of its latest failure.
@@ -137,12 +149,33 @@ impl Member {
 
     /// When people may first have been told of its latest failure.
     pub(crate) fn told_since(&self) -> Millis {
-        (self.since + self.delay).min(self.paged_since().unwrap_or(Millis::MAX))
+        (self.failing_since() + self.delay).min(self.paged_since().unwrap_or(Millis::MAX))
     }
 
-    /// When its page opened, while that fires.
+    /// When its latest failure began, in this incident or in another.
+    pub(crate) fn failing_since(&self) -> Millis {
+        self.earlier.map_or(self.since, |it| it.since)
+    }
+
+    /// When it began to page, in this incident or in another, while it does so.
     pub(crate) fn paged_since(&self) -> Option<Millis> {
-        self.firing.as_ref().map(|it| it.since)
+        self.earlier_page().or_else(|| self.firing.as_ref().map(|it| it.since))
+    }
+
+    pub(super) fn earlier_page(&self) -> Option<Millis> {
+        self.earlier?.paged_since
+    }
+
+    /// Goes on with the failure that it has had in another incident. If it still follows a dependency, that is no
+    /// worse for having moved.
+    pub(super) fn continue_from(&mut self, before: Self) {
+        self.earlier =
+            Some(Earlier { since: before.failing_since(), paged_since: before.paged_since() });
+        self.labels = before.labels;
+        if self.dependency.is_some() {
+            (self.worsened, self.peak) = (before.worsened, before.peak.max(self.peak));
+            (self.parts, self.was_intermittent) = (before.parts, before.was_intermittent);
+        }
     }
 }
 
@@ -176,9 +209,14 @@ closed_set! {
 }
 
 impl Incident {
+    /// Its own id, and then its former ones.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.id).chain(&self.merged).map(String::as_str)
+    }
+
     /// Whether it has or had this id.
     pub(crate) fn is_known_as(&self, id: &str) -> bool {
-        self.id == id || self.merged.iter().any(|former| former == id)
+        self.ids().any(|own| own == id)
     }
 
     /// The incident as far as it concerns the services that are `shown`; `None` if it concerns none.

@@ -112,7 +112,9 @@ impl Aliases {
     fn find(&self, own: &str, history: &History) -> Option<String> {
         let mut free = self.not_held(|alias| alias.is_fixed || !alias.is_merged()).peekable();
         free.peek()?;
-        let failing = failing(history.incidents().filter(|incident| incident.is_known_as(own)));
+        let ids = [own, self.all.get(own)?.last.incident.as_str()];
+        let failing =
+            failing(history.incidents().filter(|it| it.ids().any(|id| ids.contains(&id))));
         free.find(|(_, end)| is_about(end, &failing)).map(|(key, _)| key.clone())
     }
 

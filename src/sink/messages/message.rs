@@ -68,7 +68,7 @@ pub(super) enum Kind {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Message {
-    /// The same in all messages about one incident, whose own id may change by a merger.
+    /// The same in all messages about one outage, although the id of its incident may change.
     pub(super) key: String,
     pub(super) incident: String,
     /// The id that acknowledges the receiver's part of the incident. Empty for a notice, and from earlier releases.
@@ -260,7 +260,7 @@ impl Message {
             duration,
             // An agent's links lead to its hub, which does not know the incident.
             link: match independent {
-                _ if !audience.is_partial => audience.links.incident(&ack_id),
+                _ if !audience.is_partial => audience.links.incident(&ack_id, &lead),
                 1 => audience.links.service(&lead),
                 _ => audience.links.overview(),
             },

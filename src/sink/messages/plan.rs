@@ -12,11 +12,12 @@ use super::{
     acknowledged,
     backlog::Attention,
     message::{Event, Memory, Message, Severity},
+    successors::Successors,
     view::{Audience, FailureKey, View},
 };
 use crate::{
     judge::{
-        incident::{Incident, Millis, Pages},
+        incident::{History, Millis, Pages},
         page::{
             Page, Tracker,
             timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
@@ -72,13 +73,15 @@ impl Plan {
         now: Millis,
     ) -> Vec<Arc<Message>> {
         self.ended.retain(|_, end| !has_passed(end.memory.at, RELAPSE, now));
+        let keys: Vec<_> = self.told.keys().cloned().collect();
         let (mut unmatched, waiting) =
-            (std::mem::take(&mut self.told), std::mem::take(&mut self.waiting));
+            (self.take_told(&present.history, audience), std::mem::take(&mut self.waiting));
         let (mut due, mut drafts) = (Vec::new(), std::mem::take(&mut self.drafts));
         self.attention.clear();
         for incident in present.history.incidents() {
-            let mut told: Vec<_> = ids(incident).filter_map(|id| unmatched.remove(id)).collect();
-            let draft = ids(incident).find_map(|id| drafts.remove(id)).filter(|it| {
+            let mut told: Vec<_> =
+                incident.ids().filter_map(|id| unmatched.remove(id)).flatten().collect();
+            let draft = incident.ids().find_map(|id| drafts.remove(id)).filter(|it| {
                 let lead = incident.services.get(&it.memory.lead);
                 lead.is_some_and(|it| matches!(it.tracker.page(), Page::Closing { .. }))
             });
@@ -90,14 +93,15 @@ impl Plan {
                 told.iter().any(|it| it.known.contains_key(&FailureKey::of(name, false)))
             };
             let Some(view) = audience.view((incident, present), was_told, now) else {
-                unmatched.extend(told.into_iter().map(|it| (it.last.key.clone(), it)));
+                unmatched.extend((!told.is_empty()).then(|| (incident.id.clone(), told)));
                 continue;
             };
             // Of incidents that were told apart and have turned out to be one, the gravest goes on.
             told.sort_by_key(|it| (it.last.severity, -it.last.memory.at));
             let Some(mut gravest) = told.pop() else {
-                let since = ids(incident).filter_map(|id| waiting.get(id)).min();
-                due.extend(self.opening(&view, since.copied().unwrap_or(now), present.is_stale));
+                let since = incident.ids().filter_map(|id| waiting.get(id)).min();
+                let since = since.copied().unwrap_or(now);
+                due.extend(self.opening(&view, &keys, since, present.is_stale));
                 continue;
             };
             for other in told {
@@ -105,34 +109,57 @@ impl Plan {
                 gravest.known.extend(other.known);
                 gravest.acknowledgements.extend(other.acknowledgements);
             }
-            // Without etcd, what other daemons have found may be all that is left of it.
-            let is_blind = present.is_stale && !gravest.last.memory.is_alone;
-            let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
-            let attention = match view.alarm() {
-                _ if view.is_acknowledged() => Attention::Acknowledged,
-                _ if present.is_starting => Attention::Unknown,
-                Some(Severity::Critical) => Attention::Needed,
-                Some(Severity::Warning) | None => Attention::NotNeeded,
-            };
-            self.attention.insert(gravest.last.key.clone(), attention);
-            let next = gravest.follow_up(&view, &present.pages);
-            let next = next
-                .or_else(|| gravest.acknowledgement(&view))
-                .or_else(|| (attention == Attention::Needed).then(|| gravest.reminder(&view))?);
-            due.extend(next.filter(|it| !is_blind || is_bad_news(it)));
-            self.told.insert(gravest.last.key.clone(), gravest);
+            due.extend(self.further(gravest, &view, present));
         }
         // An incident that was not saved before a kill is found again, under the same id.
+        let unmatched = unmatched.into_values().flatten();
         if present.is_starting || present.is_stale {
-            self.told.extend(unmatched);
+            self.told.extend(unmatched.map(|it| (it.last.key.clone(), it)));
         } else {
-            due.extend(unmatched.values().map(|told| told.last.closed(Event::Ended)));
+            due.extend(unmatched.map(|told| told.last.closed(Event::Ended)));
         }
         let due: Vec<_> = due.into_iter().map(|it| Arc::new(it.due_at(now))).collect();
         for message in &due {
             self.note(Arc::clone(message), now);
         }
         due
+    }
+
+    /// Takes out all that is open, by an id of its incident.
+    fn take_told(&mut self, history: &History, audience: &Audience) -> BTreeMap<String, Vec<Told>> {
+        let mut all = BTreeMap::<_, Vec<_>>::new();
+        if !self.told.is_empty() {
+            let successors = Successors::find(history, audience);
+            for told in std::mem::take(&mut self.told).into_values() {
+                all.entry(successors.of(&told.last)).or_default().push(told);
+            }
+        }
+        all
+    }
+
+    /// The next message about an incident that has been told.
+    fn further(
+        &mut self,
+        mut told: Told,
+        view: &View<'_>,
+        present: &IncidentState,
+    ) -> Option<Message> {
+        // Without etcd, what other daemons have found may be all that is left of it.
+        let is_blind = present.is_stale && !told.last.memory.is_alone;
+        let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
+        let attention = match view.alarm() {
+            _ if view.is_acknowledged() => Attention::Acknowledged,
+            _ if present.is_starting => Attention::Unknown,
+            Some(Severity::Critical) => Attention::Needed,
+            Some(Severity::Warning) | None => Attention::NotNeeded,
+        };
+        self.attention.insert(told.last.key.clone(), attention);
+        let next = told.follow_up(view, &present.pages);
+        let next = next
+            .or_else(|| told.acknowledgement(view))
+            .or_else(|| (attention == Attention::Needed).then(|| told.reminder(view))?);
+        self.told.insert(told.last.key.clone(), told);
+        next.filter(|it| !is_blind || is_bad_news(it))
     }
 
     fn note(&mut self, message: Arc<Message>, now: Millis) {
@@ -149,12 +176,21 @@ impl Plan {
         }
     }
 
-    fn opening(&mut self, view: &View<'_>, since: Millis, is_alone: bool) -> Option<Message> {
+    /// The first message about an incident. Its key is the id, unless that is among the `open` keys, because earlier
+    /// messages have gone on with another incident.
+    fn opening(
+        &mut self,
+        view: &View<'_>,
+        open: &[String],
+        since: Millis,
+        is_alone: bool,
+    ) -> Option<Message> {
         let (severity, id) =
             (view.alarm().filter(|_| view.has_outlasted_delay())?, &view.incident.id);
-        let mut message = Message::new(view, id, Event::Opened, severity);
+        let key = if open.contains(id) { format!("{id}-{}", view.now / 1000) } else { id.clone() };
+        let mut message = Message::new(view, &key, Event::Opened, severity);
         message.memory.is_alone = is_alone;
-        if let Some(end) = ids(&view.incident).find_map(|id| self.ended.get(id)) {
+        if let Some(end) = view.incident.ids().find_map(|id| self.ended.get(id)) {
             message.memory.is_relapse = true;
             if end.memory.lead == message.memory.lead {
                 message.title.insert_str(0, "Again: ");
@@ -296,8 +332,4 @@ impl Told {
         }
         worst
     }
-}
-
-fn ids(incident: &Incident) -> impl Iterator<Item = &String> {
-    std::iter::once(&incident.id).chain(&incident.merged)
 }

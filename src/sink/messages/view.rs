@@ -72,6 +72,23 @@ impl Audience {
         service != self.exempt && self.selection.takes(service, labels)
     }
 
+    /// Whether it hears of a service in an incident.
+    pub(super) fn has(&self, incident: &Incident, service: &str) -> bool {
+        incident.services.get(service).is_some_and(|it| self.hears_of(service, &it.labels))
+    }
+
+    /// Its services that have come to an incident from another, and follow an outage of other people there too.
+    pub(super) fn continued_in<'a>(
+        &self,
+        incident: &'a Incident,
+    ) -> impl Iterator<Item = (&'a ArcStr, &'a Member)> {
+        incident.services.iter().filter(move |(name, member)| {
+            member.earlier.is_some()
+                && self.has(incident, name)
+                && incident.chain_of(name).last().is_some_and(|it| !self.has(incident, it))
+        })
+    }
+
     /// Such as ` on node-1`, if what the daemon says may not hold elsewhere.
     pub(super) fn place(&self) -> String {
         if self.is_partial { format!(" on {}", self.node) } else { String::new() }
@@ -116,7 +133,7 @@ impl Audience {
                 && present.profiles.get(name).is_some_and(|it| it.never_pages)
         };
         let wants = |name: &str| {
-            incident.services.get(name).is_some_and(|it| self.hears_of(name, &it.labels))
+            self.has(incident, name)
                 && !would_ring_in_vain(name)
                 && (!is_muted(name) || followed.contains(name) || was_told(name))
         };
@@ -124,9 +141,14 @@ impl Audience {
             return Some(Cow::Borrowed(incident));
         }
         let mut part = incident.restricted(wants)?;
+        for (name, member) in &mut part.services {
+            member.outlasted.clone_from(&incident.services[name].outlasted);
+        }
         // After a relapse, only the timeline has the first failure of a service.
         let first = part.timeline.first().map(|it| it.at);
-        part.began = part.services.values().map(|it| it.since).chain(first).min()?.max(part.began);
+        let began = part.services.values().map(|it| it.since).chain(first).min()?.max(part.began);
+        let continued = self.continued_in(incident).map(|(_, member)| member.failing_since());
+        part.began = continued.fold(began, Millis::min);
         Some(Cow::Owned(part))
     }
 }

@@ -60,6 +60,11 @@ pub(super) fn is_out(script: &Script, service: &str, at: Ms) -> Option<bool> {
     (is_down || erring > serving).then_some(!is_down)
 }
 
+/// How long a dependent has to recover after its dependency. The manual gives it longer in a cluster.
+pub(super) const fn grace(script: &Script) -> Ms {
+    if script.peers == 0 { MINUTE } else { 2 * MINUTE }
+}
+
 fn root(script: &Script, service: &str, at: Ms) -> String {
     let own = script.instances_of(service);
     let is_silent = |it: &usize| script.own_fault(*it, at) == Some(Fault::IsSilent);
@@ -126,10 +131,9 @@ impl Outage {
         if at + STEP >= self.span.start + delay {
             self.may_page.get_or_insert(at);
         }
-        // The manual gives a dependent longer to recover in a cluster.
-        let grace = if script.peers == 0 { MINUTE } else { 2 * MINUTE };
         // A part of each crash passes before it is noticed.
-        let unnoticed = Ms::from(self.spells - 1) * 6 * SECOND + Ms::from(self.is_sequel) * grace;
+        let unnoticed =
+            Ms::from(self.spells - 1) * 6 * SECOND + Ms::from(self.is_sequel) * grace(script);
         let needed = if self.is_intermittent { ERRORS_NOTICED } else { NOTICED + unnoticed };
         if self.audible >= needed + delay {
             self.must_page.get_or_insert(at);

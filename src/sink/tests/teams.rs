@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 use serde_json::json;
 
 use super::{
-    oracle::{NOTICED, is_out},
+    oracle::{NOTICED, grace, is_out},
     play::{Heard, Page, Said},
     reminders::{SLACK, UNNOTICED, may_worsen, seconds},
     script::{MINUTE, Ms, REMIND_EVERY, SECOND, Script, Span, Team},
@@ -88,6 +88,39 @@ impl Case<'_> {
                 .all(|at| is_out(self.script, service, at) == Some(false) && !is_muted(at))
     }
 
+    /// The moments at which something that a service needs recovers.
+    fn recoveries(&self, service: &str, span: Span) -> impl Iterator<Item = Ms> {
+        let needs = |name: &str| self.script.service(name).needs;
+        let chain: Vec<_> = std::iter::successors(needs(service), |it| needs(it)).collect();
+        let is_failing = |name, at| is_out(self.script, name, at).is_some();
+        seconds(span).filter(move |at| {
+            chain.iter().any(|it| is_failing(*it, at - SECOND) && !is_failing(*it, *at))
+        })
+    }
+
+    /// For so long after such a recovery, the service is expected to recover too. Nobody is woken for it meanwhile.
+    const fn sequel(&self) -> Ms {
+        grace(self.script) + NOTICED + self.script.notify_after
+    }
+
+    /// When that is overdue which an outage makes due at the end of a time.
+    fn deadline(&self, service: &str, span: Span) -> Ms {
+        let after = self.recoveries(service, span.clone()).map(|at| at + self.sequel());
+        after.fold(span.end, Ms::max)
+    }
+
+    /// Whether a service fails for a reason of its own at any time.
+    fn has_own_fault(&self, service: &str, span: Span) -> bool {
+        let instances = self.script.instances_of(service);
+        seconds(span).any(|at| instances.iter().any(|it| self.script.own_fault(*it, at).is_some()))
+    }
+
+    /// Whether an outage that was a dependency's turns out to be the service's own, which is news to its team.
+    fn is_left_to_team(&self, service: &str, span: Span) -> bool {
+        self.has_own_fault(service, span.clone())
+            && self.recoveries(service, span.start - self.sequel()..span.end).next().is_some()
+    }
+
     fn has_acknowledged(&self, before: Ms) -> bool {
         self.heard.acknowledged.iter().any(|(at, _)| *at <= before)
     }
@@ -102,7 +135,7 @@ impl Case<'_> {
         if self.is_down(service, since..noticed + MINUTE) && !self.heard.chat.iter().any(is_told) {
             return Err("an outage that its chat has not heard of");
         }
-        let due = noticed + self.team.delay;
+        let due = self.deadline(service, since..noticed + self.team.delay);
         let is_open = |it: &Page| it.rang <= due && it.ended.is_none_or(|ended| ended > since);
         if self.is_down(service, since..due)
             && !self.has_acknowledged(due)
@@ -125,6 +158,15 @@ impl Case<'_> {
                 && page.services.iter().all(|(name, at)| *at > rang || name == service)
                 && self.is_down(service, given - NOTICED - self.script.notify_after..rang)
                 && !may_worsen(self.script, service, given - NOTICED..rang)
+                && !self.is_left_to_team(service, *given..rang)
+        };
+        let has_rung = |other: &Page| {
+            let is_same = |service: &String| {
+                other.services.contains_key(service)
+                    && self.is_down(service, other.rang..rang)
+                    && !self.is_left_to_team(service, other.rang..rang)
+            };
+            other.rang < rang && page.services.iter().all(|(it, at)| *at > rang || is_same(it))
         };
         if !was_out(0..rang - self.team.delay + SECOND, is_any) {
             Err("a page before its delay")
@@ -134,6 +176,8 @@ impl Case<'_> {
             Err("a page for what has ended")
         } else if self.heard.acknowledged.iter().any(holds) {
             Err("a page in spite of an acknowledgement")
+        } else if self.heard.pages.iter().any(has_rung) {
+            Err("a double page")
         } else if page.ended.is_none() {
             Err("a page that never ends")
         } else {
@@ -142,7 +186,7 @@ impl Case<'_> {
     }
 
     fn check_message(&self, said: &Said, later: &[Said]) -> Result<(), &'static str> {
-        let until = said.at + REMIND_EVERY + SLACK;
+        let until = self.deadline(&said.services[0], said.at..said.at + REMIND_EVERY + SLACK);
         let is_open = said.is_critical && !matches!(&*said.event, "ended" | "merged");
         if said.acknowledged_by.as_ref().is_some_and(|it| it != self.team.name) {
             Err("another team's acknowledgement")

@@ -165,6 +165,77 @@ fn a_delay_counts_from_the_page_and_rings_once_an_acknowledgement_no_longer_hold
     assert_eq!(rig.within(1), ["web is down: connection timed out"]);
 }
 
+/// `db`, `api` and `web` each belong to another team, and the rig is that of `web`.
+fn behind_two_teams(is_delayed: bool) -> Rig {
+    let world = World::of(&[
+        "db-1 team=data",
+        "api-1 team=back needs=db",
+        "web-1 team=shop needs=api",
+        "jobs-1 team=shop needs=db",
+    ]);
+    let mut rig = Rig::delayed_pager(world);
+    rig.audience.delay *= u32::from(is_delayed);
+    rig.world.fail("db api web");
+    rig
+}
+
+#[test]
+fn a_delay_goes_on_when_a_service_moves_to_another_incident() {
+    for team in ["back", "shop"] {
+        let mut rig = behind_two_teams(true);
+        rig.audience.selection = Selection::among(&json!([{ "labels": { "team": team } }]));
+        rig.is_silent_for(100);
+        rig.world.heal("db");
+        rig.is_silent_for(200);
+        assert_eq!(rig.within(2).len(), 1, "{team}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_holds_until_the_outage_turns_out_to_be_the_teams_own() {
+    for (own, rings) in [("web", 0), ("api", 1), ("api web", 1)] {
+        let mut rig = behind_two_teams(true);
+        let services: Vec<_> = own.split(' ').collect();
+        rig.audience.selection = Selection::among(&json!([{ "services": services }]));
+        rig.is_silent_for(100);
+        rig.acknowledge_only(own, "ada", "");
+        rig.world.heal("db");
+        assert_eq!(rig.within(3600).len(), rings, "{own}");
+        let says_why =
+            |it: &Arc<Message>| it.cause[0] == "api still fails although db has recovered";
+        assert!(rings == 0 || own != "api" || rig.all.iter().all(says_why), "{:?}", rig.all);
+    }
+}
+
+#[test]
+fn a_page_goes_on_when_its_service_comes_to_follow_another_teams_outage() {
+    let mut rig = behind_two_teams(false);
+    let down = "web is down: connection timed out";
+    assert_eq!(rig.within(100), [format!("{down}; it needs db, which failed first")]);
+    rig.world.each("web", |_, it| it.team = Some("post".to_owned()));
+    rig.world.heal("db");
+    assert_eq!(rig.within(400), [format!("Update: {down}; it needs api, which failed first")]);
+    rig.plan = Plan::new(rig.all.iter().cloned(), rig.world.now);
+    rig.is_silent_for(100);
+    rig.world.heal("api web");
+    assert_eq!(rig.within(200), ["Resolved after 10m1s: web was down"]);
+    assert!(rig.all.iter().all(|it| it.key == rig.all[0].key && !it.memory.rings_again));
+}
+
+#[test]
+fn a_relapse_of_the_first_incident_does_not_take_the_key_of_a_page_that_has_left_it() {
+    let mut rig = behind_two_teams(false);
+    rig.within(100);
+    rig.world.heal("db");
+    rig.within(100);
+    rig.world.fail("db jobs");
+    let title = "jobs is down: connection timed out; it needs db, which failed first";
+    assert_eq!(rig.within(100), [title]);
+    assert_ne!(rig.last().key, rig.all[0].key);
+    rig.world.heal("db api web jobs");
+    assert_eq!(rig.within(200).iter().filter(|it| it.starts_with("Resolved")).count(), 2);
+}
+
 #[test]
 fn an_agent_rings_no_pager_for_what_never_pages() {
     let mut world = fleet();
