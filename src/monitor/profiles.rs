@@ -96,6 +96,14 @@ impl Profile {
         }
     }
 
+    /// What the instances of a service say together, by their metadata. `None` if there are none.
+    pub(crate) fn of_all<'a>(
+        metas: impl Iterator<Item = &'a Pairs>,
+        keys: &LabelKeys,
+    ) -> Option<Self> {
+        metas.map(|it| Self::of(it, keys)).reduce(|one, other| one.merged(&other))
+    }
+
     /// The metadata from which [`Self::of`] reads it again.
     #[cfg(any(test, feature = "kubernetes"))]
     pub(crate) fn to_meta(&self) -> impl Iterator<Item = (ArcStr, ArcStr)> {

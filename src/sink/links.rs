@@ -16,17 +16,17 @@ impl Links {
     }
 
     pub(crate) fn service(&self, name: &str) -> Option<String> {
-        self.page_of("service", ("name", name))
+        self.page_of("service", &[("name", name)])
     }
 
-    /// The page that has the button to acknowledge it.
-    pub(crate) fn incident(&self, id: &str) -> Option<String> {
-        self.page_of("incident", ("id", id))
+    /// The page that has the button to acknowledge it. A daemon that knows it by another id finds it by the service.
+    pub(crate) fn incident(&self, id: &str, service: &str) -> Option<String> {
+        self.page_of("incident", &[("id", id), ("service", service)])
     }
 
-    fn page_of(&self, page: &str, (key, value): (&str, &str)) -> Option<String> {
+    fn page_of(&self, page: &str, query: &[(&str, &str)]) -> Option<String> {
         let mut url = self.page(page)?;
-        url.query_pairs_mut().append_pair(key, value);
+        url.query_pairs_mut().extend_pairs(query);
         Some(url.into())
     }
 

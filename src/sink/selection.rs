@@ -99,6 +99,11 @@ impl Selection {
         Some((incident, all.iter().find(|it| it.tag().as_deref() == Some(tag))))
     }
 
+    /// The id of the same receiver's part of another incident.
+    pub(crate) fn id_like(id: &str, incident: &str) -> String {
+        format!("{incident}{}", id.find(SEPARATOR).map_or("", |at| &id[at..]))
+    }
+
     /// The same for webhooks that choose alike, at every daemon. `None` if it takes all services.
     fn tag(&self) -> Option<String> {
         let own = serde_json::json!([self.own, self.others.is_some()]).to_string();

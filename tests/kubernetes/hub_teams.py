@@ -177,15 +177,14 @@ def page():
     """a message links to its incident, which the Service and each hub show without a button; neither takes a write"""
     (link,) = bodies(UNLABELLED.owner, "pager")[0]["links"]
     found = re.fullmatch(
-        r"https://rollcall\.example\.org(/ui/incident\?id=(.+))", link["href"]
+        r"https://rollcall\.example\.org(/ui/incident\?id=(.+)&.+)", link["href"]
     )
     expect(f"the link {link} is to an incident", bool(found))
     route, incident = found.groups()
     hubs = [
         f"http://{it['status']['podIP']}:8580" for it in items("pods", RELEASE, HUBS)
     ]
-    # The Service leads to either, and a standby learns the leader's ids within 10 s.
-    for base in *hubs, SERVICE:
+    for base in SERVICE, *hubs:
         until(f"{base}{route}", lambda it=base: browse(it + route)[0], 200)
         text = browse(base + route)[1]
         expect("the page names the service", str(UNLABELLED) in text)

@@ -94,3 +94,18 @@ async fn the_page_of_an_incident_acknowledges_and_withdraws() {
     assert_eq!(answer.header("location"), format!("incident?id={id}&done=withdrawn"));
     assert!(!page().await.contains("Acknowledged by"));
 }
+
+#[tokio::test]
+async fn a_link_with_another_daemons_id_leads_to_the_incident_of_its_service() {
+    let rig = outage().await;
+    let (id, _) = named(&rig, "redis").await;
+    let page = async |query: &str| rig.get(&format!("/ui/incident?{query}")).await;
+    for query in ["id=0123456789&service=web".to_owned(), format!("id={id}&service=mail")] {
+        let body = page(&query).await.body;
+        assert!(body.contains(&format!("value=\"{id}\"")), "{query}: {body}");
+    }
+    // A receiver's id must not come to stand for the whole incident.
+    let part = page("id=0123456789_abcdef&service=web").await;
+    assert!(part.status == 200 && !part.body.contains(">Acknowledge</button>"), "{}", part.body);
+    assert_eq!(page("id=0123456789&service=none").await.status, 404);
+}

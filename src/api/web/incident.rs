@@ -18,6 +18,7 @@ use crate::{
         IncidentState,
         acknowledgements::{MAX_BY, MAX_NOTE},
     },
+    sink::selection::Selection,
 };
 
 pub(super) mod row;
@@ -112,13 +113,15 @@ pub(in crate::api) async fn show(
 }
 
 fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
-    let (view, id) = (directory.view(), filter.get("id"));
+    let (view, asked) = (directory.view(), filter.get("id"));
     let frame = Frame::new(view, "Incident");
     let (present, now) = (view.incidents.present(), clock::now());
+    let service = Some(filter.get("service")).filter(|it| directory.is_visible(it));
+    let id = &own_id(&present, asked, service);
     let found = Scope::of_id(view, &present, id);
     let found = found.and_then(|scope| Some((directory.part_of(scope.incident)?, scope)));
     let (incident, scope) = found.ok_or_else(|| {
-        Problem::not_found(format!("There is no incident “{id}”. They are kept for 30 days."))
+        Problem::not_found(format!("There is no incident “{asked}”. They are kept for 30 days."))
     })?;
     let acknowledged = Acknowledged::of(directory, &present, scope.incident, now);
     let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
@@ -146,6 +149,16 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         pager,
         timeline: timeline.collect(),
     }))
+}
+
+/// The id that this daemon has for the incident in a link. The message may have come from another daemon, which has named
+/// the incident differently, so an unknown id stands for the latest incident of the `service` in the link.
+fn own_id(present: &IncidentState, id: &str, service: Option<&str>) -> String {
+    let plain = Selection::read_id(id, &[]).map_or(id, |it| it.0);
+    let is_known = present.history.incidents().any(|it| it.is_known_as(plain));
+    let since = |it: &Incident| Some(it.services.get(service.filter(|_| !is_known)?)?.since);
+    let latest = present.history.incidents().filter_map(|it| Some((since(it)?, &it.id))).max();
+    latest.map_or_else(|| id.to_owned(), |(_, own)| Selection::id_like(id, own))
 }
 
 impl Form {

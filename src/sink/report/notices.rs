@@ -58,10 +58,7 @@ fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service: &str) -> 
         .iter()
         .map(|it| &it.instance.meta)
         .filter(|it| discovered::object_uid(it).is_none());
-    own.map(|it| Profile::of(it, keys))
-        .reduce(|one, other| one.merged(&other))
-        .unwrap_or_default()
-        .labels
+    Profile::of_all(own, keys).unwrap_or_default().labels
 }
 
 /// `labels` gives those that the hub needs for a service. Never returns.

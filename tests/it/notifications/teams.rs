@@ -73,7 +73,7 @@ fn each_team_hears_of_its_services_and_acknowledges_only_these() {
     write("data");
     assert_eq!(daemon.request("PUT", "/v1/agent/reload").status, 200);
     let last = inbox.at("/shop").pop().unwrap().1.to_string();
-    let id = last.split("/ui/incident?id=").nth(1).unwrap().split('|').next().unwrap();
+    let id = last.split("/ui/incident?id=").nth(1).unwrap().split('&').next().unwrap();
     assert!(
         daemon.get(&format!("/ui/incident?id={id}")).text().contains(">Acknowledge web</button>")
     );
