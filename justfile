@@ -27,7 +27,7 @@ release:
 dist *options:
     release/build.sh {{options}}
 
-# Rewrite what is generated: docs/metrics.md, docs/configuration.md, snapshots.
+# Rewrite what is generated: docs/reference/metrics.md, docs/reference/configuration.md, snapshots.
 update:
     cargo build --examples
     UPDATE_EXPECT=1 cargo test --lib --test it
@@ -36,19 +36,19 @@ update:
 deny:
     tests/run.sh deny
 
-# The benchmarks of a binary; see docs/performance.md.
+# The benchmarks of a binary; see docs/reference/performance.md.
 bench binary *parts:
     benches/run.sh {{binary}} {{parts}}
 
-# A thousand kills and a hundred power cuts; see docs/testing.md.
+# A thousand kills and a hundred power cuts; see docs/develop/testing.md.
 crash:
     CRASH_ROUNDS=1000 cargo test --profile fast --test crash -- --nocapture kill
     POWERCUT_PROFILE=fast tests/powercut.sh 120
 
-# Ten thousand worlds; see docs/testing.md.
+# Ten thousand worlds; see docs/develop/testing.md.
 worlds seeds="10000":
     WORLD_SEEDS={{seeds}} cargo test --profile fast --lib scheduler::tests::world
 
-# Whether the worlds find the bugs planted by tests/mutants; see docs/testing.md.
+# Whether the worlds find the bugs planted by tests/mutants; see docs/develop/testing.md.
 mutants:
     tests/mutants.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures a binary for docs/performance.md, beside HAProxy, blackbox_exporter and etcd. Installs those
+# Measures a binary for docs/reference/performance.md, beside HAProxy, blackbox_exporter and etcd. Installs those
 # from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about an hour
 # after the build. Goes on after a part that fails or misses a bound.
 #

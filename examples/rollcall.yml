@@ -1,5 +1,5 @@
 # rollcall probes its own ports, which exist wherever it runs, and one port where nothing listens.
-# docs/configuration.md describes every key.
+# docs/reference/configuration.md describes every key.
 
 check_defaults: { interval: 2s, timeout: 1s }
 

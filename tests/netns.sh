@@ -35,6 +35,6 @@ shift
 "$@"
 attempts=$(unrouted)
 if ((attempts > 0)); then
-    echo "$0: $attempts attempts to reach an address outside loopback; see docs/testing.md" >&2
+    echo "$0: $attempts attempts to reach an address outside loopback; see docs/develop/testing.md" >&2
     exit 1
 fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the stages of tests/stages.sh, after installing and building what they need. Goes on after a
-# stage has failed, and ends with each stage's times and every skip. See docs/testing.md.
+# stage has failed, and ends with each stage's times and every skip. See docs/develop/testing.md.
 #
 #   tests/run.sh [OPTION...]           the default: every part of the product, in a few minutes
 #   tests/run.sh [OPTION...] NAME...   these pieces or stages, such as `lint`, `pages` or `unit`

@@ -1,4 +1,4 @@
-# What the rollcall of compose.yml checks; see docs/configuration.md for every key.
+# What the rollcall of compose.yml checks; see docs/reference/configuration.md for every key.
 
 # Other containers reach these addresses, so they take `tls` and `auth`; see docs/security.md.
 listen:

@@ -1,6 +1,6 @@
 # What the demo checks: three web servers, a cache, and rollcall itself.
 #
-# Short intervals, so that you need not wait; see docs/configuration.md for every key.
+# Short intervals, so that you need not wait; see docs/reference/configuration.md for every key.
 
 listen:
   http: "127.0.0.1:8500"

@@ -1,4 +1,4 @@
-# The configuration of the rollcall service. Every key is described in docs/configuration.md.
+# The configuration of the rollcall service. Every key is described in docs/reference/configuration.md.
 #
 #   rollcall validate /etc/rollcall/rollcall.yml     what is wrong with it, or what would run
 #   systemctl reload rollcall                        takes services and checks over at once

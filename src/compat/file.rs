@@ -1,4 +1,4 @@
-//! The released forms of the configuration. Their fields are the keys in `docs/configuration.md`.
+//! The released forms of the configuration. Their fields are the keys in `docs/reference/configuration.md`.
 
 use std::{
     collections::BTreeMap,

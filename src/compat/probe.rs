@@ -30,7 +30,7 @@ pub(crate) mod http {
     };
 
     front! {
-        /// An HTTP request: the keys of `http` in `docs/configuration.md`.
+        /// An HTTP request: the keys of `http` in `docs/reference/configuration.md`.
         #[derive(Debug, Clone, PartialEq)]
         pub struct Spec {
             pub method: Method,
@@ -88,7 +88,7 @@ pub(crate) mod grpc {
     };
 
     front! {
-        /// A `grpc.health.v1` call: the keys of `grpc` in `docs/configuration.md`.
+        /// A `grpc.health.v1` call: the keys of `grpc` in `docs/reference/configuration.md`.
         #[derive(Debug, Clone, PartialEq)]
         pub struct Spec {
             pub service: String,

@@ -1,6 +1,6 @@
 //! How a Kubernetes workload is doing, from summaries of its objects, its last verdict and the time.
 //!
-//! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/hub.md` has both tables.
+//! `pod` and `survey` classify the pods, and [`Memory::judge`] draws the conclusion. `docs/reference/hub.md` has both tables.
 //! `baseline` keeps what a loss is measured against, and `probe` weighs what agents report. `target` judges the
 //! Services, Ingresses and routes in front of workloads. `cause` and `reason` word the evidence.
 

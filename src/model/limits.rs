@@ -1,4 +1,4 @@
-//! The limits on what clients and files can multiply. `docs/limits.md` lists them.
+//! The limits on what clients and files can multiply. `docs/reference/limits.md` lists them.
 //!
 //! They apply where data comes in, never to what is read from the data directory.
 //!

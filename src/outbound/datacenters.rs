@@ -29,7 +29,7 @@ pub const DATACENTER: &str = "dc1";
 /// Marks a request that another daemon has forwarded. It is not forwarded again.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-rollcall-forwarded");
 
-/// Another data centre. See [Data centres](consul.md#data-centres).
+/// Another data centre. See [Data centres](../consul.md#data-centres).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Datacenter")]

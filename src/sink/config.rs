@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// When people are told, and how alerts are sent to `alertmanagers`. See [Alerts](alerts.md).
+/// When people are told, and how alerts are sent to `alertmanagers`. See [Alerts](../alerts.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Alerting")]
@@ -43,17 +43,17 @@ pub(crate) struct AlertingConfig {
     /// Labels of every alert, besides `job: rollcall`, which they may replace. An alert about a
     /// daemon's own targets also has the label `daemon`, which is `node_name` unless it is set here.
     pub(crate) labels: BTreeMap<String, String>,
-    /// Up to 8 keys, such as `team`, whose values become [labels of a service](teams.md#labels). They are read from its
+    /// Up to 8 keys, such as `team`, whose values become [labels of a service](../teams.md#labels). They are read from its
     /// `meta`, and in Kubernetes from the labels of a workload or its namespace.
     pub(crate) service_labels: LabelKeys,
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
     pub(crate) check_down: Option<bool>,
-    /// How long an outage must last before chats, pagers and alerts [tell of it](concepts.md#short-outages), at
+    /// How long an outage must last before chats, pagers and alerts [tell of it](../concepts.md#short-outages), at
     /// most 1d. A service can set its own.
     pub(crate) notify_after: Period,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
-    /// heard of for four such intervals, or [later](alerts.md#when-a-daemon-dies) if
+    /// heard of for four such intervals, or [later](../alerts.md#when-a-daemon-dies) if
     /// that would hide its daemon's death.
     pub(crate) resend_interval: Period,
     /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts and messages
@@ -70,7 +70,7 @@ pub(crate) struct AlertingConfig {
 }
 
 /// A URL that gets a `GET` every minute while an outage would reach you. See
-/// [A dead man's switch](alerts.md#a-dead-mans-switch).
+/// [A dead man's switch](../alerts.md#a-dead-mans-switch).
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "DeadMansSwitch")]
@@ -130,7 +130,7 @@ impl AlertingConfig {
     }
 }
 
-/// A URL that is told of every change of status, or of incidents. See [Alerts](alerts.md).
+/// A URL that is told of every change of status, or of incidents. See [Alerts](../alerts.md).
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Webhook")]
@@ -145,24 +145,24 @@ pub(crate) struct WebhookConfig {
     pub(crate) format: FormatName,
     /// The only services that it is told of, by name or by a pattern such as `shop-*`. Default: all.
     pub(crate) services: Vec<String>,
-    /// The [labels](teams.md#who-is-told) that a service must have for it to be told, each with a value, a pattern
+    /// The [labels](../teams.md#who-is-told) that a service must have for it to be told, each with a value, a pattern
     /// or a list of these. Default: none.
     pub(crate) labels: BTreeMap<String, Patterns>,
     /// Whether it is told only of the services that no other webhook chooses by `services` or `labels`.
     pub(crate) fallback: bool,
-    /// How long it [waits](teams.md#the-chat-first-then-the-pager) before it is told of an incident, at most 1d. It
+    /// How long it [waits](../teams.md#the-chat-first-then-the-pager) before it is told of an incident, at most 1d. It
     /// hears nothing of one that is acknowledged or has ended by then. Default: 0s.
     #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
     pub(crate) delay: Option<Period>,
     /// With `critical`, it is told only of incidents in which a service
-    /// [pages](concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
+    /// [pages](../concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
     pub(crate) min_severity: Option<Severity>,
-    /// How often it is [reminded](alerts.md#reminders) of a critical incident that nobody has acknowledged: at least
+    /// How often it is [reminded](../alerts.md#reminders) of a critical incident that nobody has acknowledged: at least
     /// 1m, or 0s for never. Default: 4h for `slack`, `teams`, `discord` and `ntfy`, and 0s for `template`.
     #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
     pub(crate) remind_every: Option<Period>,
-    /// For `slack`, `discord` and `teams`: [whom to mention](alerts.md#mentions-and-priority) in a critical message.
+    /// For `slack`, `discord` and `teams`: [whom to mention](../alerts.md#mentions-and-priority) in a critical message.
     /// Default: nobody.
     pub(crate) mention: Option<String>,
     /// For `ntfy`: the priority of a critical message, from 1 to 5. Default: 4.
@@ -170,7 +170,7 @@ pub(crate) struct WebhookConfig {
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
     pub(crate) routing_key_file: Option<PathBuf>,
-    /// For `template`: the body, as a [template](alerts.md#your-own-format). Default: none.
+    /// For `template`: the body, as a [template](../alerts.md#your-own-format). Default: none.
     pub(crate) template: Option<String>,
     /// A file with it, in place of `template`. It is read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]

@@ -26,7 +26,7 @@ fn constant(path: &str) -> u64 {
 
 #[test]
 fn every_documented_limit_is_the_value_of_its_constant() {
-    let manual = read("docs/limits.md");
+    let manual = read("docs/reference/limits.md");
     let limit = Regex::new(r"(\d[\d,]*)( KiB| MiB)?(?:<!--([\w:]+)-->)?").unwrap();
     let rows = manual.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
     for row in rows.skip(1) {
@@ -46,7 +46,7 @@ fn every_documented_limit_is_the_value_of_its_constant() {
 
 #[test]
 fn every_limit_on_input_is_documented() {
-    let (manual, source) = (read("docs/limits.md"), read("src/model/limits.rs"));
+    let (manual, source) = (read("docs/reference/limits.md"), read("src/model/limits.rs"));
     let constant = Regex::new(r"const ([A-Z_]+):").unwrap();
     let names: Vec<_> = constant.captures_iter(&source).map(|found| found[1].to_owned()).collect();
     assert!(!names.is_empty());

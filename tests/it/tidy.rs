@@ -356,7 +356,7 @@ fn metric_names_are_in_step() {
 
 #[test]
 fn the_documented_metrics_are_the_catalogue() {
-    let path = root().join("docs/metrics.md");
+    let path = root().join("docs/reference/metrics.md");
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&path, catalogue::markdown()).unwrap();
     }

@@ -15,10 +15,11 @@ MARKDOWN = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 
 @functools.cache
 def files():
-    """What git tracks or would add, relative to the root."""
+    """What git tracks or would add, relative to the root. A symbolic link only keeps an old address of a file."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.check_output(command, cwd=ROOT, text=True).split("\0")
-    return sorted({name for name in names if name and (ROOT / name).exists()})
+    present = {name for name in names if name and (ROOT / name).exists()}
+    return sorted(name for name in present if not (ROOT / name).is_symlink())
 
 
 @dataclass(frozen=True)

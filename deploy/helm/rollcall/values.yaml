@@ -10,7 +10,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The agents' configuration file; docs/configuration.md has every key. Agents load a change by
+# The agents' configuration file; docs/reference/configuration.md has every key. Agents load a change by
 # themselves. Write "off" in quotes, because Helm reads it as false otherwise.
 # The chart sets listen.metrics and kubernetes.{enabled,agent_selector,readiness_gate,hub}.
 # The hub gets the keys about listeners, access, alerts and what to watch, but no checks.
@@ -56,7 +56,7 @@ hub:
   # Whether causes quote termination messages, Events and the like. These may hold lines of a log.
   quotes: true
   # Like `secrets`, but only the hub mounts them. The agents do without the chats, pagers and Alertmanagers
-  # that need one; docs/hub.md says what those then do not hear.
+  # that need one; docs/reference/hub.md says what those then do not hear.
   secrets: []
   # A Service for the web page, without the API. It is read-only, unless the roles of config.auth allow more.
   # It speaks HTTPS if config.tls covers `http` or `metrics`.

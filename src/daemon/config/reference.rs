@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md` from the JSON Schema of the configuration.
+//! Generates `docs/reference/configuration.md` from the JSON Schema of the configuration.
 
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ the checks that go there. Its id is `<service>-<host>-<port>`, or `<host>-<port>
 named after the host. Checks without an `id` are numbered: `http`, `http-2`.
 
 The ports of one host are not replicas. Clients see each as an instance, with the metadata key `rollcall_part`, but for the
-[verdict](concepts.md#when-a-service-is-down) they are one instance that fails if any of them does. List `instances` if they are
+[verdict](../concepts.md#when-a-service-is-down) they are one instance that fails if any of them does. List `instances` if they are
 replicas.
 
 | in a check | on the command line | means |
@@ -157,7 +157,7 @@ fn reloads() -> String {
     };
     format!(
         "\n## Reloads\n\n| keys | take effect |\n|---|---|\n\
-         | {}`log.filter`, the contents of `auth`, the files that checks name | with a [reload](operation.md#reload) |\n\
+         | {}`log.filter`, the contents of `auth`, the files that checks name | with a [reload](../operation.md#reload) |\n\
          | {}`log.format`, whether there is `auth` | at the next start |\n",
         keys(Applied::Reload),
         keys(Applied::Restart),

@@ -46,7 +46,7 @@ const IN_METADATA: [&str; 3] = [NOTIFY_AFTER, DESCRIPTION, RUNBOOK_URL];
 pub(crate) struct ServiceEntry {
     /// The name of the service, by which clients look up its instances. Required.
     pub(crate) name: ServiceNameText,
-    /// What it is, in at most 300 characters, for [its messages](teams.md#a-description-and-a-runbook). Default: none.
+    /// What it is, in at most 300 characters, for [its messages](../teams.md#a-description-and-a-runbook). Default: none.
     #[serde(default)]
     pub(crate) description: Option<String>,
     /// A link for its messages, to what to do when it fails. Default: none.
@@ -59,10 +59,10 @@ pub(crate) struct ServiceEntry {
     #[serde(default)]
     pub(crate) meta: BTreeMap<String, String>,
     /// The names of the services that this one needs. While one of them is down, failures of this
-    /// service belong to its [incident](incidents.md#dependencies).
+    /// service belong to its [incident](../incidents.md#dependencies).
     #[serde(default)]
     pub(crate) depends_on: Vec<ServiceNameText>,
-    /// How long an outage of this service must last before [people are told](concepts.md#short-outages), at most
+    /// How long an outage of this service must last before [people are told](../concepts.md#short-outages), at most
     /// 1d. Default: `alerting.notify_after`.
     #[serde(default)]
     pub(crate) notify_after: Option<Period>,

@@ -285,7 +285,7 @@ settings! {
         /// Address and port of a listener that takes only the reports of `heartbeats`, as `listen.http`
         /// does too; or `off`. It uses TLS if `listen.http` does.
         heartbeat_listen: heartbeat::Listen, Restart;
-        /// Address and port of a listener that serves only the [web page](web.md#for-other-hosts), or
+        /// Address and port of a listener that serves only the [web page](../web.md#for-other-hosts), or
         /// `off`. Without `auth` it is read-only. It uses TLS if `listen.http` or `listen.metrics` does.
         web_listen: heartbeat::Listen, Restart;
         /// Lists of targets in files or at URLs, and their checks.

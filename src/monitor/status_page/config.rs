@@ -22,7 +22,7 @@ pub(crate) const MAX_GROUPS: usize = 100;
 /// Most sites that may frame the page. They are all in one header.
 const MAX_FRAME_ANCESTORS: usize = 16;
 
-/// The public [status page](status-page.md) at `/ui/status/`.
+/// The public [status page](../status-page.md) at `/ui/status/`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]

@@ -13,7 +13,7 @@ use crate::{
     probe::{http::AuthSpec, tls},
 };
 
-/// A Consul whose external nodes are probed. See [Beside Consul](consul.md#beside-consul).
+/// A Consul whose external nodes are probed. See [Beside Consul](../consul.md#beside-consul).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Consul")]

@@ -35,7 +35,7 @@ pub(super) const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
 pub(crate) const PEERS: &str = "rollcall-peers";
 
 /// What the daemon probes as the agent of a Kubernetes node, which `node_name` must name. See
-/// [Kubernetes](kubernetes.md).
+/// [Kubernetes](../kubernetes.md).
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Kubernetes")]

@@ -326,7 +326,7 @@ proptest! {
 #[test]
 fn the_reference_is_up_to_date() {
     let written = config::reference::markdown();
-    expect_test::expect_file!["../../../docs/configuration.md"].assert_eq(&written);
+    expect_test::expect_file!["../../../docs/reference/configuration.md"].assert_eq(&written);
 }
 
 #[test]

@@ -40,7 +40,7 @@ const MAX_JOBS: usize = 10_000;
 const MAX_DAYS: u64 = 400;
 
 /// A scheduled job that reports to `/heartbeat/NAME/TOKEN` after each run; see the
-/// [recipe](recipes.md#a-scheduled-job). It needs either `ttl` or `cron`, and one of `token_file`,
+/// [recipe](../recipes.md#a-scheduled-job). It needs either `ttl` or `cron`, and one of `token_file`,
 /// `sha256` and `token`.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -73,7 +73,7 @@ pub(crate) struct Entry {
     sha256: Option<Digest>,
     /// The token itself, best as an [environment variable](#environment-variables). Default: none.
     token: Option<String>,
-    /// What it does, in at most 300 characters, for [its messages](teams.md#a-description-and-a-runbook). Default: none.
+    /// What it does, in at most 300 characters, for [its messages](../teams.md#a-description-and-a-runbook). Default: none.
     description: Option<String>,
     /// A link for its messages, to what to do when it fails. Default: none.
     runbook_url: Option<String>,
@@ -84,7 +84,7 @@ pub(crate) struct Entry {
     #[serde(default)]
     meta: BTreeMap<String, String>,
     /// The names of the services that it needs. While one of them is down, its failures belong to
-    /// that service's [incident](incidents.md#dependencies).
+    /// that service's [incident](../incidents.md#dependencies).
     #[serde(default)]
     depends_on: Vec<ServiceNameText>,
 }

@@ -18,7 +18,7 @@
 //! - S10: Healthy targets are probed on time, whatever the others do.
 //! - publication: A status is published as observed, or held as it was. Every hold has a reason and
 //!   ends. Only flapping checks have recoveries held.
-//! - guard: Holds follow the rules under "Mass failures" in docs/guard.md. When the network is
+//! - guard: Holds follow the rules under "Mass failures" in docs/reference/guard.md. When the network is
 //!   back, no recovered instance is replaced by another.
 
 use super::{
