@@ -68,7 +68,7 @@ impl Context<'_> {
         let unsampled = || {
             let all =
                 instances.iter().filter(|_| standing.is_none() && !findings.firing.is_empty());
-            Profile::of_all(all.map(|it| &it.instance.meta), &self.rules.template.label_keys)
+            Profile::of_all(all.map(|it| &*it.instance.meta), &self.rules.template.label_keys)
         };
         let Profile { labels, description, runbook_url, .. } =
             profile.cloned().or_else(unsampled).unwrap_or_default();

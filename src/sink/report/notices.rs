@@ -56,7 +56,7 @@ fn labels_for_hub(check_table: &CheckTable, keys: &LabelKeys, service: &str) -> 
     let instances = check_table.service(service);
     let own = instances
         .iter()
-        .map(|it| &it.instance.meta)
+        .map(|it| &*it.instance.meta)
         .filter(|it| discovered::object_uid(it).is_none());
     Profile::of_all(own, keys).unwrap_or_default().labels
 }
