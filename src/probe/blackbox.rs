@@ -52,8 +52,11 @@ use std::{
 };
 
 pub(super) use self::check::Check;
-pub(crate) use self::exporter::{Exporter, Report, Request};
 use self::{address::Lookup, series::Series};
+pub(crate) use self::{
+    exporter::{Exporter, Report, Request},
+    value::Size,
+};
 use super::{
     Endpoint, PrepareError, ProbeType,
     fault::Fault,

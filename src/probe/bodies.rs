@@ -15,7 +15,7 @@ use crate::model::{Outcome, Reason};
 const MAX_BYTES: usize = 128 << 20;
 
 /// What every probe may keep, so that large bodies cannot stop the probes of small ones.
-const FREE: usize = 64 << 10;
+pub(super) const FREE: usize = 64 << 10;
 
 /// Why a probe has got no room.
 pub(crate) const EXHAUSTED: &str = "too many large bodies are being read at once";

@@ -1,6 +1,6 @@
 //! Whose wording a check uses in its requests and in messages about responses.
 
-use super::fault::Fault;
+use super::fault::{Fault, harmless};
 use crate::model::Answer;
 
 /// Whose wording a check uses.
@@ -56,21 +56,6 @@ impl Dialect {
         let torn = body[from..].iter().take(3).take_while(torn).count();
         let text = String::from_utf8_lossy(&body[from + torn..]);
         Some(text.chars().filter(|c| *c != '\r').map(harmless).collect())
-    }
-}
-
-/// Replaces characters that a terminal would interpret or a reader would not see. A replacement
-/// never takes more bytes than the original.
-fn harmless(character: char) -> char {
-    match character {
-        '\n' | '\t' => character,
-        '\u{200b}'..='\u{200f}'
-        | '\u{2028}'..='\u{202e}'
-        | '\u{2060}'..='\u{206f}'
-        | '\u{feff}'
-        | char::REPLACEMENT_CHARACTER => '?',
-        _ if character.is_control() => '?',
-        _ => character,
     }
 }
 

@@ -195,27 +195,41 @@ pub(super) fn find_cause<'a, T: Error + 'static>(
     std::iter::successors(Some(error), |&error| error.source()).find_map(<dyn Error>::downcast_ref)
 }
 
-/// Formats `bytes`, which a target may have chosen, as at most `limit` bytes of printable ASCII.
-/// Line breaks and tabs become spaces; control characters and everything outside ASCII become `?`.
-/// Truncated text ends in three dots.
+/// Formats `bytes`, which a target may have chosen, as one line of at most `limit` bytes. Line breaks and tabs
+/// become spaces, and what is not [`harmless`] or not UTF-8 becomes `?`. Truncated text ends in three dots.
 pub(super) fn printable(bytes: &[u8], limit: usize) -> String {
     // A character has at most four bytes, so this suffices to fill the limit and to detect
     // truncation.
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4 * (limit + 1))]);
     let mut shown = String::with_capacity(limit.min(text.len()));
     for character in text.chars() {
-        if shown.len() == limit {
-            shown.truncate(limit.saturating_sub(3));
+        let is_space = matches!(character, '\n' | '\r' | '\t');
+        shown.push(if is_space { ' ' } else { harmless(character) });
+        if shown.len() > limit {
+            shown.truncate(shown.floor_char_boundary(limit.saturating_sub(3)));
             shown.push_str("...");
             break;
         }
-        shown.push(match character {
-            '\n' | '\r' | '\t' => ' ',
-            ' '..='~' => character,
-            '\0'..='\u{1f}' | '\u{7f}'..=char::MAX => '?',
-        });
     }
     shown
+}
+
+/// Replaces characters that a terminal would interpret or a reader would not see. A replacement
+/// never takes more bytes than the original. The joiners stay, since several scripts are spelt with them.
+pub(super) fn harmless(character: char) -> char {
+    match character {
+        '\n' | '\t' => character,
+        '\u{61c}'
+        | '\u{200b}'
+        | '\u{200e}'..='\u{200f}'
+        | '\u{2028}'..='\u{202e}'
+        | '\u{2060}'..='\u{206f}'
+        | '\u{feff}'
+        | '\u{fff9}'..='\u{ffff}'
+        | '\u{e0000}'..='\u{e007f}' => '?',
+        _ if character.is_control() => '?',
+        _ => character,
+    }
 }
 
 #[cfg(test)]
@@ -313,7 +327,9 @@ mod tests {
     #[test]
     fn text_of_a_target_is_made_harmless_and_short() {
         assert_eq!(printable(b"db down\r\n\x1b[31m", 99), "db down  ?[31m");
-        assert_eq!(printable("a\u{202e}b\u{fc}\0".as_bytes(), 99), "a?b??");
+        assert_eq!(printable("a\u{202e}b\u{fc}\0".as_bytes(), 99), "a?b\u{fc}?");
+        assert_eq!(printable("Ошибка 错误".as_bytes(), 19), "Ошибка 错误");
+        assert_eq!(printable("Ошибка 错误".as_bytes(), 18), "Ошибка ...");
         assert_eq!(printable(b"0123456789", 10), "0123456789");
         assert_eq!(printable(b"0123456789a", 10), "0123456...");
         assert_eq!(printable(&[0xff; 4000], 10), "???????...");

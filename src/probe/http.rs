@@ -4,7 +4,8 @@
 //! HTTP/1.1 is implemented here rather than by a client library: a plain probe is one write, a few
 //! reads into one buffer and no other allocation, which is a third of the work (and a tenth of the
 //! memory in flight) of a general client. What a hostile target can make us keep is limited: 128 KiB
-//! and 1,000 headers of head, 8 interim responses, 64 KiB of body, also after decompression.
+//! and 1,000 headers of head, 8 interim responses, 64 KiB of body, also after decompression. A check
+//! that reads more takes that from the budget in `probe::bodies`.
 //!
 //! An incomplete response is `connection_reset`, even if the connection was closed gracefully.
 //!
@@ -34,6 +35,7 @@ mod reported;
 mod request;
 mod retry_after;
 mod session;
+mod size;
 mod sniff;
 mod status;
 mod step;
@@ -68,6 +70,7 @@ pub(crate) use self::{
     redirect::Redirects,
     reported::{components_first, reported_components},
     request::Headers,
+    size::BodyLimit,
     traceparent::Ids,
 };
 pub(super) use self::{
@@ -161,21 +164,22 @@ pub(crate) struct HttpSpec {
     /// with one of `equals`, `contains`, `matches` and `absent`. Default: none.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderExpectation>")]
     pub(crate) expected_headers: ExpectedHeaders,
-    /// Text that the first 64 KiB of the response body must contain. For this and the other
-    /// expectations, gzip and deflate are decompressed, a byte order mark is skipped, and bytes that
-    /// are not UTF-8 count as Latin-1. Default: none.
+    /// Text that the response body must contain, within its first `max_body_size` bytes. For this and the other
+    /// expectations, the body is [decompressed and decoded](http.md#responses). Default: none.
     pub(crate) body_contains: Option<String>,
-    /// Regular expression that must match somewhere in the first 64 KiB of the response body.
+    /// Regular expression that must match somewhere in the same part of the response body.
     /// Default: none.
     pub(crate) body_matches: Option<Pattern>,
     /// What the response body must not contain: a text, a mapping, or a list of at most 16 of these.
-    /// A body of 64 KiB or more is not read to its end, which is a failure without `only_start`.
+    /// A body of `max_body_size` or more is not read to its end, which is a failure without `only_start`.
     /// Default: none.
     pub(crate) body_excludes: Option<Box<Excluded>>,
     /// Expected values in a JSON response body, selected by paths; at most 16. A body of more than
-    /// 64 KiB is not parsed, which is a failure. Default: none.
+    /// `max_body_size` is not parsed, which is a failure. Default: none.
     #[schemars(with = "Vec<json::Written>")]
     pub(crate) body_json: Box<[JsonExpectation]>,
+    /// How much of the response body is read and judged, from `64KiB` to `4MiB`. Default: `64KiB`.
+    pub(crate) max_body_size: BodyLimit,
     /// Maximum number of redirects to follow, within the same timeout and never from https to http.
     /// A redirect that is not followed is judged by its own status. Default: 0.
     pub(crate) follow_redirects: u8,
@@ -245,6 +249,7 @@ impl Default for HttpSpec {
             body_matches: None,
             body_excludes: None,
             body_json: Box::default(),
+            max_body_size: BodyLimit::default(),
             follow_redirects: 0,
             cookies: true,
             proxy: None,
@@ -331,16 +336,17 @@ impl HttpSpec {
     }
 
     /// Whether a probe begins with one HTTP/1.1 request to the target's own address. On a connection
-    /// that is kept, that has to be unencrypted, and the only one.
+    /// that is kept, that has to be unencrypted, and the only one. A large body is not for the poller's buffers.
     fn is_one_shot(&self) -> bool {
         let is_simple = self.scheme() == Scheme::Http && self.follow_redirects == 0;
-        let is_first = self.is_direct() && self.oauth2.is_none();
+        let is_first = self.is_direct() && self.oauth2.is_none() && !self.max_body_size.is_raised();
         self.version == Version::Http1 && is_first && (is_simple || !self.keep_alive)
     }
 
     /// What is known in advance about a response.
     fn terms(&self, body: Body, after: After) -> Terms<'_> {
-        Terms { body, after, expected: &self.expected_headers, strict: self.strict }
+        let judged = self.expects_body().then_some(self.max_body_size);
+        Terms { body, after, expected: &self.expected_headers, strict: self.strict, judged }
     }
 
     /// Checks whether the policy allows this request.
@@ -612,7 +618,7 @@ fn announce(spec: &HttpSpec, instance: &Endpoint, trace: &mut Trace) -> Result<(
     Ok(())
 }
 
-/// Sends one request, for probes that consist of several. Leaves the first 64 KiB of the response's
+/// Sends one request, for probes that consist of several. Leaves the beginning of the response's
 /// body in the trace's buffer. An unexpected status is a fault; redirects are not followed.
 pub(super) async fn fetch(
     probe: &Probe,

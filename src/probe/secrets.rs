@@ -56,9 +56,10 @@ impl Secrets {
         }
         self.0.push(secret.to_ascii_lowercase());
         if !secret.is_ascii() {
-            // As messages quote it.
-            let quoted = super::fault::printable(secret, secret.len() + 1);
-            self.0.push(quoted.to_ascii_lowercase().into());
+            // As messages quote it, and an echo of it that is not in UTF-8.
+            let quoted = super::fault::printable(secret, secret.len()).to_ascii_lowercase();
+            self.0.push(quoted.replace(|it: char| !it.is_ascii(), "?").into());
+            self.0.push(quoted.into());
         }
     }
 
@@ -157,7 +158,9 @@ impl Secrets {
                 is_secret[from..end].fill(true);
             }
         }
-        let is_word = |byte: u8| byte.is_ascii_alphanumeric() || b"+/%\\_-".contains(&byte);
+        let is_word = |byte: u8| {
+            byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"+/%\\_-".contains(&byte)
+        };
         for at in 1..text.len() {
             is_secret[at] |= is_secret[at - 1] && is_word(text[at]);
         }
@@ -221,6 +224,7 @@ mod tests {
         assert_eq!(hidden("Authorization", "Basic c2tfbGl2ZTo=", "as sk_live"), "as *");
         assert_eq!(hidden("Cookie", "id=4711; mode=1", "id: 4711, mode: 1"), "id: *, mode: 1");
         assert_eq!(hidden("X-Key", "p\u{e4}ssword", "got p?ssword"), "got *");
+        assert_eq!(hidden("X-Key", "парольный", "это пароль!"), "это *!");
         assert_eq!(hidden("Accept", "application/json", "application/json"), "application/json");
     }
 

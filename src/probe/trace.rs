@@ -17,6 +17,7 @@ use tokio::{
 };
 
 use super::{
+    bodies::{self, Reservation},
     dial,
     fault::Fault,
     http,
@@ -60,6 +61,8 @@ pub(super) struct Trace {
     pub(super) ids: Option<Box<http::Ids>>,
     /// Holds the request while it is sent, then the response.
     pub(super) buffer: Vec<u8>,
+    /// The memory for a large body in the buffer.
+    reservation: Option<Box<Reservation>>,
     /// Number of bytes received before those in the buffer and not kept.
     pub(super) dropped: u64,
     received: bool,
@@ -100,6 +103,7 @@ impl Trace {
             ask_again: None,
             ids: None,
             buffer: Vec::new(),
+            reservation: None,
             dropped: 0,
             received: false,
             step: 0,
@@ -249,6 +253,15 @@ impl Trace {
             self.enter(Phase::Resolve);
         }
         is_due
+    }
+
+    /// Takes the memory for the body in the buffer from what all probes share, or fails if there is none left.
+    pub(super) fn account_for_body(&mut self) -> Result<(), Fault> {
+        if self.buffer.len() <= bodies::FREE {
+            return Ok(());
+        }
+        let reservation = self.reservation.get_or_insert_with(|| self.gate.bodies.reserve().into());
+        reservation.grow_to(self.buffer.len())
     }
 
     /// Records that the response has begun to arrive.

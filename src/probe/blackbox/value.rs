@@ -88,7 +88,7 @@ impl Serialize for Timeout {
 
 /// A number of bytes with a unit, which is always a power of two: `1MB` is `1MiB`.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) struct Size(pub(super) u64);
+pub(crate) struct Size(pub(crate) u64);
 
 impl Size {
     fn parse(text: &str) -> Option<u64> {

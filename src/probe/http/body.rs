@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use super::head::Framing;
 
-/// Maximum number of bytes of a body to read; the result depends on these only.
+/// How many bytes of a body are read by default; the result depends on these only.
 pub(super) const MAX_BODY: usize = 64 * 1024;
 
 /// Maximum length of the line before a chunk, including extensions.
@@ -38,7 +38,7 @@ pub(super) enum Progress {
     More,
     /// The body is complete.
     Whole,
-    /// The body is longer than [`MAX_BODY`]; the rest does not matter.
+    /// The body is longer than the limit; the rest does not matter.
     Cut,
 }
 
@@ -47,6 +47,7 @@ pub(super) enum Progress {
 pub(super) struct Decoder {
     state: State,
     decoded: usize,
+    most: usize,
     framing: usize,
     after: After,
     has_surplus: bool,
@@ -105,12 +106,25 @@ impl Decoder {
             Framing::Close => State::Close,
             Framing::Chunked => State::Size(SizeLine::default()),
         };
-        Self { state, decoded: 0, framing: 0, after, has_surplus: false, strict: true }
+        Self {
+            state,
+            decoded: 0,
+            most: MAX_BODY,
+            framing: 0,
+            after,
+            has_surplus: false,
+            strict: true,
+        }
     }
 
     /// Sets whether a bare line feed is an error, as it is by default.
     pub(super) fn strict(self, strict: bool) -> Self {
         Self { strict, ..self }
+    }
+
+    /// Sets how many bytes of the body are kept.
+    pub(super) fn within(self, most: usize) -> Self {
+        Self { most, ..self }
     }
 
     /// Number of bytes of the body decoded so far.
@@ -172,9 +186,9 @@ impl Decoder {
         }
         self.has_surplus |= at < buffer.len();
         // The last read may go beyond the limit, too; by how much must not affect the result.
-        buffer.truncate(self.decoded.min(MAX_BODY));
+        buffer.truncate(self.decoded.min(self.most));
         let is_whole = self.state == State::Done;
-        Ok(match self.decoded.cmp(&MAX_BODY) {
+        Ok(match self.decoded.cmp(&self.most) {
             Ordering::Less | Ordering::Equal if is_whole => Progress::Whole,
             Ordering::Less => Progress::More,
             Ordering::Equal | Ordering::Greater => Progress::Cut,

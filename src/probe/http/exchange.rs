@@ -176,7 +176,9 @@ impl Reader {
                     self.take(head, terms, trace)?;
                 }
                 Part::Body(_, decoder) => {
-                    return match decoder.advance(&mut trace.buffer).map_err(protocol)? {
+                    let progress = decoder.advance(&mut trace.buffer).map_err(protocol)?;
+                    trace.account_for_body()?;
+                    return match progress {
                         Progress::Whole => Ok(self.finish(false)),
                         Progress::Cut => Ok(self.finish(true)),
                         Progress::More => Ok(None),
@@ -200,7 +202,7 @@ impl Reader {
             200.. => {
                 trace.answer = Answer::Http(head.status);
                 let decoder = Decoder::new(head.framing, terms.after).strict(terms.strict);
-                Part::Body(head, decoder)
+                Part::Body(head, decoder.within(terms.room()))
             }
         };
         Ok(())

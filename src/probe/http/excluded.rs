@@ -1,6 +1,6 @@
 //! What the body of a response must not contain.
 //!
-//! Only the first 64 KiB of a body are read. Nothing can be ruled out for the rest, so a longer body
+//! Only the beginning of a body is read. Nothing can be ruled out for the rest, so a longer body
 //! fails unless an exclusion says that the start is enough.
 //!
 //! A body that breaks off, does not end in time or cannot be decompressed fails too. A break goes
@@ -12,6 +12,7 @@ use std::{fmt, str::FromStr};
 use memchr::memmem;
 use serde::de;
 
+use super::BodyLimit;
 use crate::{
     model::schema::inline_schema,
     probe::{fault::printable, pattern::Pattern},
@@ -48,7 +49,7 @@ struct Written {
     contains: Option<String>,
     /// Regular expression that must match nowhere. Default: none.
     matches: Option<Pattern>,
-    /// Accept a body of 64 KiB or more if its first 64 KiB are free of it. Default: false.
+    /// Accept a body of `max_body_size` or more if the part that is read is free of it. Default: false.
     only_start: bool,
 }
 
@@ -61,7 +62,12 @@ struct TextOrMapping;
 impl Excluded {
     /// Describes the first exclusion that is found in the body, as `text` or as it came, or else the
     /// first that may be in the part that was not read.
-    pub(super) fn unmet(&self, text: &[u8], body: &[u8], is_cut: bool) -> Option<String> {
+    pub(super) fn unmet(
+        &self,
+        text: &[u8],
+        body: &[u8],
+        exceeded: Option<BodyLimit>,
+    ) -> Option<String> {
         let shown = |sought: &Sought| printable(sought.to_string().as_bytes(), SHOWN);
         let other_form = (text != body).then_some(body);
         for Exclusion { sought, .. } in &self.0 {
@@ -70,9 +76,9 @@ impl Excluded {
                 return Some(format!("the body contains \"{found}\"; expected no {sought}"));
             }
         }
-        let open = self.0.iter().find(|exclusion| is_cut && !exclusion.only_start)?;
+        let (limit, open) = exceeded.zip(self.0.iter().find(|exclusion| !exclusion.only_start))?;
         let sought = shown(&open.sought);
-        Some(format!("the body is too long to rule out {sought}; `only_start` accepts 64 KiB"))
+        Some(format!("the body is too long to rule out {sought}; `only_start` accepts {limit}"))
     }
 }
 

@@ -22,7 +22,6 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::Either, future::select};
 
 use super::{
-    body::MAX_BODY,
     exchange::{MAX_INTERIM, Received},
     guard::{Allowance, Guarded},
     head::{self, Body, Head, Terms},
@@ -183,7 +182,7 @@ async fn converse(
         // A body that is sent all the same is ignored, as in HTTP/1.1.
         return Ok(Received { is_reusable: body.is_end_stream(), head, cut: false });
     }
-    let cut = read_body(&mut body, allowance, trace).await?;
+    let cut = read_body(&mut body, allowance, terms.room(), trace).await?;
     Ok(Received { is_reusable: !cut, head, cut })
 }
 
@@ -203,13 +202,15 @@ async fn pass_interim(response: &mut ResponseFuture) -> Result<(), Fault> {
 async fn read_body(
     body: &mut RecvStream,
     allowance: &Allowance,
+    most: usize,
     trace: &mut Trace,
 ) -> Result<bool, Fault> {
     while let Some(part) = body.data().await {
         let part = part.map_err(|error| fault(&error))?;
         allowance.credit(part.len());
-        let room = MAX_BODY - trace.buffer.len();
+        let room = most - trace.buffer.len();
         trace.buffer.extend_from_slice(&part[..part.len().min(room)]);
+        trace.account_for_body()?;
         if part.len() > room || (part.len() == room && !body.is_end_stream()) {
             return Ok(true);
         }

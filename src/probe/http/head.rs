@@ -11,12 +11,14 @@
 
 use std::{mem::MaybeUninit, sync::LazyLock};
 
+use encoding_rs::Encoding;
 use memchr::{memchr, memchr_iter, memmem::Finder};
 use percent_encoding::{CONTROLS, percent_encode};
 
 use super::{
+    BodyLimit,
     body::After,
-    challenge,
+    challenge, content,
     expected::{self, ExpectedHeaders},
     repair::repair,
     sniff,
@@ -57,6 +59,8 @@ pub(super) struct Head {
     pub(super) redirect: Option<Box<Redirect>>,
     /// The body's encodings, separated by commas; `None` if it is not encoded.
     pub(super) encoding: Option<Box<str>>,
+    /// That of its `Content-Type`, if the body may be judged or quoted.
+    pub(super) charset: Option<&'static Encoding>,
     /// Describes the first header that is not as expected.
     pub(super) unmet: Option<Box<str>>,
     /// The `Retry-After` header of a busy target.
@@ -83,6 +87,15 @@ pub(super) struct Terms<'a> {
     pub(super) expected: &'a ExpectedHeaders,
     /// Whether what RFC 9112 forbids is rejected.
     pub(super) strict: bool,
+    /// How much of the body there are expectations about, if there are any.
+    pub(super) judged: Option<BodyLimit>,
+}
+
+impl Terms<'_> {
+    /// Most bytes of the body to read.
+    pub(super) fn room(&self) -> usize {
+        self.judged.unwrap_or_default().bytes()
+    }
 }
 
 /// Whether the request allows a body in its response.
@@ -299,6 +312,7 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
         framing: Framing::Close,
         redirect: None,
         encoding: None,
+        charset: if terms.judged.is_some() || status >= 300 { charset(headers) } else { None },
         unmet: expected::unmet(terms.expected, headers),
         retry_after: None,
         closes: false,
@@ -324,6 +338,10 @@ fn facts(status: u16, headers: &[httparse::Header<'_>], terms: Terms<'_>) -> Hea
         }
     }
     head
+}
+
+fn charset(headers: &[httparse::Header<'_>]) -> Option<&'static Encoding> {
+    content::charset(headers.iter().rfind(|it| is(it.name.as_bytes(), b"Content-Type"))?.value)
 }
 
 #[cold]

@@ -95,7 +95,7 @@ mod tests {
             ("<HTML><HEAD><TITLE>Service Unavailable</TITLE>", "Service Unavailable"),
             ("<?xml version=\"1.0\"?><!-- c --><html><title id='a>b'>Down</title >", "Down"),
             ("<title>&lt;a&gt;&nbsp;&amp;lt; &#39;&#x41;&#0; <b></title>", "<a> &lt; 'A? <b>"),
-            ("<title>caf\u{e9} &euro; &#xd800; R&D</title>", "caf? ? ? R&D"),
+            ("<title>caf\u{e9} &euro; &#xd800; R&D</title>", "caf\u{e9} \u{20ac} ? R&D"),
             ("<html><body><h1>503 Service Unavailable</h1>\nNo server", "503 Service Unavailable"),
             ("<title> </title><h1 class=a><b>Back</b><br/>soon</h1><h1>No</h1>", "Back soon"),
             ("<body><script>'<title>No</title>'</script><h1>Yes</h1>", "Yes"),

@@ -198,7 +198,13 @@ impl Proxy {
         text.push_str("\r\n");
         stream.write_all(text.as_bytes()).await.map_err(|error| Fault::exchange(&error))?;
         let expected = &ExpectedHeaders::new();
-        let terms = Terms { body: Body::Forbidden, after: After::Keep, expected, strict: false };
+        let terms = Terms {
+            body: Body::Forbidden,
+            after: After::Keep,
+            expected,
+            strict: false,
+            judged: None,
+        };
         match head::parse(&read_head(stream).await?, terms)?.status {
             200..300 => Ok(()),
             status => {

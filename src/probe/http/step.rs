@@ -6,9 +6,7 @@ use std::mem;
 use http::{HeaderMap, header};
 
 use super::{
-    CredentialSource, Probe,
-    body::MAX_BODY,
-    content,
+    BodyLimit, CredentialSource, Probe, content,
     cookies::Jar,
     exchange::{Origin, Received},
     head::Head,
@@ -35,8 +33,8 @@ pub(in crate::probe) struct StepResponse {
     /// Whether it is as expected. A fault may quote it.
     pub(in crate::probe) verdict: Result<(), Fault>,
     pub(in crate::probe) fields: HeaderMap,
-    /// The first 64 KiB of the body as text and whether there is more, or why it cannot be read.
-    pub(in crate::probe) body: Result<(Vec<u8>, bool), String>,
+    /// The beginning of the body as text, with the limit if there is more; or why it cannot be read.
+    pub(in crate::probe) body: Result<(Vec<u8>, Option<BodyLimit>), String>,
 }
 
 /// Sends the request, and follows redirects if configured.
@@ -126,17 +124,19 @@ async fn request(
 
 fn conclude(probe: &Probe, head: Head, response: Response, trace: &mut Trace) -> StepResponse {
     let Response { summary, read, mut body, .. } = response;
-    let cut = read > MAX_BODY as u64;
+    let (limit, charset) = (probe.spec.max_body_size, head.charset);
+    let cut = read > limit.bytes() as u64;
     trace.buffer.clone_from(&body);
     let is_cut = head
         .encoding
         .as_ref()
-        .map_or(Ok(cut), |coding| content::decompress(coding, &mut body, cut));
+        .map_or(Ok(cut), |coding| content::decompress(coding, &mut body, cut, limit.bytes()));
     let verdict = verdict::judge(&probe.spec, &Received { head, cut, is_reusable: false }, trace);
     trace.buffer.clear();
     StepResponse {
         verdict,
         fields: summary.map(|summary| summary.fields).unwrap_or_default(),
-        body: is_cut.map(|is_cut| (content::text(&body).into_owned(), is_cut)),
+        body: is_cut
+            .map(|is_cut| (content::text(&body, charset).into_owned(), is_cut.then_some(limit))),
     }
 }

@@ -442,7 +442,13 @@ fn exchange_of(bytes: Vec<u8>, strict: bool) -> Result<Received, Fault> {
         let mut stream = tokio::io::join(std::io::Cursor::new(bytes), tokio::io::sink());
         let mut trace = Trace::new(testing::PATIENCE, Arc::default());
         let expected = ExpectedHeaders::default();
-        let terms = Terms { body: Body::Allowed, after: After::Close, expected: &expected, strict };
+        let terms = Terms {
+            body: Body::Allowed,
+            after: After::Close,
+            expected: &expected,
+            strict,
+            judged: None,
+        };
         let received = exchange::exchange(&mut stream, |_| None, terms, &mut trace).await;
         assert!(trace.buffer.len() <= 2 * body::MAX_BODY);
         received

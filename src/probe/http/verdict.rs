@@ -1,8 +1,8 @@
 //! Judges a response.
 
 use super::{
-    HttpSpec, Probe, components, content, exchange::Received, head::is_redirect, json, page,
-    reported, request, retry_after,
+    HttpSpec, Probe, body::MAX_BODY, components, content, exchange::Received, head::is_redirect,
+    json, page, reported, request, retry_after,
 };
 use crate::{
     model::{Answer, Phase, Reason, clock},
@@ -70,11 +70,7 @@ impl Probe {
                     && !is_redirect(status) =>
             {
                 let is_expected = self.spec.expected_status.contains(status);
-                if is_expected {
-                    Ok(())
-                } else {
-                    Err(unexpected(&self.spec, status, &trace.buffer))
-                }
+                if is_expected { Ok(()) } else { Err(unexpected(&self.spec, status, &[])) }
             }
             Answer::Http(_) | Answer::Grpc(_) | Answer::None => Err(fault),
         }
@@ -94,7 +90,7 @@ pub(super) fn judge(spec: &HttpSpec, answer: &Received, trace: &mut Trace) -> Re
 }
 
 /// What is wrong with a response that has another status than expected.
-fn unexpected(spec: &HttpSpec, status: u16, body: &[u8]) -> Fault {
+fn unexpected(spec: &HttpSpec, status: u16, text: &[u8]) -> Fault {
     let detail = if spec.form.is_consuls() {
         // The body is added where the whole message is put together.
         name(status)
@@ -103,7 +99,7 @@ fn unexpected(spec: &HttpSpec, status: u16, body: &[u8]) -> Fault {
         if spec.follow_redirects == 0 && matches!(status, 301..=303 | 307 | 308) {
             detail.push_str(", as `follow_redirects` is 0");
         }
-        append_body(&mut detail, body);
+        append_body(&mut detail, text);
         detail
     };
     match status {
@@ -116,8 +112,8 @@ fn judge_answer(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Resul
     let status = answer.head.status;
     if !spec.expected_status.contains(status) {
         // It is only quoted, as far as it can be read.
-        drop(decompress(answer, body));
-        return Err(unexpected(spec, status, body));
+        drop(decompress(spec, answer, body));
+        return Err(unexpected(spec, status, &content::text(body, answer.head.charset)));
     }
     if let Some(unmet) = &answer.head.unmet {
         return Err(Fault::new(Reason::Header, format!("{}; {unmet}", name(status))));
@@ -125,24 +121,29 @@ fn judge_answer(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Resul
     if !spec.expects_body() {
         return Ok(());
     }
-    let unmet = decompress(answer, body).and_then(|is_cut| judge_body(spec, body, is_cut));
+    let unmet = decompress(spec, answer, body).and_then(|is_cut| {
+        judge_body(spec, (&content::text(body, answer.head.charset), body), is_cut)
+    });
     unmet.map_err(|unmet| Fault::new(Reason::Body, format!("{}; {unmet}", name(status))))
 }
 
 /// Returns whether the body is longer than what is there.
-fn decompress(answer: &Received, body: &mut Vec<u8>) -> Result<bool, String> {
+fn decompress(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Result<bool, String> {
     match &answer.head.encoding {
-        Some(encoding) => content::decompress(encoding, body, answer.cut),
+        Some(encoding) => {
+            content::decompress(encoding, body, answer.cut, spec.max_body_size.bytes())
+        }
         None => Ok(answer.cut),
     }
 }
 
 /// Describes the first expectation that a body does not meet, neither as text nor as it came.
-fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> {
-    let text = content::text(body);
-    let holds = |test: &dyn Fn(&[u8]) -> bool| test(&text) || (*text != *body && test(body));
+fn judge_body(spec: &HttpSpec, (text, body): (&[u8], &[u8]), is_cut: bool) -> Result<(), String> {
+    let exceeded = is_cut.then_some(spec.max_body_size);
+    let holds = |test: &dyn Fn(&[u8]) -> bool| test(text) || (text != body && test(body));
     let mismatch = |verb: &str, expected: &str| {
-        let part = if is_cut { "first 64 KiB of the body do" } else { "body does" };
+        let part =
+            exceeded.map_or("body does".to_owned(), |it| format!("first {it} of the body do"));
         format!("the {part} not {verb} \"{}\"", printable(expected.as_bytes(), SHOWN_EXPECTATION))
     };
     let mut unmet = if let Some(needle) = &spec.body_contains
@@ -154,27 +155,28 @@ fn judge_body(spec: &HttpSpec, body: &[u8], is_cut: bool) -> Result<(), String> 
     {
         mismatch("match", pattern.as_str())
     } else if let Some(excluded) = &spec.body_excludes
-        && let Some(unmet) = excluded.unmet(&text, body, is_cut)
+        && let Some(unmet) = excluded.unmet(text, body, exceeded)
     {
         unmet
     } else if spec.body_json.is_empty() {
         return Ok(());
-    } else if is_cut {
-        "the body is longer than 64 KiB, too long to be parsed as JSON".to_owned()
+    } else if let Some(limit) = exceeded {
+        limit.exceeded_by_json()
     } else {
-        let Some(unmet) = json::unmet(&spec.body_json, &text) else { return Ok(()) };
+        let Some(unmet) = json::unmet(&spec.body_json, text) else { return Ok(()) };
         unmet
     };
-    append_body(&mut unmet, body);
+    append_body(&mut unmet, text);
     Err(unmet)
 }
 
 /// Adds the failing components that a body names, or else its title or its beginning.
-fn append_body(detail: &mut String, body: &[u8]) {
-    let text = content::text(body);
-    if body.is_empty() {
+fn append_body(detail: &mut String, text: &[u8]) {
+    // A body that is read beyond the usual limit gets no more time for this.
+    let text = &text[..text.len().min(2 * MAX_BODY)];
+    if text.is_empty() {
         detail.push_str("; no body");
-    } else if let Some(named) = reported::describe(&components::failing(&text)) {
+    } else if let Some(named) = reported::describe(&components::failing(text)) {
         detail.push_str(&named);
     } else {
         detail.push_str(&page::quote(text.trim_ascii(), SHOWN_BODY));

@@ -161,8 +161,9 @@ pub(super) async fn request_once(
     download: Download<'_>,
     trace: &mut Trace,
 ) -> Result<(Head, Response), Fault> {
-    let mut response = Response::default();
-    let sink = &mut Sink { download, response: &mut response, room: MAX_BODY };
+    let mut response = Response { reservation: trace.gate.bodies.reserve(), ..Response::default() };
+    let room = probe.spec.max_body_size.bytes();
+    let sink = &mut Sink { download, response: &mut response, room };
     let head = exchange(probe, outgoing, sink, trace).await?;
     Ok((head, response))
 }

@@ -23,7 +23,7 @@ const MAX_VALUE: usize = 8 * 1024;
 const SHOWN: usize = 60;
 
 /// Where a value of at most 8 KiB is in a response: in a `header`, at a `json` path, or else in the first
-/// 64 KiB of the body. `matches` narrows each of them.
+/// `max_body_size` bytes of the body. `matches` narrows each of them.
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Take")]
@@ -111,10 +111,10 @@ impl Take {
             }
             return self.narrow(&all, &format!("the header {name}"));
         }
-        let (body, is_cut) = response.body.as_ref().map_err(Clone::clone)?;
+        let (body, exceeded) = response.body.as_ref().map_err(Clone::clone)?;
         let Some(path) = &self.json else { return self.narrow(&[body], "the body") };
-        if *is_cut {
-            return Err("the body is longer than 64 KiB, too long to be parsed as JSON".to_owned());
+        if let Some(limit) = exceeded {
+            return Err(limit.exceeded_by_json());
         }
         let json = json.get_or_insert_with(|| JsonValues::read(body));
         let text = json.as_ref().map_err(Clone::clone)?.first(path)?;

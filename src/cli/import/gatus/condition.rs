@@ -104,11 +104,11 @@ impl Conditions {
             (self.hold_unanswered, "it fails without an answer, which its conditions would allow"),
             (
                 !self.json.is_empty() || has(&["body_contains", "body_matches"]),
-                "conditions see the first 64 KiB of the body, and longer JSON fails",
+                "conditions see the first 64 KiB of the body, and longer JSON fails, unless you raise `max_body_size`",
             ),
             (
                 self.excluded.iter().any(|entry| entry.get("only_start").is_none()),
-                "a body of 64 KiB or more fails, unless `body_excludes` is given `only_start`",
+                "a body of 64 KiB or more fails, unless `body_excludes` is given `only_start`, or you raise `max_body_size`",
             ),
             (
                 json_has("optional"),

@@ -8,6 +8,7 @@ use flate2::{
 };
 
 use super::*;
+use crate::probe::{bodies::is_refusal, resolve::Gate};
 
 fn all(mut reader: impl Read) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -50,7 +51,7 @@ async fn a_readable_body_is_judged_by_its_content() {
         });
         assert_eq!(answer(spec, &response).await, "success 200", "{encoding} {body:?}");
         let text = detail(json!({ "body_contains": "DOWN" }), &response).await;
-        assert!(text.ends_with("\"DOWN\"; body: \"{\"caf?\": \"UP\"}\""), "{text}");
+        assert!(text.ends_with("\"DOWN\"; body: \"{\"caf\u{e9}\": \"UP\"}\""), "{text}");
     }
     let bytes = json!({ "body_matches": "(?-u)^\\xff\\xd8" });
     assert_eq!(answer(bytes, encoded("identity", b"\xff\xd8\xff")).await, "success 200");
@@ -91,4 +92,70 @@ async fn an_error_page_is_quoted_by_its_title_without_secrets() {
         let text = detail(spec(), format!("HTTP/1.1 502 Bad Gateway\r\n\r\n{page}")).await;
         assert!(text.ends_with(end), "{text}");
     }
+}
+
+#[tokio::test]
+async fn a_body_is_read_and_quoted_in_the_character_set_that_it_declares() {
+    let word = "Ошибка";
+    let page = |head: &str, encoding: &'static encoding_rs::Encoding| {
+        encoding.encode(&format!("<html>{head}<title>{word}</title>")).0.into_owned()
+    };
+    let (windows, utf8) = (encoding_rs::WINDOWS_1251, encoding_rs::UTF_8);
+    let utf16 = format!("<html><title>{word}</title>");
+    for (content_type, body) in [
+        ("text/html; charset=utf-8", page("", utf8)),
+        ("text/html;Charset=\"Windows-1251\"", page("<meta charset=koi8-r>", windows)),
+        ("text/html; charset=iso-2022-jp", page("", encoding_rs::ISO_2022_JP)),
+        ("text/html; charset=utf-16be", utf16.encode_utf16().flat_map(u16::to_be_bytes).collect()),
+        ("text/html", page("<meta charset='koi8-r'>", encoding_rs::KOI8_R)),
+        ("nonsense", page("<META content=\"text/html; charset=cp1251\">", windows)),
+        ("text/html; charset=iso-8859-1", page("", utf8)),
+        ("text/html; charset=utf-16", page("", utf8)),
+    ] {
+        let response = |status: u16| {
+            let head = format!("HTTP/1.1 {status} x\r\nContent-Type: {content_type}\r\n\r\n");
+            [head.as_bytes(), &body].concat()
+        };
+        let contains = answer(json!({ "body_contains": word }), response(200)).await;
+        let excludes = answer(json!({ "body_excludes": word }), response(200)).await;
+        assert_eq!([contains, excludes], ["success 200", "failure body 200"], "{content_type}");
+        let text = detail(json!({}), response(503)).await;
+        assert!(text.ends_with(&format!("; page: \"{word}\"")), "{content_type}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn a_check_can_judge_more_of_a_body() {
+    let body = format!("{{\"padding\": \"{}\", \"status\": \"UP\"}}", "x".repeat(600_000));
+    for response in [encoded("identity", body.as_bytes()), encoded("gzip", &gzip(body.as_bytes()))]
+    {
+        let spec = |size: &str| {
+            json!({
+                "body_contains": "UP", "body_excludes": "DOWN", "max_body_size": size,
+                "body_json": [{ "path": "$.status", "equals": "UP" }],
+            })
+        };
+        assert_eq!(answer(spec("1MiB"), &response).await, "success 200");
+        let text = detail(spec("512KiB"), &response).await;
+        assert!(text.contains("the first 512 KiB of the body do not contain"), "{text}");
+    }
+    for size in ["5MiB", "1KiB", "big"] {
+        assert!(serde_json::from_value::<HttpSpec>(json!({ "max_body_size": size })).is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_large_body_that_finds_no_memory_gives_no_verdict() {
+    let server = Server::answering(encoded("identity", &vec![b'x'; 200_000])).await;
+    let spec = testing::spec(json!({ "body_contains": "x", "max_body_size": "1MiB" }));
+    let (probe, gate) = (Probe::prepare(&spec).unwrap(), Arc::new(Gate::default()));
+    let mut others = gate.bodies.reserve();
+    others.grow_to(1 << 30).unwrap();
+    let ask = async || {
+        let trace = &mut Trace::new(Duration::from_secs(60), Arc::clone(&gate));
+        super::super::probe(&probe, &server.endpoint(), None, trace).await
+    };
+    assert!(is_refusal(&ask().await.unwrap_err()));
+    drop(others);
+    ask().await.unwrap();
 }
