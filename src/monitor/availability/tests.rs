@@ -143,6 +143,18 @@ fn a_clock_that_is_wrong_for_a_while_neither_adds_nor_erases() {
 }
 
 #[test]
+fn an_outage_counts_although_the_clock_has_been_set_back() {
+    let mut rig = Rig::new();
+    rig.now += 5 * HOUR;
+    rig.run(Up, 100);
+    rig.now -= 5 * HOUR;
+    rig.run(Down, 30);
+    assert_eq!(rig.totals(Window::Day), (100, 30));
+    rig.run(Up, 7200);
+    assert_eq!(rig.totals(Window::Day), (7300, 30));
+}
+
+#[test]
 fn the_first_format_is_read() {
     let folder = tempfile::tempdir().unwrap();
     let text = r#"{"version":1,"uptime":100,"hours":[[498648,0]],

@@ -46,18 +46,20 @@ impl Uptime {
         let step = self.wall.replace(now).map(|before| now - before);
         let step = step.filter(|step| (0..=MAX_STEP).contains(step)).unwrap_or(0);
         let hour = now.div_euclid(HOUR);
+        let after = |step| self.seconds.saturating_add(u32::try_from(step).unwrap_or(0));
+        let (mut at_start, seconds) = (after(step - now.rem_euclid(HOUR)), after(step));
+        self.seconds = seconds;
         if self.hours.last().is_some_and(|last| last.0 > hour) {
-            // A machine may boot with a wrong clock. What is recorded yields to it only after an hour.
+            // A machine may boot with a wrong clock. The hours that are recorded yield to it only after an hour, and
+            // their time then counts as that of the present one.
             self.behind += step;
             if self.behind <= HOUR {
                 return false;
             }
+            at_start = self.at(hour + 1);
             self.hours.retain(|(recorded, _)| *recorded <= hour);
         }
         self.behind = 0;
-        let after = |step| self.seconds.saturating_add(u32::try_from(step).unwrap_or(0));
-        let (at_start, seconds) = (after(step - now.rem_euclid(HOUR)), after(step));
-        self.seconds = seconds;
         let is_new = self.hours.last().is_none_or(|last| last.0 < hour);
         if is_new {
             self.hours.push((hour, at_start));

@@ -32,6 +32,9 @@ const MAX_ENDED: usize = 10_000;
 /// For how long a service may be unknown, as it is after a restart, and then go on as before.
 const MAX_UNKNOWN: Millis = 300_000;
 
+/// By how much the whole seconds of the availability may exceed the time that has passed.
+const MAX_ROUNDING: Millis = 2000;
+
 /// Outages of one incident that begin or end further apart are entries of their own. Otherwise a service that stays
 /// degraded for weeks would keep the others from being listed as past.
 const MAX_APART: Millis = 15 * 60_000;
@@ -81,7 +84,9 @@ impl Outage {
     fn advance(&mut self, now: Millis, observed: u32) {
         let seen =
             self.observed.take().map(|then| Millis::from(observed.saturating_sub(then)) * 1000);
-        let time = now.saturating_sub(self.changed).min(seen.unwrap_or(Millis::MAX));
+        // Less has passed by the clock than was seen only if the clock has been set back.
+        let passed = now.saturating_sub(self.changed);
+        let time = seen.map_or(passed, |seen| passed.clamp(seen - MAX_ROUNDING, seen));
         let is_down = self.condition == Condition::Down;
         let total = if is_down { &mut self.down } else { &mut self.degraded };
         *total = total.saturating_add(time.max(1));
@@ -244,6 +249,15 @@ mod tests {
         let later = play(&[&steps[..], &[(25, Down), (26, Maintenance)]].concat());
         assert_eq!(ended(&later), [[25, 26, 1, 0], [10, 20, 4, 2]]);
         assert_eq!(later.since("web"), Some(26 * 60_000));
+    }
+
+    #[test]
+    fn an_outage_keeps_its_length_when_the_clock_is_set_back() {
+        let mut history = OutageHistory::default();
+        for (now, condition, observed) in [(7_200_000, Down, 0), (60_000, Up, 60)] {
+            history.observe(now, [("web".into(), condition)].into_iter(), |_| observed);
+        }
+        assert_eq!(history.ended[0].down, 60_000 - MAX_ROUNDING);
     }
 
     #[test]
