@@ -42,6 +42,12 @@ impl Document {
         Self { headers, tag, body, compressed }
     }
 
+    /// Lets the scripts of other sites read it.
+    pub(in crate::api) fn for_any_site(mut self) -> Self {
+        self.headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+        self
+    }
+
     /// About how many bytes of memory it takes.
     pub(super) fn size(&self) -> usize {
         1024 + self.body.len() + self.compressed.as_ref().map_or(0, Bytes::len)

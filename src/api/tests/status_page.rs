@@ -370,3 +370,30 @@ async fn the_public_learns_nothing_of_an_acknowledgement() {
         assert!(status == 200 && !body.contains("lovelace") && !body.contains("hush"), "{body}");
     }
 }
+
+#[tokio::test]
+async fn the_banner_does_not_say_that_all_is_well_above_an_operators_incident() {
+    let rig = shop(json!({ "services": ["*"] })).await;
+    rig.write_message("", json!({ "kind": "info", "title": "New prices" })).await;
+    has(&rig.words().await, &["All services are up"]);
+    rig.write_message("", json!({ "kind": "incident", "title": "Card payments fail" })).await;
+    let words = rig.words().await;
+    assert!(!words.contains("All services are up"), "{words}");
+    assert_eq!(words.matches("Card payments fail").count(), 2, "{words}");
+    rig.fail("db-1");
+    has(&rig.words().await, &["db is down", "Card payments fail"]);
+}
+
+#[tokio::test]
+async fn other_sites_may_read_the_summary_and_nothing_else() {
+    let rig = shop(json!({ "services": ["*"] })).await;
+    let summary = "/ui/status/api/v2/summary.json";
+    for (uri, expected) in [(summary, true), ("/ui/status/", false), ("/v1/agent/checks", false)] {
+        let request = Request::get(uri).header("origin", "https://shop.example");
+        let request = request.header("sec-fetch-site", "cross-site").body("".into()).unwrap();
+        let answer = answered(rig.router(), request).await;
+        let is_allowed =
+            answer.headers.get("access-control-allow-origin").is_some_and(|it| it == "*");
+        assert_eq!(answer.status == 200 && is_allowed, expected, "{uri}");
+    }
+}

@@ -47,7 +47,18 @@ impl<'a> Events<'a> {
     pub(super) fn headline(&self) -> Option<Headline> {
         let named = self.due().map(|it| (self.config.display_name(it.name.as_str()), it.condition));
         let named: Vec<_> = named.collect();
-        Headline::naming(&named, self.contents.page.services.len() - named.len())
+        let probed = Headline::naming(&named, self.contents.page.services.len() - named.len());
+        if probed.as_ref().is_some_and(|it| it.condition <= Condition::Degraded) {
+            return probed;
+        }
+        // Operators write of what no probe finds.
+        let is_open = |it: &&Message| {
+            it.kind == messages::Kind::Incident && it.phase(self.now) == Phase::Open
+        };
+        let latest = self.messages().filter(is_open).max_by_key(|it| it.start);
+        latest
+            .map(|it| Headline { condition: Condition::Degraded, text: it.title.clone() })
+            .or(probed)
     }
 
     /// That of all its services, also of those on other pages. While one is up, it is at worst degraded.

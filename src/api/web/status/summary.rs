@@ -128,13 +128,13 @@ pub(super) fn render(view: &DaemonView, contents: &Contents) -> ApiResult<Docume
     };
     let summary = Summary {
         page: &page,
-        status: Status::new(present, &events, &current),
+        status: Status::new(present, &events),
         components: groups.iter().chain(&services).collect(),
         incidents: incidents(false),
         scheduled_maintenances: incidents(true),
     };
     let text = serde_json::to_vec(&summary).map_err(|error| ApiError::failed(&error))?;
-    Ok(Document::new("application/json", LOADS_NOTHING, text))
+    Ok(Document::new("application/json", LOADS_NOTHING, text).for_any_site())
 }
 
 /// Twelve characters, as Statuspage's are.
@@ -217,15 +217,8 @@ impl<'a> Component<'a> {
 }
 
 impl Status {
-    fn new(present: &status_page::Page, events: &Events<'_>, current: &[Event]) -> Self {
-        let headline = events.headline();
-        // Operators write of what no probe finds.
-        if headline.as_ref().is_none_or(|it| it.condition > Condition::Degraded)
-            && let Some(message) = current.iter().find(|it| it.kind == Kind::Incident)
-        {
-            return Self { indicator: "minor", description: message.title.clone() };
-        }
-        let Some(headline) = headline else {
+    fn new(present: &status_page::Page, events: &Events<'_>) -> Self {
+        let Some(headline) = events.headline() else {
             return Self {
                 indicator: "none",
                 description: "There are no services to show yet".to_owned(),
