@@ -62,7 +62,7 @@ pub(super) fn routes() -> Routes {
         .route("/ui/changes", get(READ_CHECKS, changes))
         .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))
         .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES, action::maintain))
-        .route("/ui/acknowledgement", on(Method::POST, WRITE_CHECKS.logged(), action::acknowledge))
+        .route("/ui/acknowledgement", on(Method::POST, WRITE_CHECKS, action::acknowledge))
 }
 
 /// The routes for everybody.

@@ -158,7 +158,7 @@ fn the_log_names_identities_and_a_token_appears_nowhere_but_in_its_file() {
 }
 
 #[test]
-fn the_log_says_whether_maintenance_is_turned_on_or_off() {
+fn the_log_says_what_was_done_and_to_what() {
     let folder = tempfile::tempdir().unwrap();
     let (token, config) = (folder.path().join("ops"), folder.path().join("rollcall.yml"));
     fs::write(&token, format!("ops-{MARK}")).unwrap();
@@ -178,13 +178,16 @@ fn the_log_says_whether_maintenance_is_turned_on_or_off() {
         ("PUT /v1/agent/maintenance?enable=true", "", "on"),
         ("PUT /v1/agent/check/deregister/_node_maintenance", "", "off"),
         ("PUT /v1/rollcall/maintenance?enable=false", "", "off"),
+        ("POST /ui/acknowledgement", "id=a1&note=mine", "given a1"),
+        ("POST /ui/acknowledgement", "id=a1&withdraw=true", "withdrawn a1"),
     ] {
         let mut headers = format!("X-Consul-Token: ops-{MARK}");
         if line.contains("/ui/") {
             headers += "\r\nHost: 127.0.0.1\r\nSec-Fetch-Site: same-origin";
         }
         let answer = exchange(&daemon, line, &headers, body);
-        assert!(matches!(&answer[9..12], "200" | "303"), "{line}: {answer}");
+        let statuses: &[&str] = if body.starts_with("id=a1") { &["404"] } else { &["200", "303"] };
+        assert!(statuses.contains(&&answer[9..12]), "{line}: {answer}");
         let request = line.split('?').next().unwrap();
         expected.extend((!said.is_empty()).then(|| format!("ops {request} {said}")));
     }
@@ -192,7 +195,8 @@ fn the_log_says_whether_maintenance_is_turned_on_or_off() {
     let log = daemon.ended().log;
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let said = lines.filter(|line| line["message"] == "Operator request").map(|line| {
-        let fields = ["identity", "request", "maintenance", "instance"];
+        let fields =
+            ["identity", "request", "maintenance", "instance", "acknowledgement", "incident"];
         fields.iter().filter_map(|name| line[*name].as_str()).collect::<Vec<_>>().join(" ")
     });
     assert_eq!(said.collect::<Vec<_>>(), expected);

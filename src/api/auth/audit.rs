@@ -6,7 +6,8 @@
 //! `Request refused` is logged at most 120 times a minute for each address. For maintenance,
 //! `Operator request` also has `maintenance`, which is `on` or `off`, and `instance` if the path
 //! does not name that. Deregistering a maintenance check from the agent, or ending maintenance with
-//! `replace-existing-checks`, is logged too.
+//! `replace-existing-checks`, is logged too. For the web page's form, it has the `incident`, and
+//! `acknowledgement`, which is `given` or `withdrawn`.
 
 use std::{
     convert::Infallible,
@@ -87,7 +88,7 @@ impl Audit {
 }
 
 /// The line for an operator's request, which is written only if access control is on. The gate writes
-/// it for a `logged` rule. Handlers that change maintenance do so themselves, since only they know
+/// it for a `logged` rule. Handlers that change maintenance or take a form do so themselves, since only they know
 /// which way.
 #[derive(Debug, Default)]
 pub(in crate::api) struct AuditLine {
@@ -95,6 +96,15 @@ pub(in crate::api) struct AuditLine {
     client: Option<IpAddr>,
     method: Method,
     uri: Uri,
+}
+
+/// What a line says that the method and the path of its request do not.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Details<'a> {
+    maintenance: Option<&'a str>,
+    instance: Option<&'a str>,
+    acknowledgement: Option<&'a str>,
+    incident: Option<&'a str>,
 }
 
 impl AuditLine {
@@ -106,23 +116,36 @@ impl AuditLine {
     /// Logs a request for maintenance with its `enable`, if valid. `instance` is for a path that
     /// does not name it.
     pub(in crate::api) fn maintenance(&self, enable: Option<bool>, instance: Option<&str>) {
-        self.write(enable.map(|is_on| if is_on { "on" } else { "off" }), instance);
+        let maintenance = enable.map(|is_on| if is_on { "on" } else { "off" });
+        self.write(Details { maintenance, instance, ..Details::default() });
     }
 
     /// Logs a request that has ended maintenance without `enable`.
     pub(in crate::api) fn maintenance_ended(&self, instance: Option<&str>) {
-        self.write(Some("off"), instance);
+        self.maintenance(Some(false), instance);
     }
 
-    pub(super) fn write(&self, maintenance: Option<&str>, instance: Option<&str>) {
+    /// Logs a form that acknowledges an incident, or withdraws that.
+    pub(in crate::api) fn acknowledgement(&self, withdraws: Option<bool>, incident: Option<&str>) {
+        let acknowledgement = withdraws.map(|it| if it { "withdrawn" } else { "given" });
+        self.write(Details { acknowledgement, incident, ..Details::default() });
+    }
+
+    pub(super) fn write(&self, details: Details<'_>) {
         if !self.caller.is_checked() {
             return;
         }
         let (identity, client) = (identity(&self.caller), self.client.map(display));
         let request = format!("{} {}", self.method, cut(self.uri.path()));
-        let instance = instance.map(cut);
-        let (request, instance) = (request.as_str(), instance.as_deref());
-        info!(target: TARGET, identity, client, request, maintenance, instance, "Operator request");
+        let Details { maintenance, instance, acknowledgement, incident } = details;
+        let [instance, incident] = [instance, incident].map(|it| it.map(cut));
+        let (request, instance, incident) =
+            (request.as_str(), instance.as_deref(), incident.as_deref());
+        info!(
+            target: TARGET,
+            identity, client, request, maintenance, instance, acknowledgement, incident,
+            "Operator request"
+        );
     }
 }
 

@@ -72,7 +72,8 @@ impl Gate {
             return self.turn_away(asked, request, denied).boxed();
         }
         if rule.is_logged {
-            AuditLine::of(request.method(), request.uri(), request.extensions()).write(None, None);
+            AuditLine::of(request.method(), request.uri(), request.extensions())
+                .write(audit::Details::default());
         }
         self.attend(asked, rule, handle(request)).boxed()
     }

@@ -96,9 +96,12 @@ pub(in crate::api) async fn maintain(
 /// Acknowledges an incident, or withdraws that.
 pub(super) async fn acknowledge(
     directory: Directory,
+    audit: AuditLine,
     headers: HeaderMap,
     body: String,
 ) -> Result<Redirect, Problem> {
+    let sent = Params::parse(Some(&body));
+    audit.acknowledgement(sent.flag("withdraw").ok(), sent.get("id"));
     let (form, view, caller) = (fields(&headers, &body)?, directory.view(), &directory.caller);
     let id = form.get("id").unwrap_or_default();
     let done = if form.flag("withdraw")? {
