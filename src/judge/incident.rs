@@ -30,6 +30,7 @@ pub(crate) use self::{
     cause::{Fact, Kind as FactKind, list},
     firing::Agreement,
     history::History,
+    impact::sort_worst_first,
     pages::{Pages, ServicePage},
     place::{Place, Symptom, Trace},
     record::{Entry, Incident, Member, Step},

@@ -3,8 +3,6 @@
 //! An incident is shown to those who may read one of its services, without the other services and
 //! the evidence about them. Its id, status and times are those of the whole.
 
-use std::cmp::Reverse;
-
 use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
@@ -106,7 +104,7 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
     };
     let present = asked.app.view.incidents.present();
     let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
-    all.sort_by_key(|it| (it.ended.is_some(), Reverse(it.began), it.id.as_str()));
+    incident::sort_worst_first(&mut all, &present.standings);
     let incidents = all.iter().take(limit).filter_map(|it| shown(&asked, &present, it, MAX_LISTED));
     let problems =
         present.problems.iter().filter(|it| it.services().iter().all(|name| reads(name)));

@@ -80,6 +80,8 @@ async fn the_worst_incident_comes_first_and_a_warning_is_no_outage() {
     for uri in ["/ui/", "/ui/incidents"] {
         assert_in_order(&text(&rig, uri).await, &rows);
     }
+    let listed = rig.get("/v1/rollcall/incidents").await.body;
+    assert_in_order(&listed, &["\"name\":\"db\"", "\"name\":\"mail\"", "\"name\":\"search\""]);
     let metrics = rig.get("/metrics").await.body;
     for series in [
         r#"cause="the only instance of db fails (connection refused). api depends on db",severity="critical"}"#,

@@ -1,6 +1,6 @@
 //! The services and instances that the caller of a page may see and operate.
 
-use std::{borrow::Cow, cmp::Reverse, convert::Infallible, sync::Arc};
+use std::{borrow::Cow, convert::Infallible, sync::Arc};
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
@@ -12,7 +12,7 @@ use crate::{
         state::App,
         view::{DaemonView, Readiness},
     },
-    judge::incident::Incident,
+    judge::incident::{Incident, sort_worst_first},
     model::{ServiceName, Status},
     monitor::{
         checks::{InstanceRef, InstanceView},
@@ -129,9 +129,7 @@ impl Directory {
             None => incident.services.keys().any(|name| self.is_visible(name)),
         };
         let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
-        all.sort_by_cached_key(|it| {
-            (it.ended.is_some(), Reverse((it.impact(&present.standings), it.began)))
-        });
+        sort_worst_first(&mut all, &present.standings);
         all
     }
 

@@ -1,5 +1,7 @@
 //! How bad an incident is, for lists that show the worst first.
 
+use std::cmp::Reverse;
+
 use super::{record::Incident, standing::FailingServices};
 use crate::judge::service::Condition;
 
@@ -16,6 +18,13 @@ impl Impact {
     pub(crate) const fn severity(self) -> &'static str {
         if self.paging > 0 { "critical" } else { "warning" }
     }
+}
+
+/// Puts the incidents that go on first, and of these the worst, and then the latest.
+pub(crate) fn sort_worst_first(incidents: &mut [&Incident], standings: &FailingServices) {
+    incidents.sort_by_cached_key(|it| {
+        (it.ended.is_some(), Reverse((it.impact(standings), it.began)), it.id.clone())
+    });
 }
 
 impl Incident {
