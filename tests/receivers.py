@@ -244,7 +244,9 @@ def discord(body: bytes) -> Message:
     require(all("." in urlsplit(it).hostname for it in links), f"a host without a dot in {links}")
     links += [url(it) for it in values if re.match("https?://", it)]
     shown = "\n".join(map(markdown, [text, *map("{}: {}".format, names, values)]))
-    # A title has neither links nor mentions.
+    # A title has Markdown, but neither links nor mentions.
+    require(not re.search(r"[*_~|`]", re.sub(r"\\.", "", title)), f"Markdown in the title {title}")
+    title = re.sub(r"\\(.)", r"\1", title)
     return Message("discord", title, shown, links, str(embed.get("color", "")), mentions=mentions)
 
 

@@ -283,6 +283,11 @@ impl WebhookConfig {
         Ok(Hook { url, destination, format, urgency, config: self.clone() })
     }
 
+    /// What is wrong with its `mention`, if that notifies nobody.
+    pub(crate) fn idle_mention(&self) -> Option<String> {
+        super::messages::idle_mention(self.mention.as_deref()?, self.format)
+    }
+
     /// A key that the format would ignore, with the format that it is for.
     fn stray_key(&self) -> Option<(&'static str, &'static str)> {
         let (is, template) = (|name| self.format == name, "`format: template`");

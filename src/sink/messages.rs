@@ -43,7 +43,7 @@ pub(crate) use self::{
     message::{Message, Severity, Summary, whole_seconds},
     standby::Standby,
     template::Template,
-    urgency::Urgency,
+    urgency::{Urgency, idle_mention},
     view::Audience,
 };
 use super::{

@@ -101,6 +101,10 @@ fn plain_keys(file: &ConfigFile) -> Vec<Flaw> {
         }
     }
     for (number, webhook) in (1..).zip(&file.webhooks) {
+        let idle = webhook
+            .idle_mention()
+            .map(|it| Flaw::error("webhooks", format!("webhook {number}: {it}")));
+        all.extend(idle.map(|it| Flaw { is_warning: true, ..it }));
         let unknown = webhook.labels.keys().filter(|it| !file.alerting.service_labels.has_name(it));
         all.extend(unknown.map(|name| {
             Flaw::error("webhooks", format!("webhook {number} chooses by `{name}`, which is no label"))

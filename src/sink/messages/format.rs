@@ -239,15 +239,24 @@ fn discord(message: &Message, mention: Option<&str>) -> Value {
         Tone::Middling => 0xdb_ab_09,
         Tone::Good => 0x28_a7_45,
     };
+    let in_code: Escape = |character| (character == '`').then_some("'");
     // A title has Markdown, though no links.
-    let escape: Escape = |character| (character == '`').then_some("'");
-    let title = fit(&message.title, MAX_TITLE, escape);
+    let title = fit(&message.title, MAX_TITLE, |character| match character {
+        '`' => Some("'"),
+        '\\' => Some(r"\\"),
+        '*' => Some(r"\*"),
+        '_' => Some(r"\_"),
+        '~' => Some(r"\~"),
+        '|' => Some(r"\|"),
+        _ => None,
+    });
+    let shown: Vec<_> = title.split(r"\\").map(|it| it.replace('\\', "")).collect();
     let mut embed = json!({
         "title": title,
         "color": color,
         "footer": { "text": fit(&message.footer(), MAX_LINE, PLAIN) },
     });
-    let text = message.text_below(&title, escape);
+    let text = message.text_below(&shown.join("\\"), in_code);
     if !text.is_empty() {
         embed["description"] = format!("```\n{text}\n```").into();
     }

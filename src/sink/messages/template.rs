@@ -4,7 +4,7 @@ use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, value::Serde}
 use serde::{Serialize, de::IgnoredAny};
 use tracing::error;
 
-use super::{format::PLAIN, message::Message};
+use super::{format::PLAIN, message::Message, wording::inert};
 
 /// Most instructions of one rendering, so that no loop holds up the daemon.
 const FUEL: u64 = 100_000;
@@ -71,6 +71,16 @@ impl Template {
 impl Variables {
     fn of(message: &Message) -> Self {
         let key = message.receivers_key().to_owned();
-        Self { message: Message { key, lines: None, ..message.clone() }, text: message.text(PLAIN) }
+        let (text, mut message) =
+            (message.text(PLAIN), Message { key, lines: None, ..message.clone() });
+        // Whoever registers an instance chooses its names.
+        let services = message.services.iter_mut();
+        let names = services
+            .flat_map(|it| it.instances.iter_mut().chain(&mut it.follows).chain([&mut it.name]));
+        for name in names.chain([&mut message.memory.lead]) {
+            *name = inert(name).into();
+        }
+        message.node = inert(&message.node);
+        Self { message, text }
     }
 }

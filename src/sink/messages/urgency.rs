@@ -1,6 +1,9 @@
 //! How a receiver's critical messages get attention: by a mention, or by a priority.
 
+use regex::Regex;
+
 use super::{Format, Message};
+use crate::sink::config::FormatName;
 
 /// Most bytes of a mention.
 const MAX_MENTION: usize = 300;
@@ -45,6 +48,29 @@ impl Urgency {
     pub(super) fn priority(&self, message: &Message) -> Option<u8> {
         self.priority.filter(|_| message.is_urgent())
     }
+}
+
+/// What is wrong with a mention that a chat takes, but shows as plain text. Releases have accepted it, so it is no error.
+pub(crate) fn idle_mention(mention: &str, format: FormatName) -> Option<String> {
+    let (chat, pattern, forms) = if format == FormatName::Slack {
+        (
+            "Slack",
+            r"<[@!][^\s>]+>|\B@(?:here|channel|everyone)\b",
+            "`@here`, `<@MEMBER_ID>` or `<!subteam^GROUP_ID>`",
+        )
+    } else if format == FormatName::Discord {
+        (
+            "Discord",
+            r"<@[&!]?\d+>|\B@(?:here|everyone)\b",
+            "`@here`, `@everyone`, `<@USER_ID>` or `<@&ROLE_ID>`",
+        )
+    } else {
+        return None;
+    };
+    let rest = Regex::new(pattern).expect("a valid expression").replace_all(mention, " ");
+    let idle = rest.split_whitespace().find(|it| it.starts_with('@') || it.starts_with("<@"));
+    let idle = idle.or_else(|| (rest == mention).then_some(mention))?;
+    Some(format!("{chat} notifies nobody for the `mention` {idle:?}; write {forms}"))
 }
 
 fn for_slack(mention: &str) -> Result<String, String> {

@@ -120,6 +120,48 @@ fn only_what_is_critical_mentions_anybody() {
 }
 
 #[test]
+fn a_mention_that_notifies_nobody_is_pointed_out() {
+    for (format, mention, is_idle) in [
+        ("discord", "look <@&42> @here", false),
+        ("discord", "@oncall", true),
+        ("discord", "<@42> @oncall", true),
+        ("discord", "@&42", true),
+        ("discord", "42", true),
+        ("discord", "<@ada>", true),
+        ("slack", "@channel <@U1> <!subteam^S1>", false),
+        ("slack", "U024BE7LH", true),
+        ("teams", "a@x.example", false),
+    ] {
+        let hook =
+            hook(json!({ "url": "http://x", "format": format, "mention": mention })).unwrap();
+        assert_eq!(hook.config.idle_mention().is_some(), is_idle, "{format} {mention}");
+    }
+}
+
+#[test]
+fn discord_shows_a_title_as_it_is_written() {
+    let [mut message, _] = Message::samples("n1", None);
+    (message.title, message.lines) = (r"||a|| **b** _c_ ~~d~~ \`".to_owned(), Some(Vec::new()));
+    let embed = |message: &Message| {
+        body(&Format::Discord, message, &Urgency::default())["embeds"][0].take()
+    };
+    assert_eq!(embed(&message)["title"], r"\|\|a\|\| \*\*b\*\* \_c\_ \~\~d\~\~ \\'");
+    message.title = format!("{}*the rest*", r"\*".repeat(62));
+    assert_eq!(embed(&message)["description"], "```\n…**the rest*\n```");
+}
+
+#[test]
+fn no_name_in_a_template_mentions_anybody() {
+    let [mut message, _] = Message::samples("@node", None);
+    let service = &mut message.services[0];
+    (service.name, service.follows) = ("@here".into(), Some("@all".into()));
+    service.instances = vec!["<!channel>".into()];
+    let template = Template::new("[{{ services }}, {{ node }}]".to_owned(), true).unwrap();
+    let body = Format::Template(template).render(&message, &Urgency::default());
+    assert_eq!(body.matches("@\u{200b}").count() + body.matches("<\u{200b}").count(), 4, "{body}");
+}
+
+#[test]
 fn discord_gets_no_link_that_it_would_refuse() {
     for (link, pointer) in [
         ("http://rollcall:8500/ui/", "/embeds/0/fields/0/value"),
