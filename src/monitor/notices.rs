@@ -24,6 +24,9 @@ pub(crate) const MAX_SIZE: usize = 6 << 10;
 /// The reason in [`Topic::NoResult`] if the daemon is cut off.
 pub(crate) const CUT_OFF: &str = "cut_off";
 
+/// The same if the targets answer nothing but 429.
+pub(crate) const THROTTLED: &str = "throttled";
+
 /// `None` until all checks are known.
 pub(crate) type Latest = Option<Arc<Notices>>;
 

@@ -2,7 +2,7 @@
 //!
 //! That is the observed status, with two exceptions. A failure from before a restart, or a status from
 //! a shared check's former owner, is not news until a probe confirms it. And a check that stays unknown
-//! or stale has no event, so a survey of all checks finds it. The survey also finds the `notices`.
+//! or stale, or that its target keeps throttling, has no event, so a survey of all checks finds it. The survey also finds the `notices`.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -15,7 +15,7 @@ use tokio::{sync::watch, time::Instant};
 pub(super) mod notices;
 
 use crate::{
-    model::{CheckKey, Outcome, ServiceName, Status, clock},
+    model::{CheckKey, Outcome, Reason, ServiceName, Status, clock},
     monitor::{
         checks::{Check, CheckTable},
         cluster::ClusterChecks,
@@ -28,6 +28,9 @@ use crate::{
 
 /// How long a check may be unknown or stale before that is told.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
+
+/// How long a target may answer nothing but 429 before that is told.
+const MAX_THROTTLED: Duration = Duration::from_secs(300);
 
 /// The pause between two surveys.
 pub(super) const SURVEY_EVERY: Duration = Duration::from_secs(5);
@@ -122,7 +125,7 @@ impl Observed {
     /// Surveys all checks again and again. Never returns.
     pub(crate) async fn survey(&self) {
         // With the number of results before, since one may come and go stale between two surveys.
-        let mut without_result = HashMap::<(CheckKey, u64), Instant>::new();
+        let mut without_result = HashMap::<(CheckKey, Option<u64>), Instant>::new();
         loop {
             let (mut survey, before) = (Survey::new(), std::mem::take(&mut without_result));
             let (mut found, is_complete) = (Notices::default(), *self.is_complete.borrow());
@@ -132,8 +135,12 @@ impl Observed {
                 for check in part {
                     let stats = check.slot.read_numbers();
                     let mut is_overdue = None;
-                    if let Some(max_silence) = self.max_silence(&check, &stats) {
-                        let key = (check.key(), stats.probes - stats.inconclusive);
+                    let results = Some(stats.probes - stats.inconclusive);
+                    let silence = self.max_silence(&check, &stats).map(|most| (most, results));
+                    let throttled =
+                        || is_throttled(&check, &stats).then_some((MAX_THROTTLED, None));
+                    if let Some((max_silence, results)) = silence.or_else(throttled) {
+                        let key = (check.key(), results);
                         let since = before.get(&key).copied().unwrap_or_else(Instant::now);
                         without_result.insert(key, since);
                         is_overdue = Some(since.elapsed() >= max_silence);
@@ -196,7 +203,29 @@ fn lacks_result(stats: &Stats) -> bool {
     }
 }
 
+/// Whether the target has answered 429. It then counts as serving, but says nothing of its health.
+fn is_throttled(check: &Check, stats: &Stats) -> bool {
+    stats.status == Status::Warning
+        && stats.last_outcome == Some(Outcome::Warning(Reason::Status))
+        && matches!(check.definition.probe.probe_type().as_str(), "http" | "websocket" | "steps")
+}
+
 impl Snapshot {
+    fn is_overdue(&self, check: &Check) -> bool {
+        self.survey.get(&check.key()).is_some_and(|(_, is_overdue)| *is_overdue)
+    }
+
+    /// The same condition for people, to whom a 429 is no result.
+    pub(super) fn for_people(&self, check: &Check, condition: Condition) -> Condition {
+        let is_warning =
+            condition == Condition { status: Status::Warning, evidence: Evidence::Current };
+        if !is_warning || !is_throttled(check, &check.slot.read_numbers()) {
+            return condition;
+        }
+        let evidence = if self.is_overdue(check) { Evidence::Overdue } else { Evidence::Awaited };
+        Condition { evidence, ..condition }
+    }
+
     pub(super) fn condition(&self, check: &Check) -> Condition {
         let (results, is_inherited) = check.slot.read_with_inheritance();
         // The status of a shared check is the cluster's, and has not waited for this daemon. Nor has a job's.
@@ -206,10 +235,8 @@ impl Snapshot {
             is_restored || (is_new && results.last_outcome == Some(Outcome::Success));
         let is_failing = matches!(results.status, Status::Critical | Status::Warning);
         let status = if is_failing && is_unconfirmed { Status::Unknown } else { results.status };
-        let is_overdue =
-            || self.survey.get(&check.key()).is_some_and(|(_, is_overdue)| *is_overdue);
         let evidence = match status {
-            _ if lacks_result(&results) && is_overdue() => Evidence::Overdue,
+            _ if lacks_result(&results) && self.is_overdue(check) => Evidence::Overdue,
             Status::Unknown => Evidence::Awaited,
             Status::Passing | Status::Warning | Status::Critical if is_inherited => {
                 Evidence::Unconfirmed

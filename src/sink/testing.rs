@@ -20,6 +20,7 @@ use crate::{
         posts::Posts,
     },
     outbound::http::Error,
+    probe::{Probe, parse_short},
     runtime::metrics::{Daemon, outbound::Outbound},
     source::{SourceId, testing::discovered},
 };
@@ -65,6 +66,16 @@ impl World {
             check
         };
         let registration = Registration { checks: checks.iter().map(named).collect(), ..new() };
+        self.observed.check_table.put(registration, Source::Config);
+        self.observed.check_table.touch();
+    }
+
+    /// Its check is still called `tcp`.
+    pub(super) fn register_with_http(&self, id: &str) {
+        let mut registration = discovered(SourceId("test"), id, "").registration;
+        let (spec, _) = parse_short("http://127.0.0.1:1/").unwrap();
+        let definition = Arc::get_mut(&mut registration.checks[0].definition).unwrap();
+        definition.probe = Arc::new(Probe::new(&spec).unwrap());
         self.observed.check_table.put(registration, Source::Config);
         self.observed.check_table.touch();
     }

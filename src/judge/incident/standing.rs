@@ -9,6 +9,7 @@ use super::{
     place::Place,
     record::{Incident, Member},
     sample::{Failing, Sample},
+    why::in_words,
 };
 use crate::{
     judge::{
@@ -83,8 +84,9 @@ pub(super) fn all(
             let dependency = incident.dependency_of(name).or_else(|| dependents.remove(name));
             let facts = place.clone().or_else(|| member.place()).into_iter().chain(dependency);
             let facts: Vec<_> = facts.chain(member.facts(name)).take(MAX_FACTS).collect();
-            let joined =
-                |part: fn(&Fact) -> &str| facts.iter().map(part).collect::<Vec<_>>().join(". ");
+            let joined = |part: fn(&Fact) -> &str| {
+                facts.iter().map(part).map(in_words).collect::<Vec<_>>().join(". ")
+            };
 
             let counts = sample.counts_of(name);
             let is_recent = is_within(member, SCHEDULED_PROBE, now);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{cause::at_parts, sample::Failing};
 use crate::{
     judge::tally::without_tally,
-    model::{Millis, Reason},
+    model::{Millis, Outcome, Reason},
 };
 
 /// Most characters of what a target has said.
@@ -98,6 +98,12 @@ const fn words(reason: Reason) -> &'static str {
         Reason::Denied => "the configuration forbids the probe",
         Reason::Internal => "a fault of rollcall or of its host",
     }
+}
+
+/// The words for the reason of a probe that has not succeeded.
+pub(crate) fn of_outcome(outcome: Outcome) -> Option<&'static str> {
+    let is_own = matches!(outcome, Outcome::Inconclusive(_));
+    outcome.reason().map(if is_own { of_own_fault } else { words })
 }
 
 /// Why a probe has said nothing about its target.

@@ -38,7 +38,7 @@ pub(super) const NOW_DOWN: &str = "now_down";
 pub(super) const CAUSE: &str = "cause";
 
 /// The annotations with the evidence of one target's last probe.
-pub(super) const OF_PROBE: [&str; 4] = ["address", "reason", "detail", "last_success"];
+pub(super) const OF_PROBE: [&str; 5] = ["address", "reason", "finding", "detail", "last_success"];
 
 /// The annotation that says why an alert has ended, if not by a recovery.
 pub(super) const CLOSED_BY: &str = "closed_by";

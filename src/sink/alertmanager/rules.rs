@@ -145,7 +145,7 @@ impl Rules {
             };
             // The hub hears of failures only, so a lack of results and a certificate are told of here.
             if condition.status != Status::Critical || !discovered::is_reported(&check.meta) {
-                checks.entry(key).or_default().add(check, condition);
+                checks.entry(key).or_default().add(check, snapshot.for_people(check, condition));
             }
             if condition.evidence == Evidence::Unconfirmed {
                 self.await_confirmation(check, condition.status, &mut findings);

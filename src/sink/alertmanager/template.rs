@@ -9,7 +9,7 @@ use super::alert::{
     OF_PROBE, SEVERITIES, TARGET_DOWN,
 };
 use crate::{
-    judge::service::Counts,
+    judge::{incident::why, service::Counts},
     model::{Outcome, clock::Timestamp, compact::Pairs},
     monitor::{
         checks::{Check, NODE_INSTANCE, discovered},
@@ -176,7 +176,10 @@ impl Template {
             ("summary", Some(summary.to_owned())),
             (
                 "description",
-                Some(format!("{what}{}.", verdict.evidence.cause.trim_end_matches('.'))),
+                Some(format!(
+                    "{what}{}.",
+                    why::in_words(verdict.evidence.cause.trim_end_matches('.'))
+                )),
             ),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
@@ -261,6 +264,7 @@ impl Template {
                 check.definition.probe.probe_type().uses_network().then(|| address.to_string()),
             ),
             ("reason", reason.map(|reason| reason.as_str().to_owned())),
+            ("finding", stats.last_outcome.and_then(why::of_outcome).map(str::to_owned)),
             ("detail", stats.detail.map(String::from)),
             ("last_success", stats.last_success.map(|at| at.to_string())),
         ];

@@ -171,6 +171,7 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
             "description": "Target a of service web.shop is failing its tcp check tcp.",
             "runbook_url": "docs/runbooks/RollcallTargetDown.md",
             "address": "127.0.0.1:1", "reason": "connection_refused", "detail": "refused",
+            "finding": "connection refused",
             "link": "https://example.org/rollcall/ui/service?name=web.shop",
         },
         "startsAt": "1970-01-01T00:01:00.000Z",

@@ -24,7 +24,7 @@ use crate::{
     },
     model::{Reason, compact::Pairs, hash},
     monitor::{
-        notices::{CUT_OFF, Notice, Notices, Topic},
+        notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
         profiles::Profiles,
     },
 };
@@ -288,7 +288,11 @@ fn without_result(reason: &str, who: &str, place: &str) -> String {
     if reason == CUT_OFF {
         return format!("rollcall{place} was cut off from the network, and could not check {who}");
     }
-    let why = Reason::named(reason).map_or("no probe is completed in time", why::of_own_fault);
+    let why = match Reason::named(reason) {
+        Some(reason) => why::of_own_fault(reason),
+        None if reason == THROTTLED => "every probe gets 429 Too Many Requests",
+        None => "no probe is completed in time",
+    };
     format!("{who} cannot be checked{place}: {why}")
 }
 

@@ -9,7 +9,7 @@ use crate::{
     monitor::{
         checks::{Check, discovered},
         hub,
-        notices::{CUT_OFF, Notice, Notices, Topic},
+        notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
         state::Stats,
     },
 };
@@ -58,6 +58,9 @@ fn without_result(check: &Check) -> Notice {
     let stats = check.slot.read();
     let (reason, example) = match stats.last_outcome {
         Some(Outcome::Inconclusive(reason)) => (reason.as_str(), stats.detail.map(String::from)),
+        _ if !stats.stale && super::is_throttled(check, &stats) => {
+            (THROTTLED, stats.detail.map(String::from))
+        }
         _ => ("", None),
     };
     Notice::new(

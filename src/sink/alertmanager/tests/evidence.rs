@@ -1,6 +1,7 @@
 //! A page waits until the failures behind it have been probed again.
 
 use super::*;
+use crate::monitor::notices::{THROTTLED, Topic};
 
 impl Rig {
     /// What is sent within a second of a result and its sample.
@@ -99,4 +100,29 @@ fn an_instance_counts_once_for_the_errors_of_its_checks_and_not_when_it_is_dead(
     assert_eq!(targets_after(&[Outcome::Success, FAILS], 20), [1, 0]);
     assert_eq!(targets_after(&[FAILS], 5), [0; 0]);
     assert_eq!(targets_after(&[Outcome::Success], 1), [0; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_that_answers_only_429_for_five_minutes_is_a_ticket() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &[]);
+    rig.world.register_with_http("a");
+    let answer = async |outcome: Outcome, seconds: u32| {
+        let mut sent = String::new();
+        for _ in 0..seconds / 10 {
+            rig.observe("a", outcome);
+            sent += &rig.sent_within(10_000).await;
+        }
+        let notices = rig.world.observed.notices.borrow().clone().unwrap();
+        (sent, notices.due.contains_key(&Topic::NoResult(THROTTLED.into())))
+    };
+    rig.run(async {
+        let busy = Outcome::Warning(Reason::Status);
+        for (outcome, seconds) in [(busy, 200), (Outcome::Success, 10), (busy, 290)] {
+            assert_eq!(answer(outcome, seconds).await, (String::new(), false));
+        }
+        assert_eq!(answer(busy, 30).await, ("+?".to_owned(), true));
+        assert_eq!(answer(Outcome::Success, 20).await, ("-?".to_owned(), false));
+    })
+    .await;
 }
