@@ -215,8 +215,10 @@ impl Reloader {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.links.store(Arc::new(config.alerting.links()));
         let selections = config.webhooks.iter().map(|it| Selection::of(it, &config.webhooks));
-        self.selections.store(Arc::new(selections.collect()));
-        self.services.set_label_keys(config.alerting.service_labels.clone());
+        let selections: Vec<_> = selections.collect();
+        self.services
+            .set_labels(config.alerting.service_labels.clone(), Selection::routing(&selections));
+        self.selections.store(Arc::new(selections));
         self.services.set_notify_after(config.alerting.notify_after.get());
         let is_agent = config.kubernetes.enabled && !config.kubernetes.is_hub();
         self.services.set_partial(!config.alerting.check_down.unwrap_or(!is_agent));

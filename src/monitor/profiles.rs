@@ -220,8 +220,11 @@ pub(crate) fn never_pages(meta: &Pairs) -> bool {
 pub(crate) fn runbook_url(text: &str) -> Result<ArcStr, String> {
     let url = Url::parse(text).ok().filter(|it| ["http", "https"].contains(&it.scheme()));
     let url = url.ok_or("expected a URL such as `https://wiki.example.org/runbooks/web`")?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err("expected a URL without a user or password, since it is sent to chats".into());
+    }
     let encode = |c: char| match c {
-        '|' | '<' | '>' | '(' | ')' | '`' | '"' | ' ' => format!("%{:02X}", u32::from(c)),
+        '@' | '|' | '<' | '>' | '(' | ')' | '`' | '"' | ' ' => format!("%{:02X}", u32::from(c)),
         _ => c.to_string(),
     };
     let link: String = url.as_str().chars().map(encode).collect();

@@ -49,7 +49,8 @@ use super::{
 };
 use crate::{
     judge::{
-        incident::FailingServices,
+        incident::{FailingServices, Millis, sample::Routing},
+        page::timing::has_passed,
         service::{Counts, Verdict},
     },
     model::{
@@ -59,6 +60,9 @@ use crate::{
     },
     runtime::{cpu::Stopwatch, housekeeping, metrics::incidents::IncidentMetrics, tasks::blocking},
 };
+
+/// How long new labels may take to arrive after the receivers have been changed for them: from the catalog, or from agents.
+const RELABELLING: Millis = 2 * 60_000;
 
 /// The pause after a sample is this many times its CPU time, within these bounds.
 const SHARE: u32 = 20;
@@ -97,6 +101,8 @@ pub(crate) struct Services {
     sampler: Mutex<Sampler>,
     notify_after: Mutex<Duration>,
     label_keys: Mutex<LabelKeys>,
+    /// The [`Routing::key`], and since when it has been that.
+    routing: Mutex<(Option<u64>, Millis)>,
     is_partial: AtomicBool,
     woken: Notify,
 }
@@ -130,8 +136,13 @@ impl Services {
         *self.notify_after.lock() = delay;
     }
 
-    pub(crate) fn set_label_keys(&self, keys: LabelKeys) {
+    /// Sets which labels services have, and the [`Routing::key`] of the receivers that they choose.
+    pub(crate) fn set_labels(&self, keys: LabelKeys, routing: Option<u64>) {
         *self.label_keys.lock() = keys;
+        let mut known = self.routing.lock();
+        if known.0 != routing {
+            *known = (routing, clock::now().millis());
+        }
     }
 
     /// Whether other daemons have further instances of its services, so that its pages wake nobody.
@@ -220,7 +231,9 @@ impl Services {
             notify_after: *self.notify_after.lock(),
             now: began.millis(),
         };
-        let (sampled, failures, profiles) = self.sampler.lock().take(population, setting);
+        let (sampled, mut failures, profiles) = self.sampler.lock().take(population, setting);
+        let (key, since) = *self.routing.lock();
+        failures.routing = Routing { key, is_new: !has_passed(since, RELABELLING, began.millis()) };
         self.sampled.store(Arc::new(sampled));
         incidents.update((failures, profiles), is_starting, is_stale, metrics);
         incidents.set_sampled_at(began);

@@ -37,7 +37,7 @@ pub(crate) struct Selection {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 struct Filter {
     services: Vec<String>,
-    labels: BTreeMap<String, Patterns>,
+    labels: BTreeMap<String, Vec<String>>,
 }
 
 impl Patterns {
@@ -51,7 +51,8 @@ impl Patterns {
 
 impl Filter {
     fn of(webhook: &WebhookConfig) -> Self {
-        Self { services: webhook.services.clone(), labels: webhook.labels.clone() }
+        let labels = webhook.labels.iter().map(|(name, it)| (name.clone(), it.all().to_vec()));
+        Self { services: webhook.services.clone(), labels: labels.collect() }
     }
 
     fn is_empty(&self) -> bool {
@@ -59,8 +60,8 @@ impl Filter {
     }
 
     fn takes(&self, service: &str, labels: &Pairs) -> bool {
-        let has = |(name, patterns): (&String, &Patterns)| {
-            labels.get(name).is_some_and(|value| pattern::any_matches(patterns.all(), value))
+        let has = |(name, patterns): (&String, &Vec<String>)| {
+            labels.get(name).is_some_and(|value| pattern::any_matches(patterns, value))
         };
         (self.services.is_empty() || pattern::any_matches(&self.services, service))
             && self.labels.iter().all(has)
@@ -97,6 +98,13 @@ impl Selection {
     pub(crate) fn read_id<'a>(id: &'a str, all: &'a [Self]) -> Option<(&'a str, Option<&'a Self>)> {
         let (incident, tag) = id.split_once(SEPARATOR)?;
         Some((incident, all.iter().find(|it| it.tag().as_deref() == Some(tag))))
+    }
+
+    /// The same for webhooks that choose by the same labels. `None` if none does.
+    pub(crate) fn routing(all: &[Self]) -> Option<u64> {
+        let labels = all.iter().map(|it| &it.own.labels).filter(|it| !it.is_empty());
+        let labels: BTreeSet<_> = labels.collect();
+        (!labels.is_empty()).then(|| hash::check(&serde_json::json!(labels).to_string(), ""))
     }
 
     /// The id of the same receiver's part of another incident.

@@ -135,6 +135,14 @@ fn to_change<'a>(
 ) -> ApiResult<Scope<'a>> {
     let reads = |name: &str| caller.reads_observed(view, name, name);
     let found = Scope::of_id(view, present, id).or_else(|| Scope::of_service(present, id));
+    let is_of_former_receiver = |it: &Scope<'_>| {
+        it.services().next().is_none() && it.incident.services.keys().any(|name| reads(name))
+    };
+    if found.as_ref().is_some_and(is_of_former_receiver) {
+        return Err(ApiError::not_found(format!(
+            "{id:?} is of a receiver whose settings have changed; name the service instead"
+        )));
+    }
     let scope = found.filter(|it| it.services().any(|name| reads(name))).ok_or_else(|| {
         ApiError::not_found(format!("unknown incident {id:?}, and no service of that name fails"))
     })?;

@@ -59,7 +59,7 @@ struct IncidentPage {
 struct Form {
     /// That of the incident, or of a receiver's part of it.
     id: String,
-    /// The services of that part, if the incident has others too.
+    /// For whom it is, if the incident concerns others too: the services of that part, or all teams.
     services: Option<String>,
     is_acknowledged: bool,
     /// The lengths of its fields. `None` if access control tells the name.
@@ -170,9 +170,17 @@ impl Form {
     ) -> Option<Self> {
         let part = scope.incident.restricted(|name| scope.has(name))?;
         let is_whole = part.services.len() == scope.incident.services.len();
+        let selections = directory.view().reload.selections.load();
+        let mut heard = selections.iter().map(|it| it.services_in(scope.incident).len());
+        let is_divided = heard.any(|it| (1..part.services.len()).contains(&it));
+        let for_all = is_divided.then(|| "for all teams".to_owned());
         scope.is_offered(directory.view(), &directory.caller).then(|| Self {
             id: if scope.only.is_some() { id.to_owned() } else { part.id.clone() },
-            services: (!is_whole).then(|| row::names(directory, scope.services())),
+            services: if is_whole {
+                for_all
+            } else {
+                Some(row::names(directory, scope.services()))
+            },
             is_acknowledged: present.coverage(scope.incident).is_complete(&part),
             by: (!directory.caller.is_checked()).then_some(MAX_BY),
             note: MAX_NOTE,

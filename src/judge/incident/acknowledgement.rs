@@ -108,12 +108,18 @@ impl Acknowledgement {
         self.is_about(incident) && is_as_before
     }
 
-    /// Whether it covers a service of an incident that it holds for.
+    /// Whether it covers a service of an incident that it holds for. One for the whole does not cover a dependent that has
+    /// failed since, or got worse: its people may not hear of the dependency, and nobody has spoken for them.
     pub(crate) fn covers(&self, incident: &Incident, service: &str) -> bool {
         let is_as_before = |it: &Member| it.worsened <= self.at;
-        self.is_for_whole()
-            || (self.only.contains(service)
-                && self.member(incident, service).is_some_and(is_as_before))
+        if self.is_for_whole() {
+            let member = incident.services.get(service);
+            member.is_some_and(|it| {
+                it.dependency.is_none() || (it.since <= self.at && is_as_before(it))
+            })
+        } else {
+            self.only.contains(service) && self.member(incident, service).is_some_and(is_as_before)
+        }
     }
 }
 

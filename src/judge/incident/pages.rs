@@ -14,6 +14,7 @@ use super::{
     record::{Incident, Member},
     sample::Sample,
     standing::{self, FailingService},
+    why::in_words,
 };
 use crate::{
     judge::{
@@ -82,9 +83,7 @@ impl Incident {
             let Some(failing) = sample.failing.get(name).filter(|_| member.ended.is_none()) else {
                 continue;
             };
-            if !was_firing && member.earlier_page().is_none() {
-                member.labels = sample.labels.get(name).cloned().unwrap_or_default();
-            }
+            member.follow_labels(name, sample);
             let inputs = Inputs {
                 counts,
                 is_current: sample.pages(name),
@@ -206,6 +205,18 @@ impl Incident {
 }
 
 impl Member {
+    /// A page keeps its labels, and so its receivers. If these are configured anew, as when a team is renamed, the old
+    /// labels might reach nobody.
+    fn follow_labels(&mut self, name: &ArcStr, sample: &Sample) {
+        let pages = self.tracker.page().is_firing() || self.earlier_page().is_some();
+        if !pages || self.routing != sample.routing.key {
+            self.labels = sample.labels.get(name).cloned().unwrap_or_default();
+        }
+        if !pages || !sample.routing.is_new {
+            self.routing = sample.routing.key;
+        }
+    }
+
     /// Lets a failed probe prolong a page that is closing, and closes it when its time has come.
     fn follow_closing(&mut self, name: &ArcStr, sample: &Sample, now: Millis) {
         let counts = sample.counts_of(name);
@@ -271,7 +282,7 @@ pub(super) fn all(incidents: &[Incident], sample: &Sample) -> Pages {
             known.has_suspected_errors = sample.suspected.get(name).is_some_and(|it| it.is_recent);
             let is_crash_loop = tracker.is_crash_loop() && member.dependency.is_none();
             if page.is_firing() && (member.errors.is_some() || is_crash_loop) {
-                let facts: Vec<_> = member.facts(name).map(|it| it.brief().to_owned()).collect();
+                let facts: Vec<_> = member.facts(name).map(|it| in_words(it.brief())).collect();
                 known.intermittent = Some(FailingService {
                     incident: incident.id.clone(),
                     since: member.since,

@@ -97,6 +97,9 @@ pub(crate) struct Member {
     /// They decide who is told, so they stay as they are while its page fires.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
     pub(crate) labels: Pairs,
+    /// The [`Routing::key`](super::sample::Routing::key) for which they were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) routing: Option<u64>,
 }
 
 /// What a service has been through before it came to its present incident.
@@ -171,7 +174,7 @@ impl Member {
     pub(super) fn continue_from(&mut self, before: Self) {
         self.earlier =
             Some(Earlier { since: before.failing_since(), paged_since: before.paged_since() });
-        self.labels = before.labels;
+        (self.labels, self.routing) = (before.labels, before.routing);
         if self.dependency.is_some() {
             (self.worsened, self.peak) = (before.worsened, before.peak.max(self.peak));
             (self.parts, self.was_intermittent) = (before.parts, before.was_intermittent);

@@ -107,6 +107,16 @@ pub(crate) struct Sample {
     pub(crate) is_incomplete: bool,
     /// Those of the failing services that have any.
     pub(crate) labels: HashMap<ArcStr, Pairs>,
+    pub(crate) routing: Routing,
+}
+
+/// How the configuration chooses receivers by labels.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Routing {
+    /// Differs between any two ways. `None` if no receiver is chosen so.
+    pub(crate) key: Option<u64>,
+    /// Whether it is so recent that the labels which go with it may not have arrived.
+    pub(crate) is_new: bool,
 }
 
 #[derive(Debug, Default)]

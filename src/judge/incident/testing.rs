@@ -43,6 +43,7 @@ pub(crate) struct World {
     pub(crate) is_starting: bool,
     /// Whether the times of failed probes are not known.
     pub(crate) is_cluster: bool,
+    pub(crate) routing: super::sample::Routing,
 }
 
 impl World {
@@ -132,7 +133,8 @@ impl World {
     pub(crate) fn wait(&mut self, seconds: u32) -> &mut Self {
         for _ in 0..seconds {
             self.now += 1000;
-            let findings = self.history.observe(self.sample(), self.now, self.is_starting);
+            let sample = Sample { routing: self.routing, ..self.sample() };
+            let findings = self.history.observe(sample, self.now, self.is_starting);
             (self.problems, self.standings) = (findings.problems, findings.standings);
             self.pages = findings.pages;
         }

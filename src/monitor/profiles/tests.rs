@@ -54,11 +54,15 @@ fn values_are_bounded_and_stay_on_one_line() {
 #[test]
 fn a_runbook_is_a_web_link_without_markup() {
     assert_eq!(
-        runbook_url("https://wiki.test/a b_(c)?d=|<!here>").unwrap(),
-        "https://wiki.test/a%20b_%28c%29?d=%7C%3C!here%3E"
+        runbook_url("https://wiki.test/a b_(c)/@all?d=|<!here>").unwrap(),
+        "https://wiki.test/a%20b_%28c%29/%40all?d=%7C%3C!here%3E"
     );
-    for text in ["javascript:alert(1)", "wiki/web", &format!("https://a.test/{}", "a".repeat(500))]
-    {
+    for text in [
+        "javascript:alert(1)",
+        "wiki/web",
+        "https://u:p@a.test/",
+        &format!("https://a.test/{}", "a".repeat(500)),
+    ] {
         assert!(runbook_url(text).is_err(), "{text}");
     }
 }

@@ -147,6 +147,9 @@ pub(super) struct Memory {
     /// When the last further outage was told, if this only says more about known ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reported: Option<Millis>,
+    /// When the last message fell due that asked for attention, if this only tells of an acknowledgement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reminded: Option<Millis>,
     /// The service that it names first.
     pub(super) lead: ArcStr,
     pub(super) troubles: Vec<FailureKey>,

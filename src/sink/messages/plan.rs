@@ -39,6 +39,8 @@ pub(super) struct Plan {
     ended: HashMap<String, Arc<Message>>,
     /// That of the incidents that have been told, by the key of their messages.
     attention: HashMap<String, Attention>,
+    /// When the receiver was configured.
+    started: Millis,
 }
 
 #[derive(Debug)]
@@ -55,7 +57,7 @@ struct Told {
 impl Plan {
     /// Continues after these messages.
     pub(super) fn new(told: impl Iterator<Item = Arc<Message>>, now: Millis) -> Self {
-        let mut plan = Self::default();
+        let mut plan = Self { started: now, ..Self::default() };
         told.filter(|it| it.topic().is_none()).for_each(|message| plan.note(message, now));
         plan
     }
@@ -93,7 +95,12 @@ impl Plan {
                 told.iter().any(|it| it.known.contains_key(&FailureKey::of(name, false)))
             };
             let Some(view) = audience.view((incident, present), was_told, now) else {
-                unmatched.extend((!told.is_empty()).then(|| (incident.id.clone(), told)));
+                if !has_passed(self.started, RECOVERY, now) {
+                    // The labels that go with its new settings may be in the next sample.
+                    self.told.extend(told.into_iter().map(|it| (it.last.key.clone(), it)));
+                } else if !told.is_empty() {
+                    unmatched.insert(incident.id.clone(), told);
+                }
                 continue;
             };
             // Of incidents that were told apart and have turned out to be one, the gravest goes on.
@@ -229,6 +236,7 @@ impl Told {
             .partition(|it| self.acknowledgements.contains(&it.key()));
         let given = untold.first()?;
         let mut memory = Memory { rings_again: false, alias: None, ..self.last.memory.clone() };
+        memory.reminded.get_or_insert(self.last.memory.at);
         memory.acknowledgements = told.iter().chain([given]).map(|it| it.key()).collect();
         for keys in [&mut memory.troubles].into_iter().chain(&mut memory.extent) {
             keys.retain(|it| self.known.contains_key(it));
@@ -239,7 +247,8 @@ impl Told {
 
     fn reminder(&self, view: &View<'_>) -> Option<Message> {
         let pause = Millis::try_from(view.audience.remind_every?.as_millis()).ok()?;
-        let is_due = has_passed(self.last.memory.at, pause, view.now);
+        let is_due =
+            has_passed(self.last.memory.reminded.unwrap_or(self.last.memory.at), pause, view.now);
         is_due.then(|| self.message(view, Event::Reminder, Severity::Critical))
     }
 

@@ -373,7 +373,7 @@ impl World {
         );
         let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
         services.set_notify_after(duration(self.script.notify_after));
-        services.set_label_keys(teams::label_keys());
+        services.set_labels(teams::label_keys(), None);
         incidents.load(folder).await;
         let (name, is_sender) = (format!("d{}", operator.daemon), operator.daemon == 0);
         let member = self.cluster.as_ref();

@@ -1,7 +1,7 @@
 //! Receivers that have their own services, delays and acknowledgements.
 
 use super::*;
-use crate::monitor::profiles::Profile;
+use crate::{judge::incident::sample::Routing, monitor::profiles::Profile};
 
 /// `db` belongs to the team `data`, and the rest to `shop`.
 fn fleet() -> World {
@@ -83,6 +83,51 @@ fn another_teams_acknowledgement_is_neither_told_nor_ends_reminders() {
     assert!(footer.ends_with(&rig.audience.selection.id_of(&rig.last().incident)), "{footer}");
     rig.acknowledge_only("api", "ada", "");
     assert_eq!(rig.within(3600), ["Acknowledged by ada: api"]);
+}
+
+#[test]
+fn a_page_goes_on_when_its_team_is_renamed() {
+    let mut rig = Rig::of_team(fleet(), "shop");
+    rig.world.fail("mail");
+    rig.within(60);
+    rig.audience.selection = Selection::among(&json!([{ "labels": { "team": "post" } }]));
+    rig.plan = Plan::new(rig.all.iter().cloned(), rig.world.now);
+    rig.world.routing = Routing { key: Some(1), is_new: true };
+    rig.is_silent_for(3);
+    rig.world.each("mail", |_, it| it.team = Some("post".to_owned()));
+    rig.is_silent_for(60);
+    rig.world.routing.is_new = false;
+    rig.is_silent_for(1);
+    rig.world.each("mail", |_, it| it.team = Some("shop".to_owned()));
+    rig.is_silent_for(60);
+    rig.world.heal("mail");
+    assert_eq!(rig.within(20), ["Resolved after 3m4s: mail was down"]);
+}
+
+#[test]
+fn an_acknowledgement_of_the_whole_does_not_cover_another_teams_later_failure() {
+    for (before, after, rings) in [("db", "api", 1), ("db api", "none", 0)] {
+        let mut rig = Rig::delayed_pager(fleet());
+        rig.world.fail(before);
+        rig.is_silent_for(20);
+        let open = rig.world.history.incidents().next().unwrap();
+        let whole = Acknowledgement::new(open, "dana".to_owned(), String::new(), rig.world.now);
+        rig.acknowledgements.push(whole);
+        rig.is_silent_for(5);
+        rig.world.fail(after);
+        assert_eq!(rig.within(600).len(), rings, "{after}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_does_not_put_off_the_reminder_of_what_it_leaves() {
+    let mut rig = Rig::new(fleet());
+    rig.audience.remind_every = Some(Duration::from_secs(600));
+    rig.world.fail("db api");
+    rig.within(500);
+    rig.acknowledge_only("api", "ada", "");
+    let told = rig.within(130);
+    assert!(matches!(&told[..], [_, last] if last.starts_with("Reminder")), "{told:?}");
 }
 
 #[test]
