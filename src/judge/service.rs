@@ -1,6 +1,6 @@
 //! How a service is doing, from the numbers of its instances in each [`State`].
 //!
-//! Pages, badges, availability and incidents all read this one [`Verdict`], and `docs/concepts.md` has the table. The
+//! Pages, badges, availability and incidents all read this one [`Verdict`], and `docs/reference/verdicts.md` has the table. The
 //! shipped rules repeat [`Counts::pages`] for the services that no daemon sees whole.
 
 use serde::{Deserialize, Serialize};

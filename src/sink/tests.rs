@@ -16,6 +16,7 @@ mod reminders;
 mod scenes;
 mod script;
 mod teams;
+mod timelines;
 mod together;
 
 use std::{ops::Range, thread};

@@ -83,8 +83,9 @@ class QuickStart(Walk):
         self.add_example("maintenance_windows")
         self.move_window(timedelta(minutes=-1))
         self.rollcall("reload")
-        self.await_statuses("maintenance", "maintenance", "passing")
-        self.await_healthy()
+        self.assertIn("window nightly is open", self.rollcall("maint", "ls"))
+        self.await_statuses("maintenance", "passing", "passing")
+        self.await_healthy("127.0.1.2")
 
     def await_healthy(self, *addresses):
         def clients_get_them():

@@ -177,7 +177,7 @@ fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
 
 #[test]
 fn the_manual_has_the_waits() {
-    let manual = include_str!("../../../docs/concepts.md");
+    let manual = include_str!("../../../docs/reference/timings.md");
     for (wait, row) in [
         (timing::STARTING, "New instances"),
         (PROBE, "Failing instances"),
@@ -191,9 +191,9 @@ fn the_manual_has_the_waits() {
         (timing::TOGETHER, "Failures that begin"),
         (timing::ERRORS_TOGETHER, "Intermittent errors"),
         (timing::GRACE, "A dependent may"),
-        (timing::MAX_GRACE, "It may fail"),
+        (timing::MAX_GRACE, "In a cluster or with"),
         (timing::BURST_TIME, "You are rung"),
-        (timing::EXCHANGE, "In a cluster"),
+        (timing::EXCHANGE, "In a cluster, a page"),
         (timing::ABSENCE, "A direct alert"),
     ] {
         assert!(manual.contains(&format!("{} s | {row}", wait / 1000)), "{row}");

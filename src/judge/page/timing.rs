@@ -1,4 +1,4 @@
-//! The waits between a verdict and a page. A test holds the table in `docs/concepts.md` against them.
+//! The waits between a verdict and a page. A test holds the table in `docs/reference/timings.md` against them.
 
 use std::time::Duration;
 
