@@ -23,7 +23,7 @@ all:
 release:
     tests/run.sh release
 
-# The files of a release, in target/dist; see docs/install.md.
+# The files of a release, in target/dist; see docs/develop/release.md.
 dist *options:
     release/build.sh {{options}}
 

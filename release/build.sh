@@ -7,7 +7,7 @@
 #   release/build.sh --version      print the version
 #
 # DEBFULLNAME and DEBEMAIL name the maintainer of the Debian package. Files are dated
-# SOURCE_DATE_EPOCH, by default the time of the last commit. See docs/install.md.
+# SOURCE_DATE_EPOCH, by default the time of the last commit. See docs/develop/release.md.
 set -euo pipefail
 export LC_ALL=C TZ=UTC
 umask 022

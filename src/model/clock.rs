@@ -1,8 +1,8 @@
 //! The only place that reads the wall clock.
 //!
-//! Decisions use [`tokio::time::Instant`], which tests can pause. A [`Timestamp`] is only
-//! displayed, stored, or compared across restarts. Both are passed to the rest of the crate as
-//! data.
+//! Scheduling and the status of a check use [`tokio::time::Instant`], which tests can pause. A [`Timestamp`] is for what
+//! is displayed, stored, or compared across restarts and daemons, as incidents and pages are. Both are passed to the rest of
+//! the crate as data.
 
 use std::{fmt, time::Duration};
 

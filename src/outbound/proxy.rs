@@ -24,7 +24,7 @@ mod tests;
 /// The names and addresses of this host itself, as entries of `no_proxy`.
 const LOOPBACK: &str = "localhost,localhost.,127.0.0.0/8,::1,::ffff:127.0.0.0/104,0.0.0.0,::";
 
-/// How the daemon makes its own calls. See [Behind a proxy](../operation.md#behind-a-proxy).
+/// How the daemon makes its own calls. See [Behind a proxy](operation.md#behind-a-proxy).
 #[derive(Debug, Clone, PartialEq, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Outbound")]

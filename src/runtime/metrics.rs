@@ -59,7 +59,7 @@ pub(crate) struct Settings {
     /// use, unless the scrape job has `always_scrape_classic_histograms: true`.
     pub(crate) native_histograms: bool,
     /// Export only about what the shipped rules and the first screen of each dashboard need: a third
-    /// of the series if each service has one instance. See [Fewer series](../kubernetes.md#fewer-series).
+    /// of the series if each service has one instance. See [Fewer series](kubernetes.md#fewer-series).
     pub(crate) compact: bool,
 }
 

@@ -49,11 +49,11 @@ pub(crate) struct AlertingConfig {
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
     pub(crate) check_down: Option<bool>,
-    /// How long an outage must last before chats, pagers and alerts [tell of it](../concepts.md#short-outages), at
+    /// How long an outage must last before chats, pagers and alerts [tell of it](../paging.md#short-outages), at
     /// most 1d. A service can set its own.
     pub(crate) notify_after: Period,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
-    /// heard of for four such intervals, or [later](../alerts.md#when-a-daemon-dies) if
+    /// heard of for four such intervals, or [later](receivers.md#when-a-daemon-dies) if
     /// that would hide its daemon's death.
     pub(crate) resend_interval: Period,
     /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts and messages
@@ -155,7 +155,7 @@ pub(crate) struct WebhookConfig {
     #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
     pub(crate) delay: Option<Period>,
     /// With `critical`, it is told only of incidents in which a service
-    /// [pages](../concepts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
+    /// [pages](verdicts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
     pub(crate) min_severity: Option<Severity>,
     /// How often it is [reminded](../alerts.md#reminders) of a critical incident that nobody has acknowledged: at least
@@ -170,7 +170,7 @@ pub(crate) struct WebhookConfig {
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
     pub(crate) routing_key_file: Option<PathBuf>,
-    /// For `template`: the body, as a [template](../alerts.md#your-own-format). Default: none.
+    /// For `template`: the body, as a [template](receivers.md#your-own-format). Default: none.
     pub(crate) template: Option<String>,
     /// A file with it, in place of `template`. It is read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]

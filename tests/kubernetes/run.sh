@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Helm chart on a cluster of three real nodes, with Prometheus and Alertmanager, and
-# proves what docs/kubernetes.md says. Takes about seven minutes. Where the machine cannot run the
+# proves what docs/reference/kubernetes.md says. Takes about seven minutes. Where the machine cannot run the
 # cluster (see cluster.sh), or a program is missing, says so and exits with 77.
 #
 #   tests/kubernetes/run.sh BINARY

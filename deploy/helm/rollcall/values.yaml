@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values; values.schema.json checks them.
+# docs/reference/kubernetes.md explains these values; values.schema.json checks them.
 
 image:
   # There is no published image. Build the Dockerfile and push it to a registry of yours.
@@ -109,7 +109,7 @@ serviceAccount:
   name: ""
   annotations: {}
 rbac:
-  # False: no roles and no bindings. docs/kubernetes.md lists the permissions to grant.
+  # False: no roles and no bindings. docs/reference/permissions.md lists the permissions to grant.
   create: true
 
 # A NetworkPolicy for rollcall's own pods. An empty list allows everybody; the agents can always

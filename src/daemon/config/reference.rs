@@ -46,7 +46,7 @@ the checks that go there. Its id is `<service>-<host>-<port>`, or `<host>-<port>
 named after the host. Checks without an `id` are numbered: `http`, `http-2`.
 
 The ports of one host are not replicas. Clients see each as an instance, with the metadata key `rollcall_part`, but for the
-[verdict](../concepts.md#when-a-service-is-down) they are one instance that fails if any of them does. List `instances` if they are
+[verdict](verdicts.md#when-a-service-is-down) they are one instance that fails if any of them does. List `instances` if they are
 replicas.
 
 | in a check | on the command line | means |

@@ -36,7 +36,7 @@ const KEYS: [&str; 5] = ["services", "check_defaults", "guard", "damping", "stat
 const REFRESH: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
 
 /// Where a part of the configuration is fetched from. See
-/// [Remote configuration](../operation.md#remote-configuration).
+/// [Remote configuration](operation.md#remote-configuration).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoteConfig {

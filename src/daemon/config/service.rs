@@ -62,7 +62,7 @@ pub(crate) struct ServiceEntry {
     /// service belong to its [incident](../incidents.md#dependencies).
     #[serde(default)]
     pub(crate) depends_on: Vec<ServiceNameText>,
-    /// How long an outage of this service must last before [people are told](../concepts.md#short-outages), at most
+    /// How long an outage of this service must last before [people are told](../paging.md#short-outages), at most
     /// 1d. Default: `alerting.notify_after`.
     #[serde(default)]
     pub(crate) notify_after: Option<Period>,

@@ -145,7 +145,7 @@ families! {
     WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods", "hint"]
         "Since when a workload, Service, Ingress or route is not fine, whether it is degraded or down, why, and where to look next; otherwise absent. At most 10,000 series.";
     WORKLOAD_INCIDENT = "rollcall_workload_incident" Gauge Check ["service_name", "incident"]
-        "1 while the page of a workload may be [one page with others](../../alerts/README.md#one-page-for-an-incident); otherwise absent.";
+        "1 while the page of a workload may be [one page with others](rules.md#one-page-for-an-incident); otherwise absent.";
     WORKLOAD_PODS = "rollcall_workload_pods" Gauge Check ["service_name", "target_namespace", "workload_kind", "state"]
         "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve. A Service, Ingress or route counts as one pod.";
     NODES = "rollcall_nodes" Gauge Process ["condition"]
@@ -168,11 +168,11 @@ families! {
     SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
         "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
     SERVICE_PAGE = "rollcall_service_page" Gauge Check ["service_name", "check", "incident"]
-        "For each check that the [page](../concepts.md#when-a-page-opens-and-closes) of a service names, 1 while somebody is to be woken, and 0 while the page is closing or withheld; otherwise absent. `incident` is set if it may be [one page with others](../../alerts/README.md#one-page-for-an-incident).";
+        "For each check that the [page](../paging.md#what-holds-a-page-back) of a service names, 1 while somebody is to be woken, and 0 while the page is closing or withheld; otherwise absent. `incident` is set if it may be [one page with others](rules.md#one-page-for-an-incident).";
     SERVICE_OUTAGE = "rollcall_service_outage_seconds" Gauge Check ["service_name"]
         "For how long the page of a service has been open, without the time in which it is closing; absent once it has closed.";
     SERVICE_NOW_DOWN = "rollcall_service_now_down" Gauge Check ["service_name", "check", "now_down"]
-        "1 for each service that has [gone down since](../alerts.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
+        "1 for each service that has [gone down since](receivers.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
     PAGES_EXPORTED = "rollcall_pages_exported" Gauge Process []
         "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, while the catalog is stale, and if services have not been judged for two minutes.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
@@ -190,7 +190,7 @@ families! {
     SERVICE_DELAYED = "rollcall_service_delayed" Gauge Check ["service_name"]
         "1 while a service has failed for less than its `notify_after`; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_INTERMITTENT = "rollcall_service_intermittent" Gauge Check ["service_name"]
-        "1 while a service pages for [intermittent errors](../concepts.md#intermittent-errors) or a crash loop, which a scrape of its targets may miss; otherwise absent.";
+        "1 while a service pages for [intermittent errors](verdicts.md#intermittent-errors) or a crash loop, which a scrape of its targets may miss; otherwise absent.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
         "Alerts delivered to an Alertmanager, and changes or messages delivered to a webhook.";
     NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
@@ -284,7 +284,7 @@ families! {
     TARGETS = "rollcall_targets" Gauge Check ["check", "service_name", "protocol", "state"]
         "Targets of a check, by observed status. Passing and warning ones whose last result is stale count as stale instead.";
     SERVICE_INSTANCES = "rollcall_service_instances" Gauge Check ["service_name", "state"]
-        "Instances of a service that this daemon checks, by [state](../concepts.md#when-a-service-is-down); absent if there are none. In a cluster, each daemon counts those of all, and leaves the series out while it cannot.";
+        "Instances of a service that this daemon checks, by [state](verdicts.md#when-a-service-is-down); absent if there are none. In a cluster, each daemon counts those of all, and leaves the series out while it cannot.";
     CHECK_INTERVAL = "rollcall_check_interval_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured interval.";
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]
@@ -455,7 +455,7 @@ pub fn markdown() -> String {
     table(CLUSTER, &mut out);
     out.push_str(
         "\n## In Kubernetes\n\n\
-         An agent also has these metrics, and [more labels](../kubernetes.md#names-and-labels) on the \
+         An agent also has these metrics, and [more labels](kubernetes.md#names-and-labels) on the \
          series of what it discovers.\n\n",
     );
     table(KUBERNETES, &mut out);

@@ -27,7 +27,7 @@ const MAX_NAME: usize = 128;
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// A time of the week during which instances are in maintenance. See
-/// [Maintenance](../operation.md#maintenance).
+/// [Maintenance](../maintenance.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "MaintenanceWindow")]

@@ -305,7 +305,7 @@ groups:
             and on (job, service_name) (rollcall_targets{state="passing"} unless on (job, instance) rollcall_cluster_joined)
           )
 
-      # 1 while the verdict of a service pages (docs/concepts.md#when-a-service-is-down), otherwise 0.
+      # 1 while the verdict of a service pages (docs/reference/verdicts.md#when-a-service-is-down), otherwise 0.
       # Each daemon of a cluster exports the counts of all, which multiplies both sides alike.
       #
       # Absent while a daemon that checks the service exports no counts: it is older, or lacks etcd.
