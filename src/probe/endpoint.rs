@@ -169,9 +169,9 @@ fn validate_name(text: &str) -> Result<(), HostError> {
     Ok(())
 }
 
-/// Truncates invalid input for an error message.
+/// Truncates invalid input for an error message. A character outside ASCII may look like a valid one, so it is marked.
 fn shorten(text: &str) -> String {
-    super::fault::printable(text.as_bytes(), 64)
+    super::fault::printable(text.replace(|it: char| !it.is_ascii(), "?").as_bytes(), 64)
 }
 
 #[cfg(test)]

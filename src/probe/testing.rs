@@ -235,6 +235,11 @@ pub(super) async fn ask_within(target: &Target, timeout: Duration) -> Observatio
     observation
 }
 
+/// Whether a terminal would show a text as it is, on one line.
+pub(super) fn is_one_printable_line(text: &str) -> bool {
+    !text.contains(|it| crate::runtime::printable::is_control(it) || it == '\u{fffd}')
+}
+
 /// The result in a few words: `success 200`, `failure status 500`, `failure dns`.
 pub(super) fn verdict(observation: &Observation) -> String {
     let outcome = match observation.outcome {
@@ -245,10 +250,7 @@ pub(super) fn verdict(observation: &Observation) -> String {
     };
     assert_eq!(observation.detail.is_none(), observation.outcome == Outcome::Success);
     if let Some(detail) = &observation.detail {
-        assert!(
-            detail.len() <= 256 && detail.bytes().all(|b| matches!(b, b' '..=b'~')),
-            "{detail}"
-        );
+        assert!(detail.len() <= 256 && is_one_printable_line(detail), "{detail}");
     }
     match observation.answer {
         Answer::None => outcome,

@@ -117,7 +117,7 @@ fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
     wait_for("the new one is told", || inbox.titles("/b") == told);
     let link = "https://r.example/ui/service?name=db";
     wait_for("the page has a link", || inbox.page().unwrap()["annotations"]["link"] == link);
-    let cause = "the only instance of db fails with connection_refused";
+    let cause = "the only instance of db fails (connection refused)";
     assert_eq!(inbox.page().unwrap()["annotations"]["cause"], cause);
 
     reload("");

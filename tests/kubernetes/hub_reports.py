@@ -132,7 +132,7 @@ def service_alone():
         api("PATCH", path("services", "shop", name), {"spec": {"ports": ports}})
 
     lead_to(9)
-    told.alert(PAGE, f"{name}.shop.svc", "connection_refused", "pods behind it serve")
+    told.alert(PAGE, f"{name}.shop.svc", "connection refused", "pods behind it serve")
     why = "the check http fails (connection refused); pods behind it serve"
     told.message(name, f"{name}.shop.svc is down: {why}")
     time.sleep(40)

@@ -13,7 +13,7 @@ pub(crate) fn what_is_down(stage: &mut Stage) {
     let changed = [("target", "closed")];
     let changed =
         stage.daemon.metrics().sum("rollcall_target_last_state_change_timestamp_seconds", &changed);
-    let cause = "the only instance of closed fails with connection_refused";
+    let cause = "the only instance of closed fails (connection refused)";
     let wanted = [("target", "closed"), ("reason", "connection_refused"), ("cause", cause)];
     let target = row(stage, OVERVIEW, "Failing targets", &wanted);
     assert!((target.values[0] / 1000.0 - changed.unwrap()).abs() < 0.01, "{target:?}");

@@ -460,7 +460,7 @@ fn a_dependent_suspects_its_dependency_until_that_has_been_probed() {
     assert_eq!((web.follows.as_deref(), web.awaited_dependencies.len()), (Some("redis"), 0));
     assert_eq!(
         standing(&world, "redis").cause,
-        "redis went down; web depends on it. the only instance of redis fails with timeout_connect"
+        "redis went down; web depends on it. the only instance of redis fails (connection timed out)"
     );
 }
 

@@ -69,12 +69,15 @@ pub(crate) fn without_count(cause: &str) -> &str {
 
 /// A statement in which a [`Reason`] has its words, and not its name.
 pub(crate) fn in_words(statement: &str) -> String {
-    let named = |reason: &Reason| {
-        let (before, after) = statement.split_once(&format!(" with {reason}"))?;
-        let ends = after.is_empty() || after.starts_with([';', ',']);
-        ends.then(|| format!("{before} ({}){after}", words(*reason)))
-    };
-    Reason::ALL.iter().find_map(named).unwrap_or_else(|| statement.to_owned())
+    let mut parts = statement.split(" with ");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |before, part| {
+        let (name, after) = part.split_at(part.find([';', ',']).unwrap_or(part.len()));
+        match Reason::named(name) {
+            Some(reason) => format!("{before} ({}){after}", words(reason)),
+            None => format!("{before} with {part}"),
+        }
+    })
 }
 
 const fn words(reason: Reason) -> &'static str {

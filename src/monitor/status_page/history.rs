@@ -32,9 +32,6 @@ const MAX_ENDED: usize = 10_000;
 /// For how long a service may be unknown, as it is after a restart, and then go on as before.
 const MAX_UNKNOWN: Millis = 300_000;
 
-/// By how much the whole seconds of the availability may exceed the time that has passed.
-const MAX_ROUNDING: Millis = 2000;
-
 /// Outages of one incident that begin or end further apart are entries of their own. Otherwise a service that stays
 /// degraded for weeks would keep the others from being listed as past.
 const MAX_APART: Millis = 15 * 60_000;
@@ -84,9 +81,9 @@ impl Outage {
     fn advance(&mut self, now: Millis, observed: u32) {
         let seen =
             self.observed.take().map(|then| Millis::from(observed.saturating_sub(then)) * 1000);
-        // Less has passed by the clock than was seen only if the clock has been set back.
-        let passed = now.saturating_sub(self.changed);
-        let time = seen.map_or(passed, |seen| passed.clamp(seen - MAX_ROUNDING, seen));
+        // A clock that has been set back says nothing.
+        let passed = Some(now.saturating_sub(self.changed)).filter(|it| *it >= 0);
+        let time = passed.into_iter().chain(seen).min().unwrap_or(0);
         let is_down = self.condition == Condition::Down;
         let total = if is_down { &mut self.down } else { &mut self.degraded };
         *total = total.saturating_add(time.max(1));
@@ -257,7 +254,7 @@ mod tests {
         for (now, condition, observed) in [(7_200_000, Down, 0), (60_000, Up, 60)] {
             history.observe(now, [("web".into(), condition)].into_iter(), |_| observed);
         }
-        assert_eq!(history.ended[0].down, 60_000 - MAX_ROUNDING);
+        assert_eq!(history.ended[0].down, 60_000);
     }
 
     #[test]

@@ -142,9 +142,9 @@ async fn a_death_by_signal_is_a_failure() {
 async fn what_is_written_is_shown_also_on_a_success() {
     let script = "echo one; echo two >&2; printf 'thr\\033\\303\\274e\\r\\n'";
     let observation = ask(&shell(script), PATIENCE).await;
-    assert_found(&observation, "success", "one\ntwo\nthr??e");
+    assert_found(&observation, "success", "one\ntwo\nthr?\u{fc}e");
     let observation = ask(&shell(&format!("{script}; exit 2")), PATIENCE).await;
-    assert_found(&observation, "failure status", "/bin/sh: exit code 2: one\ntwo\nthr??e");
+    assert_found(&observation, "failure status", "/bin/sh: exit code 2: one\ntwo\nthr?\u{fc}e");
 }
 
 #[tokio::test]

@@ -183,7 +183,7 @@ async fn a_detail_says_which_header_was_seen_and_what_was_expected() {
     assert_eq!(detail(json!("a"), "").await, "is missing; expected \"a\"");
     assert_eq!(
         detail(json!({ "contains": "a" }), "X-Role: b\u{fc}\u{202e}\r\nX-Role: c\r\n").await,
-        "is \"b??\" (2 values); expected a value containing \"a\""
+        "is \"b\u{fc}?\" (2 values); expected a value containing \"a\""
     );
     assert_eq!(
         detail(json!({ "matches": "^a" }), &long).await,

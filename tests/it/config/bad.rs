@@ -171,7 +171,7 @@ services:
                |                                 ^^^^^^^^^^^^^^^ not a valid key here
                |
                = help: did you mean `expected_status`?
-               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `oauth2`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_excludes`, `body_json`, `follow_redirects`, `cookies`, `proxy`, `unix_socket`, `strict`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
+               = help: valid keys: `method`, `path`, `url`, `https`, `host`, `headers`, `auth`, `oauth2`, `body`, `expected_status`, `expected_headers`, `body_contains`, `body_matches`, `body_excludes`, `body_json`, `max_body_size`, `follow_redirects`, `cookies`, `proxy`, `unix_socket`, `strict`, `tls`, `close`, `version`, `keep_alive`, `traceparent`
 
             error: unknown key `intervall`
               --> rollcall.yaml:19:9

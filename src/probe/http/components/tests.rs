@@ -285,7 +285,7 @@ proptest! {
     fn a_damaged_body_names_only_printable_text(at in 0..SPRING.len(), noise in ".{0,4}") {
         let body = format!("{}{noise}{}", &SPRING[..at], &SPRING[at + 1..]);
         for line in of_text(&body) {
-            prop_assert!(line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{}", line);
+            prop_assert!(crate::probe::testing::is_one_printable_line(&line), "{}", line);
             prop_assert!(line.contains("|DOWN"), "{}", line);
         }
     }

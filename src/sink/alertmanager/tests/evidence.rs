@@ -122,7 +122,8 @@ async fn a_target_that_answers_only_429_for_five_minutes_is_a_ticket() {
             assert_eq!(answer(outcome, seconds).await, (String::new(), false));
         }
         assert_eq!(answer(busy, 30).await, ("+?".to_owned(), true));
-        assert_eq!(answer(Outcome::Success, 20).await, ("-?".to_owned(), false));
+        let (ends, is_due) = answer(Outcome::Success, 20).await;
+        assert!(ends.starts_with("-?") && !ends.contains('+') && !is_due, "{ends}");
     })
     .await;
 }

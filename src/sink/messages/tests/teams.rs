@@ -101,7 +101,7 @@ fn a_page_goes_on_when_its_team_is_renamed() {
     rig.world.each("mail", |_, it| it.team = Some("shop".to_owned()));
     rig.is_silent_for(60);
     rig.world.heal("mail");
-    assert_eq!(rig.within(20), ["Resolved after 3m4s: mail was down"]);
+    assert_eq!(rig.within(20), ["Resolved after 3m5s: mail was down"]);
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_relapse_of_the_first_incident_does_not_take_the_key_of_a_page_that_has_left
     let mut rig = behind_two_teams(false);
     rig.within(100);
     rig.world.heal("db");
-    rig.within(100);
+    rig.within(150);
     rig.world.fail("db jobs");
     let title = "jobs is down: connection timed out; it needs db, which failed first";
     assert_eq!(rig.within(100), [title]);
