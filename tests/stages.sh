@@ -185,7 +185,8 @@ stage_seeds() {
     export ROLLCALL_TEST_SIZE=full
     step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]/#/--skip=}"
     step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]/#/--skip=}"
-    WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world_has
+    # The worlds of teams take many times as long, and have run at full size above.
+    WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world_has_a_false
 }
 
 # --- Lints --------------------------------------------------------------------------------

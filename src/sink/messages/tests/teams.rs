@@ -278,7 +278,12 @@ fn a_relapse_of_the_first_incident_does_not_take_the_key_of_a_page_that_has_left
     assert_eq!(rig.within(100), [title]);
     assert_ne!(rig.last().key, rig.all[0].key);
     rig.world.heal("db api web jobs");
-    assert_eq!(rig.within(200).iter().filter(|it| it.starts_with("Resolved")).count(), 2);
+    rig.within(200);
+    let keys = |event| {
+        let all = rig.all.iter().filter(|it| it.event == event);
+        all.map(|it| &it.key).collect::<std::collections::BTreeSet<_>>()
+    };
+    assert_eq!(keys(Event::Ended), keys(Event::Opened));
 }
 
 #[test]
