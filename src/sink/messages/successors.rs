@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::{message::Message, view::Audience};
-use crate::judge::incident::{History, Incident};
+use crate::judge::incident::{History, Incident, Millis};
 
 #[derive(Debug, Default)]
 pub(super) struct Successors<'a> {
@@ -22,9 +22,10 @@ pub(super) struct Successors<'a> {
 impl<'a> Successors<'a> {
     pub(super) fn find(history: &'a History, audience: &Audience) -> Self {
         let active = || history.incidents().filter(|it| !it.is_closed);
-        let has_ended = |incident: &Incident| {
-            let mut ongoing = incident.services.iter().filter(|(_, it)| it.ended.is_none());
-            !ongoing.any(|(name, _)| audience.has(incident, name))
+        let has_ended = |incident: &Incident, by: Millis| {
+            let mut later =
+                incident.services.iter().filter(|(_, it)| it.ended.is_none_or(|at| at > by));
+            !later.any(|(name, _)| audience.has(incident, name))
         };
         let mut next = HashMap::new();
         for incident in active() {
@@ -34,7 +35,8 @@ impl<'a> Successors<'a> {
                         && other.services.get(name).is_some_and(|it| it.ended == Some(member.since))
                 };
                 let former = history.incidents().find(was_left);
-                let former = former.filter(|it| !next.contains_key(&*it.id) && has_ended(it));
+                let former =
+                    former.filter(|it| !next.contains_key(&*it.id) && has_ended(it, member.since));
                 next.extend(
                     former.into_iter().flat_map(Incident::ids).map(|id| (id, &*incident.id)),
                 );
