@@ -86,7 +86,7 @@ pub fn http(data: &[u8]) {
 pub fn health(body: &[u8]) {
     for found in http::components::failing(body).components {
         let text = [found.name, found.status, found.message.unwrap_or_default()].concat();
-        assert!(!text.contains(crate::runtime::printable::is_control), "{text:?}");
+        assert!(!text.contains(char::is_control), "{text:?}");
     }
 }
 
