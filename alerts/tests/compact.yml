@@ -122,3 +122,24 @@ tests:
         eval_time: 3m
         exp_samples:
           - { labels: '{service_name="most"}', value: 1 }
+
+  - name: a throttled target is a ticket although its series begin with the first 429
+    interval: 1m
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="warning"}
+        values: _ 1x14 stale
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", state="passing"}
+        values: 1 0x14 1x3
+      - series: rollcall_probe_http_responses_total{job="rollcall", instance="a:8500", check="http", service_name="web", protocol="http", code="429"}
+        values: _ 6+6x14 90x3
+    promql_expr_test:
+      - expr: ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"}
+        eval_time: 5m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+      - expr: ALERTS{alertname="RollcallCheckUnknown"}
+        eval_time: 16m
+        exp_samples: []

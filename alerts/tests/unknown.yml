@@ -47,7 +47,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: Targets of a check have no current result.
-              description: "2 of the targets of http check http of service stale stay unknown or stale. Their failure would go unnoticed."
+              description: "2 of the targets of http check http of service stale stay unknown or stale, or answer only 429. Their failure would go unnoticed."
               runbook_url: docs/runbooks/RollcallCheckUnknown.md
     promql_expr_test:
       - expr: count by (service_name) (ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
@@ -85,3 +85,32 @@ tests:
         exp_samples:
           - { labels: '{service_name="late"}', value: 1 }
           - { labels: '{service_name="other"}', value: 1 }
+
+  - name: a target that keeps answering 429, but not one that is slow or is throttled for a moment
+    interval: 1m
+    input_series:
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="throttled", protocol="http", state="warning"}
+        values: 0 1x14 0x4
+      - series: rollcall_probe_http_responses_total{job="rollcall", instance="a:8500", check="http", service_name="throttled", protocol="http", code="429"}
+        values: 0+6x20
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="slow", protocol="http", state="warning"}
+        values: 1x20
+      - series: rollcall_targets{job="rollcall", instance="a:8500", check="http", service_name="burst", protocol="http", state="warning"}
+        values: 0 1 1 0x17
+      - series: rollcall_probe_http_responses_total{job="rollcall", instance="a:8500", check="http", service_name="burst", protocol="http", code="429"}
+        values: 0 6 12x18
+    promql_expr_test:
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{service_name="throttled"}', value: 1 }
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{service_name="throttled"}', value: 1 }
+      - expr: count by (service_name) (ALERTS{alertname="RollcallCheckUnknown", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: []

@@ -101,7 +101,7 @@ LISTS = {
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         path, _, query = self.path.partition("?")
-        self.send_response(500 if is_broken.is_set() and path == f"/{BROKEN}" else 200)
+        self.send_response(429 if is_broken.is_set() and path == f"/{BROKEN}" else 200)
         self.end_headers()
         if "watch=true" in query:
             time.sleep(25)
@@ -233,7 +233,8 @@ def lost(selector, full, compact):
     metric = selector.metric
     if metric in SPARSE:
         return {metric} - compact.families
-    missing = full.of(metric).keys() - compact.of(metric).keys()
+    code = {it[0]: it[2] for it in selector.matchers if it[:2] == ("code", "=")}
+    missing = full.of(metric, **code).keys() - compact.of(metric).keys()
     if all(label != "le" for label, _, _ in selector.matchers):
         # A quantile needs the highest bound, to have the same range, and +Inf.
         bounds = {dict(labels).get("le") for labels in full.of(metric)} - {None}
@@ -267,6 +268,9 @@ def failure_is_shown(full, compact):
         # Only one of the agents may have stalled.
         if metric != "rollcall_probe_inconclusive_total":
             expect(f"absent from {metric}", wanted - compact.of(metric).keys(), set())
+    responses = compact.of("rollcall_probe_http_responses_total")
+    codes = [(it["service_name"], it["code"]) for it in map(dict, responses)]
+    expect("the responses by code", codes, [(BROKEN, "429")])
     passing = compact.of("rollcall_targets", service_name=BROKEN, state="passing")
     expect("the passing targets of a check that is down", list(passing.values()), [0])
 

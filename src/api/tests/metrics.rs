@@ -381,6 +381,7 @@ async fn per_target_series_can_be_cut_down_or_off() {
 #[tokio::test]
 async fn a_compact_scrape_has_fewer_families_zeros_and_buckets() {
     let mut rig = busy().await;
+    rig.observe("web-1", Outcome::Warning(Reason::Status), Answer::Http(429));
     let full = rig.get("/metrics").await.body;
     rig.view.metrics_config.compact = true;
     let compact = rig.get("/metrics").await.body;
@@ -399,6 +400,7 @@ async fn a_compact_scrape_has_fewer_families_zeros_and_buckets() {
     same_but("rollcall_probe_failures_by_reason_total", |line| !line.ends_with(" 0"));
     same_but("rollcall_target_consecutive_failures", |line| !line.ends_with(" 0"));
     same_but("rollcall_targets", |line| !line.ends_with(" 0") || line.contains("\"passing\""));
+    same_but("rollcall_probe_http_responses_total", |line| line.contains("code=\"429\""));
     same_but("rollcall_probe_duration_seconds_bucket", |line| {
         let bounds = ["0.025", "0.25", "2.5", "30.0", "+Inf"];
         bounds.iter().any(|bound| line.contains(&format!("le=\"{bound}\"")))

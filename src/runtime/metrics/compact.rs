@@ -29,7 +29,6 @@ const LEFT_OUT: &[&Family] = &[
     &catalogue::INCIDENTS,
     &catalogue::PROBE_FAILURES_VOID,
     &catalogue::PROBE_GRPC_RESPONSES,
-    &catalogue::PROBE_HTTP_RESPONSES,
     &catalogue::PROBE_PHASES,
     &catalogue::PUBLISHED_HELD,
     &catalogue::REGISTRATIONS,
@@ -57,6 +56,8 @@ const REDUCED: &[(&Family, Shape)] = &[
     (&catalogue::KUBERNETES_PODS, Shape::NonZeroOr("state=\"probed\"")),
     (&catalogue::PROBES_IN_FLIGHT, Shape::NonZeroOr("protocol=\"http\"")),
     (&catalogue::TARGETS, Shape::NonZeroOr("state=\"passing\"")),
+    // RollcallCheckUnknown tells a throttled target from a slow one by this.
+    (&catalogue::PROBE_HTTP_RESPONSES, Shape::Only("code=\"429\"")),
     // A quantile never exceeds the highest bound, so RollcallProbeLatencyHigh needs that one.
     (&catalogue::PROBE_DURATION, Shape::Buckets(&[0.025, 0.25, 2.5, 30.0])),
     // The limit of RollcallSchedulerLagging is 0.5.
@@ -73,6 +74,8 @@ pub(super) enum Shape {
     NonZero,
     /// Those, and the series with this label.
     NonZeroOr(&'static str),
+    /// The series with this label.
+    Only(&'static str),
     /// The buckets with these bounds, and the last.
     Buckets(&'static [f64]),
 }
@@ -87,13 +90,14 @@ impl Shape {
         reduced.map_or(Self::Whole, |(_, shape)| *shape)
     }
 
-    /// Whether a sample is left out. The label of [`Shape::NonZeroOr`] must be an item of its own.
+    /// Whether a sample is left out. The label that a shape names must be an item of its own.
     pub(super) fn hides(self, labels: &[&str], value: Value) -> bool {
         match self {
             Self::Whole | Self::Buckets(_) => false,
             Self::LeftOut => true,
             Self::NonZero => value.to_f64() == 0.0,
             Self::NonZeroOr(label) => value.to_f64() == 0.0 && !labels.contains(&label),
+            Self::Only(label) => !labels.contains(&label),
         }
     }
 }

@@ -255,7 +255,7 @@ impl Writer {
                 };
                 self.buckets(name, labels, &coarse);
             }
-            Shape::Whole | Shape::NonZero | Shape::NonZeroOr(_) => {
+            Shape::Whole | Shape::NonZero | Shape::NonZeroOr(_) | Shape::Only(_) => {
                 self.buckets(name, labels, histogram);
             }
         }

@@ -977,6 +977,7 @@ groups:
       # RollcallPodUnreachable. The last term outlasts a failed scrape. A scrape that has the state
       # passing but not another is a compact one, in which that other is 0.
       # A scheduled job is unknown until its first report, which has a deadline of its own.
+      # A target that keeps answering 429 is in warning, and has said nothing of its health.
       - alert: RollcallCheckUnknown
         expr: |
           label_replace(
@@ -1001,6 +1002,16 @@ groups:
                 sum by (job, instance, check, service_name, protocol) (rollcall_target_unreachable)
                   >=
                 sum by (job, instance, check, service_name, protocol) (rollcall_targets{state="unknown"})
+                or
+                (
+                  rollcall_targets{state="warning"}
+                  or
+                  last_over_time(rollcall_targets{state="warning"}[150s])
+                  unless ignoring (state) rollcall_targets{state="passing"}
+                ) > 0
+                and last_over_time(rollcall_targets{state="warning"}[150s] offset 3m) > 0
+                and on (job, instance, check, service_name, protocol)
+                increase(rollcall_probe_http_responses_total{code="429"}[5m]) > 0
               )
               unless on (job, instance, check, service_name, protocol)
               rollcall_alert_delivered{alert="RollcallCheckUnknown"} == 1
@@ -1020,7 +1031,7 @@ groups:
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallCheckUnknown"}
             or on (job, service_name) service:rollcall_labels:timestamp
-            or on (job, service_name) group by (job, service_name) (rollcall_targets{state=~"unknown|stale"})
+            or on (job, service_name) group by (job, service_name) (last_over_time(rollcall_targets{state=~"unknown|stale|warning"}[150s]))
           ) ^ 0
         for: 2m
         labels:
@@ -1029,7 +1040,7 @@ groups:
           summary: Targets of a check have no current result.
           description: >-
             {{ $value }} of the targets of {{ $labels.protocol }} check {{ $labels.check }} of service
-            {{ $labels.service_name }} stay unknown or stale. Their failure would go unnoticed.
+            {{ $labels.service_name }} stay unknown or stale, or answer only 429. Their failure would go unnoticed.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckUnknown.md'
 
       # max: every daemon that probes the target counts the same changes. round: increase()
