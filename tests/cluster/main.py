@@ -46,13 +46,16 @@ class Stage:
         lab.wait("a write succeeds", lambda: first.call("PUT", "/v1/kv/counter", 0).json())
         for n, name in enumerate(self.world.names):
             how = {"HTTP": self.world.url(name), "Interval": "2s", "Timeout": "2s"}
+            service = "lone" if n == 0 and arguments.upgrade_to else f"s{n % 7}"
             first.call(
-                "PUT", "/v1/catalog/register", lab.external(name, f"s{n % 7}", {"up": how})
+                "PUT", "/v1/catalog/register", lab.external(name, service, {"up": how})
             ).json()
         self.settle()
         lab.wait("all are probed", lambda: all(map(self.world.probes.get, self.world.names)))
         self.clients = Clients(self.daemons, arguments.seed)
         self.began = time.monotonic()
+        # The targets that `recover` leaves down.
+        self.lasting = set()
 
     def fresh_targets(self, count, owner=None):
         """Targets that are up and have had the fewest outages, first those that `owner` probes."""
@@ -89,7 +92,8 @@ class Stage:
 
     def recover(self):
         for name in filter(self.world.is_down, self.world.names):
-            self.world.start(name)
+            if name not in self.lasting:
+                self.world.start(name)
 
     def suffer(self, fault, victim=None):
         victim = victim or self.chance.choice(self.daemons)
@@ -110,13 +114,39 @@ class Stage:
             self.suffer(fault)
 
     def upgrade(self, binary, schedule):
-        """Replaces the daemons one by one. Halfway, each fault strikes a new and an old one."""
+        """Replaces the daemons one by one. Halfway, each fault strikes a new and an old one.
+
+        The outage of the service `lone` is acknowledged first, and lasts throughout.
+        """
+        self.lasting.add(self.world.names[0])
+        self.world.stop(self.world.names[0])
+        self.published()
+        lab.wait("all show one incident", self.agreed_incident)
+        incident, _ = self.agreed_incident()
+        route = f"/v1/rollcall/incidents/{incident}/acknowledgement"
+        self.daemons[0].call("PUT", route, {"by": "somebody"}).json()
+
+        def is_acknowledged():
+            return self.agreed_incident() == (incident, "somebody")
+
+        lab.wait("all show the acknowledgement", is_acknowledged)
         for n, daemon in enumerate(self.daemons):
             if n == len(self.daemons) // 2:
                 for fault, victim in itertools.product(schedule, [self.daemons[0], daemon]):
                     self.suffer(fault, victim)
             daemon.binary = binary
             self.suffer(faults.restart, daemon)
+            lab.wait(f"it has outlasted the upgrade of {daemon.name}", is_acknowledged)
+        self.lasting.clear()
+
+    def agreed_incident(self):
+        """The open incident of `lone` and who has acknowledged it, if all daemons say the same."""
+        said = set()
+        for daemon in self.daemons:
+            found = daemon.call("GET", "/v1/rollcall/incidents?open&service=lone").json()["incidents"]
+            said.add(tuple((it["id"], (it["acknowledgement"] or {}).get("by")) for it in found))
+        first, *others = said
+        return first[0] if len(first) == 1 and not others else None
 
 
 def start_alertmanager():

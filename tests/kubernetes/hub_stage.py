@@ -1,5 +1,6 @@
 """The order of the hub's scenes. Run by hub.sh, whose arguments choose among them."""
 
+import json
 import os
 import sys
 import time
@@ -34,6 +35,7 @@ from lab import (
 )
 from steps import BEGAN, conclude, step
 from told import DIRECT, RULES
+from workloads import fail, mend
 
 # More would saturate two cores, and pages would come late.
 AT_ONCE = 3
@@ -43,6 +45,11 @@ ROUNDS = hub_workloads.ALL, hub_reports.SIDE_BY_SIDE
 SIDE_BY_SIDE = tuple(scene for scenes in ROUNDS for scene in scenes)
 ALONE = *hub_reports.ALONE, *hub_networks.SCENES, *hub_nodes.SCENES
 SHORT = *hub_workloads.SHORT, *hub_reports.SHORT
+
+# The workload whose page is open throughout the upgrade, and the seconds between its chat's reminders.
+LASTING, REMINDERS = "upgrade-paged", 60
+# Its incident, as `open_incidents` has found it before the upgrade.
+acknowledged = {}
 
 
 def chats():
@@ -56,6 +63,7 @@ def chats():
         {"url": told.chat_url(name), "services": [f"{name}*", *nodes.get(name, [])]}
         for name in (*names, "upgrade")
     ]
+    hooks[-1]["remind_every"] = f"{REMINDERS}s"
     from_secret = hooks[names.index("all-fail")]
     create_secret(DIRECT, "chat", {"url": from_secret.pop("url")})
     from_secret["url_file"] = "/secrets/chat/url"
@@ -132,7 +140,7 @@ def grant_permissions():
 
 
 def upgrade(values):
-    """the previous release watches a healthy cluster, before the upgrade"""
+    """the previous release watches a healthy workload, and pages for another, whose incident is acknowledged"""
     root, archive = WORK / "previous", WORK / "previous.tar"
     binary = os.environ["PREVIOUS_BINARY"]
     run("install", "-D", "--mode=0755", binary, root / "rollcall")
@@ -148,6 +156,20 @@ def upgrade(values):
     hub_workloads.serving("upgrade", 3)
     hub_reports.expose("upgrade")
     await_upgrade_workload()
+    fail(*hub_workloads.serving(LASTING, readinessProbe=hub_workloads.EXEC))
+    told.message("upgrade", f"{LASTING}.shop is down")
+    (incident,) = until("the incident", open_incidents)
+    hub_workloads.hub("ack", incident, "--by=somebody")
+    acknowledged[incident] = "somebody"
+    until("the acknowledgement", open_incidents, acknowledged)
+    until("the page", lambda: told.history(DIRECT, (told.PAGE, f"{LASTING}.shop")))
+
+
+def open_incidents():
+    """Who has acknowledged each, by its id."""
+    listed = json.loads(hub_workloads.hub("incidents", "--json"))["incidents"]
+    found = [it for it in listed if it["status"] == "open"]
+    return {it["id"]: (it["acknowledgement"] or {}).get("by") for it in found}
 
 
 def await_upgrade_workload():
@@ -157,19 +179,33 @@ def await_upgrade_workload():
 
 
 def no_alert():
-    """the upgrade has replaced every agent and hub, and has raised no alert"""
+    """the upgrade has replaced every agent and hub, and has neither raised an alert nor ended or repeated the open one"""
 
     def images():
         return {it["spec"]["containers"][0]["image"] for it in items("pods", DIRECT)}
 
     until("the images", images, {"{repository}:{tag}".format(**IMAGE)})
-    time.sleep(30)
+    time.sleep(REMINDERS + 15)
     await_upgrade_workload()
     firing = 'alertstate="firing",alertname!="RollcallWatchdog"'
-    expect("alerts", monitoring.alerts_since(BEGAN, firing), [])
-    expect("direct alerts", list(told.alerts(DIRECT)), [])
-    expect("messages", told.chats, [])
+    others = f'{firing},service_name!="{LASTING}.shop"'
+    expect("alerts", monitoring.alerts_since(BEGAN, others), [])
+    sent = [(*about, it["status"]) for about, it in told.alerts(DIRECT)]
+    expect("direct alerts", sent, [(told.PAGE, f"{LASTING}.shop", "firing")])
+    expect("messages", [it["event"] for it in told.chats], ["opened"])
     hub_reports.withdraw("upgrade")
+
+
+def page_goes_on():
+    """the incident has kept its id and its acknowledgement; without that it is reminded of, and it ends under the same key"""
+    told.alert(told.PAGE, f"{LASTING}.shop")
+    expect("the open incidents", open_incidents(), acknowledged)
+    hub_workloads.hub("ack", *acknowledged, "--undo")
+    told.due_events["upgrade"] = ["opened", "reminder", "ended"]
+    until("a reminder", lambda: len(told.chat("upgrade")), 2, 2 * REMINDERS)
+    mend(*items("pods", "shop", f"app={LASTING}"))
+    until("the end", lambda: told.chat("upgrade")[-1]["event"], "ended", 2 * REMINDERS)
+    expect("the keys", len({it["key"] for it in told.chat("upgrade")}), 1)
 
 
 def clear_away():
@@ -204,7 +240,7 @@ def set_up(with_upgrade):
     if not step(*(partial(install, *it) for it in values.items()), at_once=1):
         return False
     if with_upgrade:
-        step(no_alert)
+        step(no_alert, page_goes_on, at_once=1)
     return True
 
 
