@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::failures::write;
 use crate::{
-    judge::workload::{Condition, Tally, node},
+    judge::{
+        incident::why::in_words,
+        workload::{Condition, Tally, node},
+    },
     monitor::{
         checks::CheckTable,
         hub::{Hub, Report, Role},
@@ -78,8 +81,8 @@ impl Series {
             .filter(|(it, name)| it.verdict.condition != Condition::Fine && *name != MAINTENANCE);
         let unwell = unwell.map(|(report, condition)| {
             let evidence = &report.verdict.evidence;
-            let pods = evidence.pods.join(", ");
-            (labels(report, &[condition, &evidence.cause, &pods, &evidence.hint]), since(report))
+            let (cause, pods) = (in_words(&evidence.cause), evidence.pods.join(", "));
+            (labels(report, &[condition, &cause, &pods, &evidence.hint]), since(report))
         });
         write(to, &catalogue::WORKLOAD_CONDITION, unwell);
         let pods = all.iter().flat_map(|(report, _)| {
