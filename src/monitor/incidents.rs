@@ -19,6 +19,7 @@ use tracing::warn;
 
 pub(crate) mod acknowledgements;
 pub(crate) mod rechecks;
+mod standby;
 
 use crate::{
     judge::{
@@ -130,6 +131,7 @@ pub(crate) struct Incidents {
     present: watch::Sender<Arc<IncidentState>>,
     /// The incidents of another daemon, from which the next sample goes on.
     adopted: watch::Sender<Option<Arc<History>>>,
+    waiting: Arc<Mutex<Option<standby::Waiting>>>,
     /// Apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
     storage: Arc<acknowledgements::Storage>,
@@ -171,13 +173,12 @@ impl Incidents {
     }
 
     /// Replaces the incidents by those that another daemon has told people of, with the next sample.
-    #[cfg(feature = "kubernetes")]
+    #[cfg(any(test, feature = "kubernetes"))]
     pub(crate) fn adopt(&self, history: Arc<History>) {
         self.adopted.send_replace(Some(history));
     }
 
     /// Waits for that sample.
-    #[cfg(feature = "kubernetes")]
     pub(crate) async fn adopted(&self) {
         drop(self.adopted.subscribe().wait_for(Option::is_none).await);
     }

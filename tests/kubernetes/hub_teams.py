@@ -204,8 +204,9 @@ def page():
     for route in "/v1/kv/?keys", "/v1/agent/self", "/v1/agent/monitor", "/metrics":
         expect(route, status_of(SERVICE + route), 404)
 
-    hub = "kubectl", f"--namespace={RELEASE}", "exec", "deploy/teams-rollcall-hub", "--"
-    run(*hub, "/rollcall", "ack", incident, "--by=somebody")
+    for pod in items("pods", RELEASE, HUBS):
+        hub = "kubectl", f"--namespace={RELEASE}", "exec", pod["metadata"]["name"], "--"
+        run(*hub, "/rollcall", "ack", incident, "--by=somebody")
     shown = f"{SERVICE}/ui/incident?id={incident}"
     until("what `ack` has done", lambda: "Acknowledged by somebody" in browse(shown)[1])
 

@@ -86,6 +86,7 @@ pub(in crate::api) async fn acknowledge(
     id: &str,
     Draft { by, note }: Draft,
 ) -> ApiResult<Receipt> {
+    view.incidents.catch_up().await;
     let present = view.incidents.present();
     let scope = to_change(view, caller, &present, id)?;
     let by = if caller.is_checked() {
@@ -107,6 +108,7 @@ pub(in crate::api) async fn withdraw(
     caller: &Caller,
     id: &str,
 ) -> ApiResult<()> {
+    view.incidents.catch_up().await;
     let present = view.incidents.present();
     let Scope { incident, only } = to_change(view, caller, &present, id)?;
     Ok(view.incidents.withdraw((incident, only.as_ref())).await?)

@@ -119,8 +119,12 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
 }
 
 pub(super) async fn show(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Incident>> {
-    let present = asked.app.view.incidents.present();
-    let found = Scope::of_id(&asked.app.view, &present, &id);
+    let view = &asked.app.view;
+    if Scope::of_id(view, &view.incidents.present(), &id).is_none() {
+        view.incidents.catch_up().await;
+    }
+    let present = view.incidents.present();
+    let found = Scope::of_id(view, &present, &id);
     let found = found.and_then(|it| shown(&asked, &present, it.incident, usize::MAX));
     found.map(Json).ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))
 }

@@ -95,6 +95,34 @@ async fn the_page_of_an_incident_acknowledges_and_withdraws() {
     assert!(!page().await.contains("Acknowledged by"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_standby_asks_for_the_leaders_incidents_before_it_calls_an_id_unknown() {
+    for (method, route) in
+        [(Method::GET, ""), (Method::PUT, "/acknowledgement"), (Method::DELETE, "/acknowledgement")]
+    {
+        let rig = outage().await;
+        let ((own, _), incidents) = (named(&rig, "redis").await, &rig.view.incidents);
+        let history = serde_json::to_string(&incidents.present().history).unwrap();
+        let of_leader = serde_json::from_str(&history.replace(&own, "0123456789")).unwrap();
+        let path = format!("{PATH}/0123456789{route}");
+        assert!(incidents.take_waiting().is_empty());
+        assert_eq!(rig.ask(method.clone(), &path).await.status, 404, "without an answer");
+        drop(incidents.take_waiting());
+
+        let follow = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let waiting = incidents.take_waiting();
+            assert_eq!(waiting.len(), 1);
+            incidents.adopt(of_leader);
+            drop(waiting);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            rig.sample();
+        };
+        let (answer, ()) = tokio::join!(rig.ask(method, &path), follow);
+        assert_eq!(answer.status, 200, "{route}: {}", answer.body);
+    }
+}
+
 #[tokio::test]
 async fn a_link_with_another_daemons_id_leads_to_the_incident_of_its_service() {
     let rig = outage().await;

@@ -34,7 +34,7 @@ use crate::{
 /// How often the role and the receivers' files are looked at.
 const TICK: Duration = Duration::from_millis(500);
 
-/// How often a standby reads the state, and a leader writes it if nothing has been delivered.
+/// How often a standby reads the state unasked, and a leader writes it if nothing has been delivered.
 const FOLLOW_EVERY: Duration = Duration::from_secs(10);
 
 /// The longest wait for a sample of the incidents that have been taken over.
@@ -105,18 +105,22 @@ impl Leadership {
     async fn follow(&mut self, contact: &watch::Receiver<Contact>) {
         loop {
             let Contact { role, term, .. } = *contact.borrow();
+            let waiting = self.incidents.take_waiting();
             match (role, self.term) {
                 (_, Some(own)) if own != term => {
                     self.receivers.turn(None).await;
                     self.term = None;
                 }
-                (Role::Standby, _) if self.is_due() || self.problem.is_some() => {
+                (Role::Standby, _)
+                    if self.is_due() || self.problem.is_some() || !waiting.is_empty() =>
+                {
                     self.adopt().await;
                 }
                 (Role::Leader, None) => self.take_over(contact, term).await,
                 (Role::Leader, Some(_)) => self.save(contact).await,
                 (Role::Standby | Role::LastLeader, _) => {}
             }
+            drop(waiting);
             let refusal = self.problem.as_ref().and_then(Error::refusal);
             self.check_table.change_hub(|hub| {
                 hub.role = if self.term.is_some() { role } else { Role::Standby };
