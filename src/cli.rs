@@ -67,7 +67,10 @@ pub struct Cli {
     command: Command,
 }
 
+// Only the chosen command is built, which keeps the code of the others out of a daemon's memory. A doc
+// comment on the type of its arguments would replace its description, so those types have none.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 enum Command {
     /// Run the daemon.
     Run(run::Args),
@@ -336,5 +339,17 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn a_command_keeps_its_description_when_its_arguments_are_built() {
+        let descriptions = |command: &clap::Command| {
+            [command.get_about(), command.get_long_about()].map(|it| it.map(ToString::to_string))
+        };
+        for listed in Cli::command().get_subcommands() {
+            let mut built = listed.clone();
+            built.build();
+            assert_eq!(descriptions(&built), descriptions(listed), "{}", listed.get_name());
+        }
     }
 }

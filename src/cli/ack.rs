@@ -19,7 +19,6 @@ use crate::{
 /// Most services that the answer names.
 const MAX_NAMED: usize = 10;
 
-/// Arguments of `rollcall ack`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

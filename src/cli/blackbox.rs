@@ -45,7 +45,6 @@ const IMAGE_DEFAULT: &str = "--image-default";
 
 const LEVELS: [&str; 4] = ["debug", "info", "warn", "error"];
 
-/// Arguments of `rollcall blackbox`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The file with the modules [default: blackbox.yml, or else that of the exporter's image].

@@ -34,7 +34,7 @@ const STRANGE: &str = "an unexpected response; is it a different program or vers
 /// Maximum length of a line in a stream, in bytes.
 const MAX_LINE: usize = 1 << 20;
 
-/// The daemon to connect to.
+// The daemon to connect to.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Client {
     #[command(flatten)]

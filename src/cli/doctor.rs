@@ -9,7 +9,6 @@ mod cluster;
 mod host;
 mod network;
 
-/// Arguments of `rollcall doctor`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {

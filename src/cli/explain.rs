@@ -28,7 +28,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-/// Arguments of `rollcall explain`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -15,7 +15,6 @@ use crate::{
     model::duration::Period,
 };
 
-/// Arguments of `rollcall gate`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

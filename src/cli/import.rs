@@ -18,7 +18,6 @@ mod gatus;
 /// Most services that are named in a line of the report.
 const MAX_NAMED: usize = 5;
 
-/// Arguments of `rollcall import`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(subcommand)]

@@ -23,7 +23,6 @@ const MAX_NAMED: usize = 3;
 /// Most characters of a cause in the list, and of a detail.
 const MAX_CELL: usize = 120;
 
-/// Arguments of `rollcall incidents`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

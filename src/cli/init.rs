@@ -12,7 +12,6 @@ const TEMPLATE: &str = include_str!("init.yaml");
 
 const FILE: &str = "rollcall.yml";
 
-/// Arguments of `rollcall init`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The file to write, or `-` for standard output.

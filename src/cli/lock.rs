@@ -58,7 +58,6 @@ const GOODBYE: Duration = Duration::from_secs(5);
 /// the loss to arrive, and for killed processes to disappear.
 const LEAD: Duration = Duration::from_secs(1);
 
-/// Arguments of `rollcall lock`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

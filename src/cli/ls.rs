@@ -27,7 +27,6 @@ const MAX_DETAIL: usize = 100;
 /// Likewise for the path after the id of a check.
 const MAX_PATH: usize = 40;
 
-/// Arguments of `rollcall ls`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -8,14 +8,12 @@ use clap_complete::Shell;
 
 use super::{Cli, Exit};
 
-/// Arguments of `rollcall completions`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Completions {
     /// The shell.
     shell: Shell,
 }
 
-/// Arguments of `rollcall man`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Man {
     /// Write rollcall.1 and a page for each command to this folder, such as

@@ -7,7 +7,6 @@ use serde::Deserialize;
 use super::{Exit, client::Client, columns::aligned};
 use crate::{model::verbatim::Verbatim, runtime::printable};
 
-/// Arguments of `rollcall members`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -27,7 +27,6 @@ use crate::{
 /// How long the sample alert fires. It must outlast a route's `group_wait`.
 const ALERT_LASTS: Duration = Duration::from_secs(120);
 
-/// Subcommands of `rollcall notify`.
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
     /// Send a sample to each webhook and Alertmanager of a configuration, and print their answers.
@@ -37,7 +36,6 @@ pub(super) enum Command {
     Test(Args),
 }
 
-/// Arguments of `rollcall notify test`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

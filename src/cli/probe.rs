@@ -24,7 +24,6 @@ use super::{
 /// Width of the longest bar, in characters.
 const BAR: f64 = 40.0;
 
-/// Arguments of `rollcall probe`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The target as a URL, such as http://host:port/path, tcp://host:port or

@@ -7,7 +7,6 @@ use super::{
     client::{Call, Client, escape},
 };
 
-/// Arguments of `rollcall recheck`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -22,7 +22,6 @@ const UNDO: &str = "/v1/rollcall/undo";
 /// The metadata key that names an instance's owner.
 const OWNER: &str = "owner";
 
-/// Arguments of `rollcall register`.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true).args(["file", "name"]))]
 #[command(group = clap::ArgGroup::new("check").conflicts_with("file").args([
@@ -78,7 +77,6 @@ pub(super) struct Args {
     owner: Option<String>,
 }
 
-/// Arguments of `rollcall deregister`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Deregistration {
     #[command(flatten)]
@@ -92,7 +90,6 @@ pub(super) struct Deregistration {
     drain: Option<Period>,
 }
 
-/// Arguments of `rollcall undo`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Undo {
     #[command(flatten)]

@@ -13,7 +13,6 @@ use super::{
 /// How long the daemon may take for a very large configuration.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Arguments of `rollcall reload`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::api::native::replay::{PATH, Report, Run};
 
-/// Arguments of `rollcall replay`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

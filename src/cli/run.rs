@@ -28,7 +28,7 @@ const API_THREADS: usize = 2;
 /// New requests would only queue behind the others, and every look costs a system call.
 const TASKS_AT_ONCE: u32 = 128;
 
-/// The arguments that say which files are read, and how.
+// The arguments that say which files are read, and how.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct FileArgs {
     /// The configuration file; without one, all settings have their defaults.
@@ -56,7 +56,7 @@ fn address<T: FromStr>(text: &str) -> Result<T, T::Err> {
     numeric_localhost(text).parse()
 }
 
-/// Arguments of `rollcall run`. Each option overrides a setting of the configuration file.
+// Each option overrides a setting of the configuration file.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Targets to watch, such as `https://example.org` or `tcp://db:5432`, in the forms that

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::api::native::tag_expiry::{PATH, Report};
 
-/// Arguments of `rollcall tag-expiry`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

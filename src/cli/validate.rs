@@ -31,7 +31,6 @@ const NODE: &str = crate::monitor::checks::NODE_INSTANCE;
 /// The share of probes assumed to fail by chance when estimating false alarms.
 const BY_CHANCE: f64 = 0.01;
 
-/// Arguments of `rollcall validate`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true).multiple(true).args([
     "file", "config", "config_dir",

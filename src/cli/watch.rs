@@ -22,7 +22,6 @@ const SILENCE: Duration = Duration::from_secs(45);
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 const LAST_BACKOFF: Duration = Duration::from_secs(10);
 
-/// Arguments of `rollcall watch`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]

@@ -18,7 +18,6 @@ use super::Exit;
 const NOT_FOUND: u8 = 127;
 const NOT_EXECUTABLE: u8 = 126;
 
-/// Arguments of `rollcall lock-exec`.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
     /// The process id of the lock's holder.
