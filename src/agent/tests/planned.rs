@@ -207,7 +207,9 @@ async fn an_annotation_holds_until_its_time_or_its_removal() {
     let mut pod = web();
     pod["Meta"] = json!({"rollcall_maintenance_until": "2026-11-20T15:00:00Z"});
     let asked = "until 2026-11-20T15:00:00Z (annotation): asked for by the pod";
-    for (definition, expected) in [(pod.clone(), asked), (web(), ""), (pod, asked)] {
+    for (definition, expected) in
+        [(web(), ""), (pod.clone(), asked), (web(), ""), (web(), ""), (pod, asked)]
+    {
         it.rig.put(definition).await.unwrap();
         assert_eq!(it.after(1.0).await, expected);
     }

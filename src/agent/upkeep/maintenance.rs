@@ -18,9 +18,12 @@ use tracing::{info, warn};
 use crate::{
     agent::{Agent, LocalNode, Reconciler, maintain},
     model::{clock, sync::Mutex},
-    monitor::{checks::UnknownInstance, mutes::Mutes},
+    monitor::{
+        checks::{UnknownInstance, discovered::MAINTENANCE_UNTIL},
+        mutes::Mutes,
+    },
     runtime::{cpu::Stopwatch, housekeeping},
-    store::{Tables, WriteError, row::Service},
+    store::{Seen, Tables, WriteError, row::Service},
 };
 
 mod plan;
@@ -58,6 +61,8 @@ pub(crate) struct Planner {
     /// What the open windows with `mute_only` cover.
     pub(crate) mutes: Mutes,
     reads_annotations: bool,
+    /// The state of the store in which no instance had an annotation that asks for maintenance.
+    unannotated_at: Mutex<Option<Seen>>,
     /// Whose rows could not be changed in the last round.
     unwritten: Mutex<BTreeSet<ArcStr>>,
 }
@@ -91,6 +96,7 @@ impl Planner {
             windows: ArcSwap::from_pointee(windows),
             mutes: Mutes::default(),
             reads_annotations,
+            unannotated_at: Mutex::default(),
             unwritten: Mutex::default(),
         };
         planner.mute();
@@ -228,7 +234,8 @@ impl Planner {
     fn due(&self, plan: &Plan<'_>) -> BTreeSet<ArcStr> {
         let current: HashMap<_, _> = self.local.check_table.in_maintenance().into_iter().collect();
         let tables = self.local.store.read();
-        let rows = (!plan.is_empty()).then(|| tables.each_instance_on(&self.local.node));
+        let may_be_requested = plan.windows().next().is_some() || self.is_any_annotated(&tables);
+        let rows = may_be_requested.then(|| tables.each_instance_on(&self.local.node));
         let further = rows
             .into_iter()
             .flatten()
@@ -238,6 +245,18 @@ impl Planner {
             plan.next(&tables, self.own(&tables, id), reason).as_ref() != reason
         };
         current.keys().chain(further.map(|row| &row.id)).filter(is_due).cloned().collect()
+    }
+
+    /// Whether an instance has the annotation. If none has, they are not read again until the store changes.
+    fn is_any_annotated(&self, tables: &Tables) -> bool {
+        let mut unannotated_at = self.unannotated_at.lock();
+        if !self.reads_annotations || *unannotated_at == Some(tables.seen()) {
+            return false;
+        }
+        let mut rows = tables.each_instance_on(&self.local.node);
+        let is_any = rows.any(|row| row.meta.contains_key(MAINTENANCE_UNTIL));
+        *unannotated_at = (!is_any).then(|| tables.seen());
+        is_any
     }
 
     async fn apply(&self, ids: &[ArcStr], plan: &Plan<'_>) -> Result<(), WriteError> {

@@ -21,12 +21,15 @@ pub(super) fn add(
     is_overdue: Option<bool>,
     now: Timestamp,
 ) {
-    if discovered::source(&check.meta) == Some(hub::SOURCE) {
-        return;
-    }
     let probe = &check.definition.probe;
     let is_unprobed = stats.probes == stats.inconclusive && probe.pushed().is_none();
-    if is_overdue.is_some() || is_unprobed {
+    let is_unheard = is_overdue.is_some() || is_unprobed;
+    // Most checks add nothing, and their metadata is then not read.
+    let adds_nothing = !is_unheard && stats.certificate_expiry.is_none();
+    if adds_nothing || discovered::source(&check.meta) == Some(hub::SOURCE) {
+        return;
+    }
+    if is_unheard {
         notices.unheard.insert(check.service.shared());
     }
     if is_overdue == Some(true) {
