@@ -30,7 +30,8 @@ python_with_yaml() {
 
 missing() {
     local tool
-    for tool in valgrind:valgrind nm:binutils ip:iproute2 openssl:openssl dig:bind9-dnsutils setpriv:util-linux; do
+    for tool in valgrind:valgrind nm:binutils ip:iproute2 openssl:openssl dig:bind9-dnsutils \
+        dnsmasq:dnsmasq-base setpriv:util-linux; do
         has "${tool%:*}" || echo "${tool%:*}: Debian's package ${tool#*:}"
     done
     has helm || echo "helm: release/train.sh --install"

@@ -69,7 +69,7 @@ needs() {
         compat) echo "$network" python3 etcd faketime openssl ;;
         systemd) echo systemd-analyze systemd-nspawn curl openssl python3 ;;
         image) echo "$network" cc buildah musl-gcc readelf curl script:musl ;;
-        release-files) echo "$(needs image) $(needs systemd) $(needs agents)" dh make valgrind dig ;;
+        release-files) echo "$(needs image) $(needs systemd) $(needs agents)" dh make valgrind dig dnsmasq ;;
         cost) echo cc musl-gcc nginx valgrind strace script:musl ;;
         install) echo "$network" cc git ;;
         *) echo "$0: there is no piece or stage $1; see tests/run.sh --list" >&2 && return 2 ;;
@@ -83,6 +83,7 @@ debian_package() {
         cc) echo gcc libc6-dev ;;
         dh) echo debhelper ;;
         dig) echo bind9-dnsutils ;;
+        dnsmasq) echo dnsmasq-base ;;
         etcd) echo etcd-server ;;
         etcdctl) echo etcd-client ;;
         ip) echo iproute2 ;;

@@ -38,7 +38,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends binutils buildah debhelper make musl-tools uidmap \
-            bind9-dnsutils python3-yaml valgrind
+            bind9-dnsutils dnsmasq-base python3-yaml valgrind
           rustup toolchain install stable --profile minimal --target "$(uname -m)-unknown-linux-musl"
           rustup default stable
           release/train.sh --install

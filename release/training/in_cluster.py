@@ -1,6 +1,7 @@
 """The chart's agent and hub in a cluster of two nodes, whose pods are only objects."""
 
 import shutil
+import socket
 import time
 from datetime import timedelta
 from pathlib import Path
@@ -49,6 +50,21 @@ class Cluster(simulation.Cluster):
     def await_passing(self, least: int, *labels: str) -> None:
         reaches(self.agent.url, least, "rollcall_targets", 'state="passing"', *labels)
 
+    def provide_paths(self) -> None:
+        """Stands in for the cluster's DNS and the agent's Service, until the hub ends."""
+        address = str(objects.SERVICE_NETWORK[-2])
+        dns = lab.background(
+            "dns",
+            *("dnsmasq", "--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts"),
+            *("--bind-interfaces", "--listen-address=127.0.0.1", "--log-queries"),
+            *("--local=/cluster.local/", f"--address=/cluster.local/{address}"),
+        )
+        self.hub.enter_context(dns)
+        file = lab.WORK / "resolv.conf"
+        file.write_text("nameserver 127.0.0.1\nsearch svc.cluster.local\n")
+        lab.run("mount", "--bind", file, "/etc/resolv.conf")
+        self.hub.enter_context(socket.create_server((address, 80)))
+
     def healthy_agent(self) -> None:
         """As in a pod: with a service account's files, and without capabilities."""
         account = Path("/run/secrets/kubernetes.io/serviceaccount")
@@ -56,6 +72,7 @@ class Cluster(simulation.Cluster):
         shutil.copy(RUN / "pki/ca.crt", account)
         (account / "token").write_text(self.node.token)
         (account / "namespace").write_text("rollcall")
+        self.provide_paths()
         self.agent.launcher = [
             *("env", "--unset=KUBECONFIG", *WITHOUT_CAPABILITIES),
             *order.callgrind("agent"),
@@ -83,6 +100,9 @@ class Cluster(simulation.Cluster):
             reaches(url, pods, "rollcall_probes_total")
             for page in "healthy", "ready":
                 lab.status_of(f"{url}/-/{page}")
+        queries = (lab.WORK / "dns.log").read_text()
+        for name in "kubernetes.default", "rollcall-local.rollcall":
+            lab.expect(f"the agent has looked up {name}", name in queries)
         self.agent.stop()
 
     def troubled_agent(self) -> None:
