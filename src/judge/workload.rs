@@ -240,6 +240,9 @@ pub(crate) struct Memory {
     stuck: Stopwatch,
     /// Runs while a pod is failing or blocked.
     trouble: Stopwatch,
+    /// Whether a pod was blocked at the last verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_blocked: bool,
     /// Runs while it is down, or no pod serves.
     #[serde(default)]
     out: Stopwatch,

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Tally;
-
 /// A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Baseline {
@@ -25,17 +23,21 @@ impl Baseline {
         has_lost
     }
 
-    /// How many pods can be expected to serve, given the `most` that are meant to.
+    /// How many of the `wanted` pods can be expected to serve, given the `most` that are meant to.
     ///
-    /// The past of a workload that is first seen is unknown, so every pod is taken to have served that may have.
-    pub(super) fn expected(&mut self, tally: Tally, most: Option<usize>, is_young: bool) -> usize {
-        if tally.wanted == 0 {
+    /// The past of a workload that is first seen is unknown, so the `presumed` number is taken to have served.
+    pub(super) fn expected(
+        &mut self,
+        wanted: usize,
+        most: Option<usize>,
+        presumed: usize,
+    ) -> usize {
+        if wanted == 0 {
             return 0;
         }
-        let presumed = tally.serving + tally.failing + if is_young { 0 } else { tally.starting };
         let peak = self.peak.unwrap_or(presumed).max(self.proven).min(most.unwrap_or(usize::MAX));
         self.peak = Some(peak);
-        peak.clamp(1, tally.wanted)
+        peak.clamp(1, wanted)
     }
 
     /// What remains while it wants no pod.

@@ -44,6 +44,14 @@ impl Survey<'_> {
         self.pods.iter().filter(|it| it.1.is_trouble()).count()
     }
 
+    /// How many pods serve or may have, or take the place of one that has. A standby is old, and has never been ready.
+    fn may_have_served(&self) -> usize {
+        let Self { tally, allowance, now, .. } = *self;
+        let starting = self.pods.iter().filter(|it| it.1 == State::Starting);
+        let late = starting.filter(|it| it.0.is_late(allowance, now)).count();
+        tally.serving + tally.failing + if self.is_young(now) { 0 } else { tally.starting - late }
+    }
+
     pub(super) const fn is_young(&self, now: Millis) -> bool {
         now - self.controller.created < self.allowance
     }
@@ -149,7 +157,8 @@ impl Memory {
         };
         self.count_waiting(&mut survey, &states, wanted.saturating_sub(present), now);
         let most = controller.active.into_iter().chain(controller.wanted).min();
-        survey.expected = self.baseline.expected(survey.tally, most, survey.is_young(now));
+        survey.expected = self.baseline.expected(wanted, most, survey.may_have_served());
+        self.has_blocked = survey.tally.blocked > 0;
         self.wanted = if is_batch { 0 } else { wanted };
         self.trouble.follow((survey.tally.troubled() > 0).then_some(now), recovery, now);
         survey
@@ -168,7 +177,7 @@ impl Memory {
         let is_stuck = self.stuck.shows(MINUTE, now);
         let waiting = |pod: &Pod| {
             // A new allowance is not for the pods that have used up the last.
-            let goes_by_age = pod.may_complete || self.verdict.pods.blocked > 0;
+            let goes_by_age = pod.may_complete || self.has_blocked;
             let is_blocked = (is_overdue && !pod.may_complete)
                 || (goes_by_age && pod.is_late(allowance, now))
                 || (is_stuck && self.is_stuck(pod, controller, serving));

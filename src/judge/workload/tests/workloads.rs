@@ -277,3 +277,28 @@ fn a_successor_goes_on_with_the_verdict_that_people_were_told() {
     successor.memory.as_mut().unwrap().adopt(serde_json::from_str(&told).unwrap());
     assert_eq!(successor.wait(1).memory, leader.wait(2).memory);
 }
+
+/// A leader that has just become ready again, beside three pods that have never been.
+fn leader_with_standbys() -> World {
+    let mut world = World::unseen(1);
+    world.controller.wanted = Some(4);
+    world.create().create().create().now += 60 * MINUTE;
+    world.unready(0).ready(0);
+    world
+}
+
+#[test]
+fn a_hub_that_starts_does_not_expect_standbys_to_serve() {
+    let mut world = leader_with_standbys();
+    world.wait(30).unready(0).until(Down).unwrap();
+    assert!(world.ready(0).wait(80).condition() < Down);
+}
+
+#[test]
+fn a_successor_gives_blocked_pods_no_new_allowance() {
+    let mut world = leader_with_standbys();
+    world.until(Degraded).unwrap();
+    world.unready(0).until(Down).unwrap();
+    world.memory = serde_json::from_str(&serde_json::to_string(&world.memory).unwrap()).unwrap();
+    assert_eq!(world.ready(0).wait(1).tally(), [1, 0, 0, 3]);
+}
