@@ -19,7 +19,7 @@ use crate::{
     judge::{
         incident::{History, Millis, Pages},
         page::{
-            Page, Tracker,
+            Tracker,
             timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
         },
     },
@@ -33,7 +33,8 @@ pub(super) struct Plan {
     told: BTreeMap<String, Told>,
     /// Since when each that is still untold has been worth a message, by its id.
     waiting: HashMap<String, Millis>,
-    /// The messages of those among them that are to ring. They do so even if the service recovers meanwhile.
+    /// The messages of those among them that are to ring. They do so even if the failure is no longer seen:
+    /// the service has recovered meanwhile, or its checks have been replaced.
     drafts: HashMap<String, Message>,
     /// The ends that a relapse can still take back, by the incident's id.
     ended: HashMap<String, Arc<Message>>,
@@ -83,9 +84,9 @@ impl Plan {
         for incident in present.history.incidents() {
             let mut told: Vec<_> =
                 incident.ids().filter_map(|id| unmatched.remove(id)).flatten().collect();
-            let draft = incident.ids().find_map(|id| drafts.remove(id)).filter(|it| {
-                let lead = incident.services.get(&it.memory.lead);
-                lead.is_some_and(|it| matches!(it.tracker.page(), Page::Closing { .. }))
+            let draft = incident.ids().find_map(|id| drafts.remove(id)).filter(|_| {
+                let view = audience.view((incident, present), |_| false, now);
+                view.is_some_and(|it| it.is_firing() && it.alarm() != Some(Severity::Critical))
             });
             if told.is_empty() && (incident.ended.is_some() || draft.is_some()) {
                 due.extend(draft);

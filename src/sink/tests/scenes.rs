@@ -47,6 +47,14 @@ fn a_dependency_that_comes_and_goes_is_the_same_page_for_both() {
     }
 }
 
+/// The checks of a silent host are renamed after Alertmanager has rung, while the pager waits for their probes.
+#[test]
+fn a_reload_does_not_delay_a_page_that_is_due() {
+    let script = Script::of(341, 0);
+    assert!(matches!(script.acts[0], (_, Act::RenameChecks)), "{:?}", script.story);
+    assert_eq!(fault_of(&script), None);
+}
+
 #[test]
 fn the_page_for_errors_behind_one_address_ends_within_five_minutes_of_them() {
     for seed in seeds(2, 20) {
