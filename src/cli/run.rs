@@ -5,7 +5,7 @@ use std::{io, io::IsTerminal as _, net::SocketAddr, path::PathBuf, str::FromStr}
 use anyhow::Context as _;
 use clap::builder::BoolishValueParser;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::signal::unix::Signal;
+use tokio::{runtime::Builder, signal::unix::Signal};
 use tracing::{error, warn};
 
 use crate::{
@@ -21,10 +21,7 @@ use crate::{
 
 use super::{Exit, init, print_error, show};
 
-/// Number of threads that serve the API; probes have their own threads.
-const API_THREADS: usize = 2;
-
-/// How many tasks such a thread runs before it looks for new requests, if it does not run out of tasks.
+/// How many tasks a thread of the API runs before it looks for new requests, if it does not run out of tasks.
 /// New requests would only queue behind the others, and every look costs a system call.
 const TASKS_AT_ONCE: u32 = 128;
 
@@ -128,20 +125,20 @@ fn refuse(problems: &Report) -> anyhow::Result<Exit> {
 /// Runs the daemon until it is stopped or fails.
 pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     clear_ambient_capabilities();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(API_THREADS)
-        .thread_name("api")
-        .event_interval(TASKS_AT_ONCE)
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
     // Before the configuration and the registry are read, which can take seconds.
-    let hang_up = runtime.block_on(async { daemon::hang_up() }).map_err(BindError::Signals)?;
+    let hang_up = early_hang_up().map_err(BindError::Signals)?;
     let inputs = args.into_inputs();
     let Accepted { config, warnings } = match inputs.load() {
         Ok(loaded) => loaded,
         Err(rejected) => return refuse(&rejected.problems),
     };
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(api_threads(&config))
+        .thread_name("api")
+        .event_interval(TASKS_AT_ONCE)
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")?;
     let (log, flush) = log::init(&config.log)?;
     if io::stderr().is_terminal() {
         show(&warnings)?;
@@ -169,6 +166,18 @@ pub(super) fn run(args: Args) -> anyhow::Result<Exit> {
     };
     drop(flush);
     Ok(exit)
+}
+
+/// Listens for the signal to reload before the daemon has a runtime. Signals belong to the process, so any later
+/// runtime delivers them.
+fn early_hang_up() -> io::Result<Signal> {
+    Builder::new_current_thread().enable_io().build()?.block_on(async { daemon::hang_up() })
+}
+
+/// How many threads serve the API; probes have their own. An agent has the work of one node, for which a second thread
+/// would only take memory.
+const fn api_threads(config: &Settings) -> usize {
+    if config.kubernetes.enabled && !config.kubernetes.is_hub() { 1 } else { 2 }
 }
 
 /// Prevents programs that checks run from inheriting capabilities that a service manager has given to
