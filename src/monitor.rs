@@ -111,8 +111,18 @@ impl Monitor {
     /// Processes a finished probe. An inconclusive result is counted but not judged, since it says
     /// nothing about the target.
     pub fn observe(&self, check: &Check, machine: &mut Machine, mut observation: Observation) {
+        self.observe_in_place(check, machine, &mut observation);
+    }
+
+    /// Like [`Self::observe`], without moving the result, which is large.
+    pub(crate) fn observe_in_place(
+        &self,
+        check: &Check,
+        machine: &mut Machine,
+        observation: &mut Observation,
+    ) {
         let is_excused = matches!(observation.outcome, Outcome::Failure(_))
-            && self.check_table.graces().excuse(check, &mut observation);
+            && self.check_table.graces().excuse(check, observation);
         debug!(
             check = %check.key(),
             outcome = ?observation.outcome,
@@ -120,22 +130,22 @@ impl Monitor {
             detail = observation.detail.as_deref(),
             "Probe finished"
         );
-        self.check_table.test_for_errors(check, machine, &observation);
+        self.check_table.test_for_errors(check, machine, observation);
         let mut recording = self.check_table.recent().begin();
         let (verdict, was_wavering) = (machine.verdict(), machine.is_wavering());
         let change = machine.observe(&check.definition.thresholds, observation.outcome);
         // Consumers read the last output in favour of the status, which this result may replace.
         let agrees = machine.agrees(&check.definition.thresholds, observation.outcome);
         let output = if agrees { None } else { check.current_output(&check.slot.read()) };
-        let is_forecast = check.definition.probe.is_forecast(&observation);
-        let says_otherwise = check.slot.record_as(&observation, self.attempts, is_forecast);
+        let is_forecast = check.definition.probe.is_forecast(observation);
+        let says_otherwise = check.slot.record_as(observation, self.attempts, is_forecast);
         if !is_excused {
-            check.class.slot.record(&observation);
+            check.class.slot.record(observation);
             if check.class.slot.has_extras() {
-                self.record_extras(check, &observation);
+                self.record_extras(check, observation);
             }
         }
-        recording.add(check, &observation, machine.streak());
+        recording.add(check, observation, machine.streak());
         if says_otherwise || machine.verdict() != verdict {
             recording.changed(check);
         }
@@ -171,7 +181,7 @@ impl Monitor {
             self.metrics.detected(at.since(last));
         }
         let consecutive = machine.streak().len();
-        let observation = Box::new(observation);
+        let observation = Box::new(observation.clone());
         let cause = Cause::Probe { observation, consecutive };
         self.report(transition(check, change, at, cause), recording);
     }

@@ -7,7 +7,7 @@ use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
 use super::{
     plan::{Micros, Phase},
-    row::Row,
+    row::{FlightId, Row},
 };
 use crate::{
     judge::Machine,
@@ -129,6 +129,12 @@ impl Rows {
             Slot::Resting(resting) => Cow::Owned(Slot::Resting(resting.clone()).wake()),
             Slot::Vacant => Cow::Owned(Row::default()),
         }
+    }
+
+    /// The probe that a row waits for.
+    #[inline]
+    pub(super) fn flight(&self, index: u32) -> Option<FlightId> {
+        if let Slot::Awake(row) = &self.all[index] { row.flight } else { None }
     }
 
     /// A row, to be changed. It stays awake until [`Rows::rest`].

@@ -53,7 +53,7 @@ mod flights;
 mod silence;
 mod traced;
 
-use flights::{Flight, Flights, Landing};
+use flights::{Flight, Flights};
 use silence::Silences;
 
 /// A run that is later than this, or than half its interval, is skipped: see
@@ -189,15 +189,16 @@ impl<P: Prober> Shard<P> {
     }
 
     fn land_all(&mut self) {
-        let landed = self.flights.take_landed();
+        let mut landed = self.flights.take_landed();
         if landed.is_empty() {
             return;
         }
         self.stall.wake(&self.partners.self_health);
         let now = self.now();
-        for landing in landed {
-            self.land(landing, now);
+        for (flight, observation) in &mut landed {
+            self.land(flight, observation.as_mut(), now);
         }
+        self.flights.reuse(landed);
     }
 
     /// The current time on the scale of the plan.
@@ -492,8 +493,8 @@ impl<P: Prober> Shard<P> {
         }
     }
 
-    fn land(&mut self, (flight, observation): Landing, now: Micros) {
-        let Flight { row, id, ref check, started, departure, .. } = flight;
+    fn land(&mut self, flight: &Flight, observation: Option<&mut Observation>, now: Micros) {
+        let Flight { row, id, ref check, started, departure, .. } = *flight;
         self.partners.metrics.probes_in_flight(check.target.probe_type()).dec();
         if let Some(Endpoint { host, .. }) = check.target.destination()
             && let Some(count) = self.hosts.get_mut(host)
@@ -512,11 +513,12 @@ impl<P: Prober> Shard<P> {
         let Some(row) = self.waiting(row, id, check) else { return };
         let Some(observation) = observation else { return self.finish(row, started, now, None) };
         let Partners { self_health, metrics, monitor, .. } = &self.partners;
-        let (outcome, sign) = (observation.outcome, Sign::of(&check.target, &observation));
-        let observation = self.stall.weigh(departure, observation, self_health, metrics);
+        let (outcome, sign) = (observation.outcome, Sign::of(&check.target, observation));
+        self.stall.weigh(departure, observation, self_health, metrics);
         match sign {
             Sign::Silence => {
-                return self.meet_silence(Flight { row, ..flight }, outcome, observation, now);
+                let flight = Flight { row, ..flight.clone() };
+                return self.meet_silence(flight, outcome, observation.clone(), now);
             }
             Sign::Answer(peer) => monitor.uplink().answered(check, peer, self.instant(started)),
             Sign::Nothing => {}
@@ -531,7 +533,7 @@ impl<P: Prober> Shard<P> {
         row: u32,
         started: Micros,
         now: Micros,
-        result: Option<(Outcome, Observation)>,
+        result: Option<(Outcome, &mut Observation)>,
     ) {
         self.rows.wake(row).landed(result.as_ref().map(|(outcome, _)| *outcome));
         if let Some((_, observation)) = result {
@@ -558,7 +560,7 @@ impl<P: Prober> Shard<P> {
 
     /// The row that waits for a probe: the one it started from, or the one its check has moved to.
     fn waiting(&self, row: u32, id: FlightId, check: &Check) -> Option<u32> {
-        let waits = |row: &u32| self.rows.get(*row).flight == Some(id);
+        let waits = |row: &u32| self.rows.flight(*row) == Some(id);
         let moved = || self.rows.find(&check.key()).filter(waits);
         Some(row).filter(waits).or_else(moved)
     }

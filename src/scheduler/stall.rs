@@ -82,18 +82,17 @@ impl Stall {
         Departure { lost: self.lost, timeout }
     }
 
-    /// Returns the observation, with a void failure turned into an inconclusive result. Call
-    /// [`Stall::wake`] first.
+    /// Turns a void failure into an inconclusive result. Call [`Stall::wake`] first.
     #[inline]
     pub(super) fn weigh(
         &self,
         departure: Departure,
-        mut found: Observation,
+        found: &mut Observation,
         self_health: &SelfHealth,
         metrics: &Daemon,
-    ) -> Observation {
+    ) {
         self_health.learnt(found.outcome);
-        let Outcome::Failure(reason) = found.outcome else { return found };
+        let Outcome::Failure(reason) = found.outcome else { return };
         let lost = self.lost.saturating_sub(departure.lost);
         let over = found.duration.saturating_sub(departure.timeout);
         let void = if lost.max(over) > departure.bearable() {
@@ -101,10 +100,9 @@ impl Stall {
         } else if self_health.abstains() {
             Void::Abstaining
         } else {
-            return found;
+            return;
         };
-        annul(&mut found, reason, void, metrics);
-        found
+        annul(found, reason, void, metrics);
     }
 }
 

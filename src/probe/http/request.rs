@@ -155,7 +155,7 @@ fn write_authority(destination: Destination<'_>, out: &mut Vec<u8>) {
         if index > 0 {
             out.push(b'.');
         }
-        write_number(octet.into(), out);
+        write_number(octet, out);
     }
     if *port != destination.scheme.default_port() {
         out.push(b':');
@@ -164,16 +164,14 @@ fn write_authority(destination: Destination<'_>, out: &mut Vec<u8>) {
 }
 
 #[inline]
-fn write_number(number: u16, out: &mut Vec<u8>) {
-    let digit = |number: u16| b'0' + u8::try_from(number % 10).unwrap_or_default();
-    match number {
-        0..10 => out.push(digit(number)),
-        10..100 => out.extend_from_slice(&[digit(number / 10), digit(number)]),
-        100..1000 => {
-            out.extend_from_slice(&[digit(number / 100), digit(number / 10), digit(number)]);
+fn write_number(number: impl Into<u16>, out: &mut Vec<u8>) {
+    let (number, digit) = (number.into(), |it: u16| b'0' + (it % 10).to_le_bytes()[0]);
+    for unit in [10_000, 1000, 100, 10] {
+        if number >= unit {
+            out.push(digit(number / unit));
         }
-        1000.. => out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
     }
+    out.push(digit(number));
 }
 
 /// Writes the value of the `Host` header, and the trace IDs in the next line.

@@ -115,7 +115,7 @@ impl<P: Prober> Shard<P> {
         index: u32,
         started: Micros,
         now: Micros,
-        observation: Observation,
+        observation: &mut Observation,
     ) {
         let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else { return };
@@ -123,7 +123,7 @@ impl<P: Prober> Shard<P> {
         let next = self.slots.of(index, row.due).unwrap_or(row.due);
         let (outcome, took) = (observation.outcome, observation.duration);
         let ask_again = observation.ask_again;
-        self.partners.monitor.observe(&check, &mut row.machine, observation);
+        self.partners.monitor.observe_in_place(&check, &mut row.machine, observation);
         let ended = Ended { started, now, next, outcome, ask_again, machine: &row.machine };
         let (schedule, thresholds) = (&check.definition.schedule, &check.definition.thresholds);
         let status = row.machine.status();

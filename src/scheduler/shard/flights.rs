@@ -18,8 +18,11 @@ use super::{
     Departure, traced,
 };
 
+/// The most finished probes for which memory is kept.
+const MAX_REUSED: usize = 256;
+
 /// A probe in flight.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Flight {
     /// The row of the check when the probe started. The check may have moved since.
     pub(super) row: u32,
@@ -165,7 +168,16 @@ impl Flights {
                 }
             }
         }
-        std::mem::take(&mut self.landed)
+        // An empty list stays, with its memory.
+        if self.landed.is_empty() { Vec::new() } else { std::mem::take(&mut self.landed) }
+    }
+
+    /// Keeps the memory of what [`Flights::take_landed`] has returned, unless that was a burst.
+    pub(super) fn reuse(&mut self, mut landed: Vec<Landing>) {
+        if landed.capacity() <= MAX_REUSED && self.landed.is_empty() {
+            landed.clear();
+            self.landed = landed;
+        }
     }
 }
 

@@ -57,12 +57,12 @@ impl<P: Prober> Shard<P> {
         &mut self,
         flight: Flight,
         outcome: Outcome,
-        found: Observation,
+        mut found: Observation,
         now: Micros,
     ) {
         let machine = self.rows.get(flight.row).machine;
         if machine.verdict() == Verdict::Critical {
-            return self.finish(flight.row, flight.started, now, Some((outcome, found)));
+            return self.finish(flight.row, flight.started, now, Some((outcome, &mut found)));
         }
         // A check may be inconclusive for good, such as one of IPv6 on a host without it.
         let is_first = if matches!(found.outcome, Outcome::Failure(_)) {
@@ -114,7 +114,7 @@ impl<P: Prober> Shard<P> {
             again = self.soon(&row, now + REPEAT_AFTER);
         }
         drop(row);
-        self.finish(index, flight.started, now, Some((outcome, found)));
+        self.finish(index, flight.started, now, Some((outcome, &mut found)));
         if let Some(due) = again {
             self.add(index, (due, Extra::Late));
         }
