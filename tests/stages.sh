@@ -61,7 +61,8 @@ stores        3 catalog         build  the tests of Consul's API again, with the
 stores        3 etcd-unit       build  the unit and integration tests on a real etcd
 stores        4 crash           build  kills, power cuts, failing and full disks
 stores        5 timed           build  bounds on real time, such as those beside hostile targets
-seeds         1 seeds           build  unit and integration tests at full size, with a new seed; 1,000 worlds of pages
+seeds         1 full-size       build  unit and integration tests at full size, with a new seed
+seeds         2 worlds          build  1,000 worlds of pages
 kubernetes    1 agents          build  the Helm chart on three nodes, with Prometheus and Alertmanager
 kubernetes    2 hub             build  the hub's notifications for workloads that fail in the usual ways
 hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
@@ -178,14 +179,18 @@ stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_quer
 
 stage_runner() { python3 -m unittest discover --start-directory tests/runner; }
 
-stage_seeds() {
+stage_full-size() {
     export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$SRANDOM}
     echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
     without_cargo
     export ROLLCALL_TEST_SIZE=full
     step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]/#/--skip=}"
     step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]/#/--skip=}"
-    # The worlds of teams take many times as long, and have run at full size above.
+}
+
+# The worlds of teams take many times as long, and `full-size` runs enough of them.
+stage_worlds() {
+    without_cargo
     WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world_has_a_false
 }
 
