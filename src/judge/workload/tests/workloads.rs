@@ -278,12 +278,12 @@ fn a_successor_goes_on_with_the_verdict_that_people_were_told() {
     assert_eq!(successor.wait(1).memory, leader.wait(2).memory);
 }
 
-/// A leader that has just become ready again, beside three pods that have never been.
+/// A leader that has become ready again half a minute ago, beside three pods that have never been.
 fn leader_with_standbys() -> World {
     let mut world = World::unseen(1);
     world.controller.wanted = Some(4);
     world.create().create().create().now += 60 * MINUTE;
-    world.unready(0).ready(0);
+    world.unready(0).ready(0).now += 30_000;
     world
 }
 
