@@ -32,8 +32,8 @@ needs() {
         runner) echo python3 git ;;
         rules | rules-long) echo promtool amtool ;;
         dashboards) echo python3 promtool ;;
-        unit) echo "$network" openssl ;;
-        integration | seeds | timed) echo "$network" nft openssl curl haproxy script conda:grpcurl ;;
+        unit | worlds) echo "$network" openssl ;;
+        integration | full-size | timed) echo "$network" nft openssl curl haproxy script conda:grpcurl ;;
         control-plane)
             echo "$network" openssl conda:{control-plane,helm} pypi:PyYAML
             ;;
