@@ -9,25 +9,21 @@ pub(crate) struct Account {
     pub(crate) skipped: f64,
     /// Checks in the schedule.
     pub(crate) checks: f64,
-    /// Targets to which a tripwire is held.
-    pub(crate) tripwires: f64,
 }
 
 impl Account {
     /// Reads the text of `/metrics`.
     pub(crate) fn of(metrics: &str) -> Result<Self, super::Failure> {
         let mut account = Self::default();
-        for line in metrics.lines().filter_map(|line| line.strip_prefix("rollcall_")) {
+        for line in metrics.lines().filter_map(|line| line.strip_prefix("rollcall_scheduler_")) {
             let (name, value) = line.rsplit_once(' ').ok_or("a sample without a value")?;
             let value: f64 = value.parse()?;
-            if let Some(bound) = name.strip_prefix("scheduler_lag_seconds_bucket{le=\"") {
+            if let Some(bound) = name.strip_prefix("lag_seconds_bucket{le=\"") {
                 account.lag.push((bound.trim_end_matches("\"}").parse()?, value));
-            } else if name.starts_with("scheduler_skipped_runs_total") {
+            } else if name.starts_with("skipped_runs_total") {
                 account.skipped += value;
-            } else if name == "scheduler_queue_length" {
+            } else if name == "queue_length" {
                 account.checks = value;
-            } else if name == "tripwires" {
-                account.tripwires = value;
             }
         }
         Ok(account)

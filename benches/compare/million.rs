@@ -2,13 +2,11 @@
 //!
 //! rollcall probes 1,000,000 targets, each with its own address, once a minute. The responder
 //! counts the probes of every single target, which must equal the elapsed time divided by the
-//! interval, give or take one. A target with a tripwire also gets the requests that keep it open.
-//!
-//! Lateness is what rollcall reports itself: from the planned start of a probe to its actual
-//! start. It is shown next to the lateness of a loop that only waits for a 1 ms timer, on the same
-//! CPU in the same run. `per_target: off` leaves targets out of `/metrics`, so that scraping does
-//! not take CPU time from the daemon whose lateness it reads; `benches/load` measures the effect of
-//! a full scrape.
+//! interval, give or take one. Lateness is what rollcall reports itself: from the planned start of
+//! a probe to its actual start. It is shown next to the lateness of a loop that only waits for a 1
+//! ms timer, on the same CPU in the same run. `per_target: off` leaves targets out of `/metrics`,
+//! so that scraping does not take CPU time from the daemon whose lateness it reads; `benches/load`
+//! measures the effect of a full scrape.
 
 use std::{path::Path, time::Duration};
 
@@ -101,8 +99,7 @@ pub(super) fn run(size: &Size, responder: &Epoll, folder: &Path) -> Result<Repor
     let asked: Vec<u32> = counts.iter().zip(&before.1).map(|(now, then)| now - then).collect();
     let total = figure(asked.iter().map(|count| u64::from(*count)).sum());
     let due = u32::try_from(elapsed.as_secs() / interval.as_secs())?;
-    let too_rarely = asked.iter().filter(|count| **count + 1 < due).count();
-    let too_often = asked.iter().filter(|count| **count > due + 1).count();
+    let wrong = asked.iter().filter(|count| count.abs_diff(due) > 1).count();
     let (mut report, none) = (Report::default(), Some(Goal::AtMost(0.0, 0.0)));
     report.add("checks", "", account.checks);
     report.add("time to the first probe", "s", first.as_secs_f64());
@@ -115,10 +112,7 @@ pub(super) fn run(size: &Size, responder: &Epoll, folder: &Path) -> Result<Repor
     report.add("of that in the kernel", "cores", kernel.div_duration_f64(elapsed));
     report.add("CPU per probe", "µs", used * 1e6 / total);
     report.put("runs skipped", "", none, account.skipped);
-    report.put("targets probed too rarely", "", none, figure(too_rarely as u64));
-    report.add("targets with a tripwire", "", account.tripwires);
-    let goal = Some(Goal::AtMost(account.tripwires, account.tripwires));
-    report.put("targets with further requests", "", goal, figure(too_often as u64));
+    report.put("targets probed too often or too rarely", "", none, figure(wrong as u64));
     report.add("lateness p99 of a bare timer", "ms", bare);
     report.add("lateness p50", "ms", account.lateness(0.5));
     let goal = Goal::AtMost((2.5 * bare).max(1e3 * TICK.as_secs_f64()), 1.5 * bare);
