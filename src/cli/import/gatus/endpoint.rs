@@ -127,7 +127,23 @@ impl<'a> Converter<'a> {
     fn new(endpoint: &'a Endpoint) -> Result<Self, String> {
         let url = variables(endpoint.url.as_deref().unwrap_or_default().trim());
         let (client, kind) = (endpoint.client.clone().unwrap_or_default(), kind(endpoint, &url)?);
-        Ok(Self { endpoint, client, kind, url, notes: Vec::new(), changes: Vec::new() })
+        let converter =
+            Self { endpoint, client, kind, url, notes: Vec::new(), changes: Vec::new() };
+        converter.require_same_route()?;
+        Ok(converter)
+    }
+
+    /// Refuses an endpoint whose check would go around its proxy or tunnel. Where that is the only way
+    /// to the target, the check would page for a healthy service.
+    fn require_same_route(&self) -> Result<(), String> {
+        if self.client.others.contains_key("tunnel") {
+            return Err("no check can go through `client.tunnel`".to_owned());
+        }
+        // For the other protocols besides HTTP, Gatus ignores the proxy too.
+        if self.kind == Kind::Websocket && self.proxy().is_some() {
+            return Err("a WebSocket check cannot go through `client.proxy-url`".to_owned());
+        }
+        Ok(())
     }
 
     fn conditions(&mut self) -> Result<Conditions, String> {
@@ -376,7 +392,6 @@ impl<'a> Converter<'a> {
         let (mut socket, headers) = self.request();
         set(&mut socket, "headers", Some(headers).filter(|headers| !headers.is_empty()));
         set(&mut socket, "send", self.body());
-        self.notes.extend(self.proxy().map(|_| "`client.proxy-url`".to_owned()));
         socket
     }
 

@@ -105,13 +105,31 @@ fn a_certificate_is_checked_where_the_url_leads() {
 }
 
 #[test]
+fn no_check_goes_around_the_proxy_or_tunnel_of_its_endpoint() {
+    let proxy = "client: { proxy-url: 'http://proxy:3128' }";
+    let (service, notes) = converted(&format!(
+        "url: 'https://a.example/', {proxy}, conditions: ['[CERTIFICATE_EXPIRATION] > 48h']"
+    ));
+    let [check] = &service["checks"].as_array().unwrap()[..] else { panic!("{service}") };
+    assert_eq!(check["http"]["proxy"], json!({ "url": "http://proxy:3128", "resolve": "proxy" }));
+    assert!(notes[0].starts_with("[CERTIFICATE_EXPIRATION]: its check cannot go"), "{notes:?}");
+    for (url, client) in [("wss://a.example/", proxy), ("http://a/", "client: { tunnel: office }")]
+    {
+        let conditions = "conditions: ['[CONNECTED] == true']";
+        let (service, notes) = converted(&format!("url: '{url}', {client}, {conditions}"));
+        assert_eq!(service, Value::Null);
+        assert!(notes[0].starts_with("left out: ") && notes[0].contains("through"), "{notes:?}");
+    }
+}
+
+#[test]
 fn a_request_keeps_its_settings() {
     let (service, notes) = converted(
         "group: Core, url: 'https://u:p%40@a.example:8443/x?y=1#z', method: POST, interval: 5m, \
          graphql: true, body: '{ [ENDPOINT_NAME] }', extra-labels: { team: shop }, \
          headers: { Host: b.example, X-Version: 1.10, X-Key: $KEY, X-Price: $$5, X-No: }, \
          client: { insecure: true, ignore-redirect: yes, timeout: 3s, network: ip6, \
-                   dns-resolver: 'tcp://10.0.0.53:53', proxy-url: 'http://proxy:3128' }, \
+                   dns-resolver: 'tcp://10.0.0.53:53' }, \
          alerts: [{ type: slack, failure-threshold: 5 }, { failure-threshold: 1, enabled: false }], \
          conditions: ['[STATUS] == 200', '[RESPONSE_TIME] < 300', '[CERTIFICATE_EXPIRATION] > 48h']",
     );
@@ -120,7 +138,6 @@ fn a_request_keeps_its_settings() {
     let http = json!({
         "url": "https://a.example:8443/x?y=1", "method": "POST", "host": "b.example",
         "body": r#"{"query":"{ a }"}"#, "expected_status": 200, "tls": tls,
-        "proxy": { "url": "http://proxy:3128", "resolve": "proxy" },
         "headers": {
             "Authorization": "Basic dTpwQA==", "Content-Type": "application/json",
             "X-Version": "1.10", "X-Key": "${KEY}", "X-Price": "$5", "X-No": "",

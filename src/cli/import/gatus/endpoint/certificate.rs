@@ -42,8 +42,15 @@ impl Certificate {
 }
 
 impl Converter<'_> {
-    /// The certificate that must be valid for this long. Notes if it cannot be told where that is.
+    /// The certificate that must be valid for this long. Notes if it cannot be told where that is, or
+    /// if it can only be seen through a proxy.
     pub(super) fn certificate(&mut self, left: Duration) -> Option<Certificate> {
+        if matches!(self.kind, Kind::Http | Kind::Https) && self.proxy().is_some() {
+            let lost = "[CERTIFICATE_EXPIRATION]: its check cannot go through `client.proxy-url`; \
+                        the HTTP check gives the usual warning before the expiry";
+            self.notes.push(lost.to_owned());
+            return None;
+        }
         let mut place = self.place();
         let port = place.get("port").filter(|_| self.url.contains("://"));
         if port.is_none_or(|port| self.kind == Kind::Http && *port != 80) {
