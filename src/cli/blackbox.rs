@@ -203,8 +203,8 @@ pub(super) fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     let only_checks = args.check;
     let config = args.into_config(sockets)?;
     if only_checks {
-        let (_, warnings) = config.options.check().map_err(|problem| anyhow!(problem))?;
-        for warning in warnings {
+        let (modules, warnings) = config.options.check().map_err(|problem| anyhow!(problem))?;
+        for warning in warnings.into_iter().chain(modules.warnings_for_other_environments()) {
             writeln!(out, "warning: {warning}")?;
         }
         writeln!(out, "{} is valid", config.options.file.display())?;

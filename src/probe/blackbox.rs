@@ -159,6 +159,21 @@ impl Modules {
         }
     }
 
+    /// A warning for each module that works here, but not in an environment that names a proxy. A file
+    /// is often checked in another environment than the one in which it is served.
+    pub(crate) fn warnings_for_other_environments(&self) -> impl Iterator<Item = String> {
+        let affected = self.0.values().filter(|module| {
+            proxy::follows_environment(&module.written) && !proxy::is_in_environment()
+        });
+        affected.map(|module| {
+            format!(
+                "probes of module `{}` will fail wherever HTTP_PROXY or HTTPS_PROXY is set: {}",
+                module.name,
+                unsupported("proxy_from_environment")
+            )
+        })
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&Arc<Module>> {
         self.0.get(name)
     }

@@ -305,3 +305,27 @@ fn mistakes_about_modules_are_named() {
         assert!(!output.status.success() && said.contains(named), "{text}: {said}");
     }
 }
+
+#[test]
+fn the_check_names_modules_that_need_the_environments_proxy_wherever_it_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, inherits) = (folder.path().join("blackbox.yml"), "proxy_from_environment: true");
+    let client = "client_id: a, client_secret: b, token_url: 'http://127.0.0.1:1/'";
+    let modules = format!(
+        "modules:
+          web: {{ prober: http, http: {{ {inherits} }} }}
+          token: {{ prober: http, http: {{ oauth2: {{ {client}, {inherits} }} }} }}
+          socket: {{ prober: websocket, websocket: {{ http_config: {{ {inherits} }} }} }}
+          direct: {{ prober: http }}"
+    );
+    fs::write(&file, modules).unwrap();
+    for proxy in ["", "http://127.0.0.1:1"] {
+        let mut command = program();
+        command.env_clear().env("HTTPS_PROXY", proxy);
+        let output = command.args(["--config.check", "--config.file"]).arg(&file).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        let warnings = text.lines().filter(|line| line.contains("proxy_from_environment"));
+        let named: Vec<_> = warnings.filter_map(|line| line.split('`').nth(1)).collect();
+        assert_eq!(named, ["socket", "token", "web"], "{text}");
+    }
+}

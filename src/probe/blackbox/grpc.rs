@@ -30,7 +30,6 @@ impl Module {
         let mut spec = grpc::GrpcSpec {
             service: written.service.unwrap_or_default(),
             tls: written.tls.then(tls::Spec::default),
-            keep_alive: false,
             ..grpc::GrpcSpec::default()
         };
         for (name, values) in written.metadata {

@@ -2,7 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Unusable, file::given, http::request, invalid, lack, refused, value::Secret};
+use super::{
+    Unusable,
+    file::{self, given},
+    http::request,
+    invalid, lack, refused,
+    value::Secret,
+};
 use crate::probe::http::Proxy;
 
 /// The variables that `proxy_from_environment` is about.
@@ -18,12 +24,29 @@ pub(super) struct Options<'a> {
     pub(super) resolves: bool,
 }
 
+/// Whether the environment names a proxy. If not, `proxy_from_environment` asks for nothing.
+pub(super) fn is_in_environment() -> bool {
+    VARIABLES.iter().any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+}
+
+/// Whether a module asks for the environment's proxy, for its target or for its token server.
+pub(super) fn follows_environment(module: &file::Module) -> bool {
+    let client = if module.prober == file::Type::Websocket {
+        module.websocket.as_ref().map(|websocket| &websocket.http_config)
+    } else {
+        module.http.as_ref().filter(|_| module.prober == file::Type::Http)
+    };
+    client.is_some_and(|client| {
+        client.proxy_from_environment
+            || client.oauth2.as_ref().is_some_and(|oauth2| oauth2.proxy_from_environment)
+    })
+}
+
 impl Options<'_> {
     /// The proxy, if there is one.
     pub(super) fn prepare(&self) -> Result<Option<Proxy>, Unusable> {
-        let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         lack(&[
-            ("proxy_from_environment", self.from_environment && VARIABLES.iter().any(is_set)),
+            ("proxy_from_environment", self.from_environment && is_in_environment()),
             ("no_proxy", given(self.no_proxy).is_some()),
         ])?;
         let Some(url) = given(self.url.map(|url| &url.0)) else {

@@ -8,7 +8,7 @@ use super::{
     client,
     file::{self, Step, given},
     http::request::{self, Contents},
-    invalid, lack, oauth2, regexp,
+    invalid, lack, oauth2, proxy, regexp,
     series::{Series, gauge},
 };
 use crate::{
@@ -48,7 +48,11 @@ impl Module {
         request::validate(&http_config)?;
         regexp::validate(steps.iter().flat_map(|step| &step.expect))?;
         let has_proxy = given(http_config.proxy_url.as_ref().map(|url| &url.0)).is_some();
-        lack(&[("http_config.proxy_url", has_proxy)])?;
+        let inherits_proxy = http_config.proxy_from_environment && proxy::is_in_environment();
+        lack(&[
+            ("http_config.proxy_url", has_proxy),
+            ("http_config.proxy_from_environment", inherits_proxy),
+        ])?;
         let mut host = None;
         for (name, source) in headers {
             if name.eq_ignore_ascii_case("host") {
