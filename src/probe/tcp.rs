@@ -8,9 +8,12 @@
 //! sent.
 
 mod dialogue;
+mod linger;
 
 #[cfg(test)]
 mod tests;
+
+use std::borrow::Cow;
 
 use ::url::Url;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -42,33 +45,73 @@ pub(super) const TRAITS: super::Traits = super::Traits {
     success: |url| format!("TCP connect {url}: Success"),
 };
 
+/// A TCP check: the keys of `tcp` in `docs/reference/configuration.md`.
+#[derive(Debug, Clone, PartialEq, Default, serde::Deserialize)]
+#[serde(from = "Written")]
+#[expect(missing_docs, reason = "the fields are the keys")]
+pub struct Spec {
+    pub tls: Option<tls::Spec>,
+    pub starttls: Option<Starttls>,
+    pub send: Option<Bytes>,
+    pub expect: Option<Bytes>,
+    pub expect_matches: Option<Pattern>,
+    pub dialogue: Vec<Step>,
+    pub close: Close,
+}
+
+impl schemars::JsonSchema for Spec {
+    fn schema_name() -> Cow<'static, str> {
+        Written::schema_name()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        Written::json_schema(generator)
+    }
+}
+
 /// A TCP check: the target must accept a connection and, if configured, respond as expected.
-#[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
+#[derive(Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Tcp")]
-pub struct Spec {
+struct Written {
     /// Use TLS, with these settings. Default: plain TCP.
-    pub tls: Option<tls::Spec>,
+    tls: Option<tls::Spec>,
     /// Start in plain text and switch to TLS with the STARTTLS command of this protocol; implies
     /// `tls`. What is sent and expected comes after that. Default: none; if TLS is used, it starts
     /// with the first byte.
-    pub starttls: Option<Starttls>,
+    starttls: Option<Starttls>,
     /// What to send after connecting, with the escapes `\r` `\n` `\t` `\0` `\\` and `\x1f`.
     /// Default: nothing.
-    pub send: Option<Bytes>,
+    send: Option<Bytes>,
     /// Text that the first 64 KiB of the response must contain, with the same escapes as `send`.
     /// Default: none; the response is read only if something is expected.
-    pub expect: Option<Bytes>,
+    expect: Option<Bytes>,
     /// Regular expression that must match somewhere in the first 64 KiB of the response. Default:
     /// none.
-    pub expect_matches: Option<Pattern>,
+    expect_matches: Option<Pattern>,
     /// Up to 16 steps of sending and expecting, instead of `send`, `expect` and `expect_matches`.
     /// Default: none.
-    pub dialogue: Vec<Step>,
-    /// How to end the connection: `reset` (RST) is cheapest, but the target may log it; `fin` is a
-    /// regular shutdown, which leaves a socket in `TIME_WAIT` for a minute. Always `fin` after a
-    /// `send` without an expected response. Default: `reset`.
-    pub close: Close,
+    dialogue: Vec<Step>,
+    /// How to end the connection: `reset` (RST) is cheapest, but a server that has accepted the
+    /// connection may log it, or even die of it; `fin` is a regular shutdown, which leaves a socket in
+    /// `TIME_WAIT` for a minute. Always `fin` after a `send` without an expected response. Default:
+    /// `reset` if the probe only connects, and otherwise `fin`.
+    close: Option<Close>,
+}
+
+impl From<Written> for Spec {
+    fn from(written: Written) -> Self {
+        let Written { tls, starttls, send, expect, expect_matches, dialogue, close } = written;
+        let only_connects = tls.is_none()
+            && starttls.is_none()
+            && send.is_none()
+            && expect.is_none()
+            && expect_matches.is_none()
+            && dialogue.is_empty();
+        // A reset right after the handshake comes before the server's program sees the connection.
+        let close = close.unwrap_or(if only_connects { Close::Reset } else { Close::Fin });
+        Self { tls, starttls, send, expect, expect_matches, dialogue, close }
+    }
 }
 
 /// A prepared TCP check.
@@ -84,7 +127,7 @@ impl Spec {
     pub(super) fn of_url(url: &Url) -> Result<(Self, Endpoint), UrlError> {
         url::require_no_path(url)?;
         let tls = (url.scheme() == "tls").then(tls::Spec::default);
-        Ok((Self { tls, ..Self::default() }, url::endpoint(url)?))
+        Ok((Written { tls, ..Written::default() }.into(), url::endpoint(url)?))
     }
 
     /// The TLS settings, for modification; `None` without TLS.
@@ -136,15 +179,20 @@ impl Probe {
         self.dialogue.describe(fault, trace)
     }
 
-    async fn converse<S>(&self, stream: &mut S, trace: &mut Trace) -> Result<(), Fault>
+    /// Holds the dialogue, if there is one, and ends the connection.
+    async fn converse<S>(&self, mut stream: S, trace: &mut Trace) -> Result<(), Fault>
     where
-        S: AsyncRead + AsyncWrite + Unpin,
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        if self.dialogue.is_empty() {
-            return Ok(());
+        let mut result = Ok(());
+        if !self.dialogue.is_empty() {
+            trace.enter(Phase::Exchange);
+            result = self.dialogue.hold(&mut stream, trace).await;
         }
-        trace.enter(Phase::Exchange);
-        self.dialogue.hold(stream, trace).await
+        if self.close() == Close::Fin {
+            linger::close(stream);
+        }
+        result
     }
 }
 
@@ -164,14 +212,14 @@ pub(super) async fn probe(
     let options = resolve::Options { close: probe.close(), acknowledge };
     let mut stream = resolve::connect(endpoint, options, trace).await?;
     match &probe.tls {
-        None => probe.converse(&mut stream, trace).await,
+        None => probe.converse(stream, trace).await,
         Some(tls) => {
             Box::pin(async move {
                 if let Some(starttls) = spec.starttls {
                     starttls.prepare(&mut stream, trace).await?;
                 }
-                let mut stream = tls.connect(&endpoint.host, stream, trace).await?;
-                probe.converse(&mut stream, trace).await
+                let stream = tls.connect(&endpoint.host, stream, trace).await?;
+                probe.converse(stream, trace).await
             })
             .await
         }

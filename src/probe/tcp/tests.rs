@@ -193,3 +193,42 @@ fn a_dialogue_that_says_nothing_or_too_much_is_refused() {
     }
     assert!(Probe::prepare(&testing::spec(json!({ "dialogue": steps(16) }))).is_ok());
 }
+
+#[tokio::test]
+async fn a_dialogue_closes_in_order_even_before_the_end_of_the_response() {
+    let (sender, mut ends) = tokio::sync::mpsc::channel(1);
+    let server = Server::start(move |mut stream| {
+        let sender = sender.clone();
+        async move {
+            let end = async {
+                stream.read_exact(&mut [0; 4]).await?;
+                // More than the probe reads at once, so some of it is unread when the probe has its result.
+                stream.write_all(&[b'+'; 4096]).await?;
+                stream.read_to_end(&mut Vec::new()).await
+            };
+            sender.send(end.await.map_err(|error| error.kind())).await.unwrap();
+        }
+    })
+    .await;
+    for (spec, end) in [
+        (json!({ "send": "PING", "expect": "+" }), Ok(0)),
+        (json!({ "dialogue": [{ "send": "PING", "expect": "+" }] }), Ok(0)),
+        (
+            json!({ "send": "PING", "expect": "+", "close": "reset" }),
+            Err(std::io::ErrorKind::ConnectionReset),
+        ),
+    ] {
+        assert_eq!(verdict(&ask(&tcp(spec.clone(), server.endpoint())).await), "success");
+        assert_eq!(ends.recv().await, Some(end), "{spec}");
+    }
+}
+
+#[test]
+fn only_a_connection_that_no_program_has_seen_is_reset_by_default() {
+    let close = |spec| testing::spec::<Spec>(spec).close;
+    assert_eq!(close(json!({})), Close::Reset);
+    for spec in [json!({ "tls": {} }), json!({ "starttls": "smtp" }), json!({ "expect": "220" })] {
+        assert_eq!(close(spec), Close::Fin);
+    }
+    assert_eq!(Spec::of_url(&"tls://db:1".parse().unwrap()).unwrap().0.close, Close::Fin);
+}
