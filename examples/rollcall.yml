@@ -12,7 +12,7 @@ services:
 
   - name: rpc
     instances: [{ id: rpc-1, address: 127.0.0.1, port: 8502 }]
-    checks: [{ id: grpc, grpc: { keep_alive: false } }] # a new connection for each probe
+    checks: [{ id: grpc, grpc: {} }]
 
   - name: down
     instances: [{ id: down-1, address: 127.0.0.1, port: 1 }]

@@ -65,8 +65,8 @@ impl Arm {
             | Self::BareKept
             | Self::RustlsFull
             | Self::RustlsResumed => None,
-            Self::GrpcFresh => Some("grpc: { keep_alive: false }".to_owned()),
-            Self::GrpcKept => Some("grpc: {}".to_owned()),
+            Self::GrpcFresh => Some("grpc: {}".to_owned()),
+            Self::GrpcKept => Some("grpc: { keep_alive: true }".to_owned()),
             Self::HttpsFull => Some(https(false)),
             Self::HttpsResumed => Some(https(true)),
             Self::HttpKept => Some("http: { path: /health, keep_alive: true }".to_owned()),

@@ -9,7 +9,7 @@
 //!
 //! - `grpc`: tonic with a fresh channel for each call, and the h2 library on a fresh connection
 //!   (both in a child process of this program, see `driver`); rollcall on fresh connections
-//!   (`keep_alive: false`) and on persistent ones;
+//!   and, with `keep_alive: true`, on persistent ones;
 //! - `https`: rollcall with a full handshake each time (`resume: false`), and with resumed
 //!   sessions; the same by the TLS library alone;
 //! - `keepalive`: the bare exchange on persistent connections, and rollcall with `keep_alive:

@@ -8,11 +8,14 @@
 //! | status `DEADLINE_EXCEEDED` | `timeout_response` |
 //! | any other status | `status` |
 //!
-//! The connection is kept between probes, unless `keep_alive` is false, as long as there is a free
-//! slot (`Permits`). A kept connection that turns out to be broken says nothing about the target (it
-//! may have restarted), so the call is repeated on a new one, within the same deadline. No
-//! connection is kept forever: the name is resolved, the egress policy consulted and the
-//! certificate checked only when a connection is opened.
+//! Each call is made on a new connection, as a new client would make it: a server that can accept no
+//! more connections still answers on those that it has.
+//!
+//! With `keep_alive`, the connection is kept between probes, as long as there is a free slot
+//! (`Permits`). A kept connection that turns out to be broken says nothing about the target (it may
+//! have restarted), so the call is repeated on a new one, within the same deadline. No connection is
+//! kept forever: the name is resolved, the egress policy consulted and the certificate checked only
+//! when a connection is opened.
 //!
 //! The call is implemented here (`request`, `answer`, `call`); between probes, a kept connection only
 //! replies to pings and closes on `GOAWAY` (`kept`). A server may say how long its answer is valid
@@ -29,9 +32,10 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{borrow::Cow, collections::BTreeMap, fmt, str::FromStr};
 
 use ::url::Url;
+use rustls::pki_types::{IpAddr, ServerName};
 use tonic::{Code, metadata};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
@@ -75,7 +79,7 @@ pub(super) const TRAITS: super::Traits = super::Traits {
 };
 
 /// A gRPC check: calls the health service of the target (`grpc.health.v1`).
-#[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Grpc")]
 pub(crate) struct GrpcSpec {
@@ -90,13 +94,13 @@ pub(crate) struct GrpcSpec {
     pub(crate) auth: Option<Box<AuthSpec>>,
     /// Send a token from an OAuth 2.0 server, instead of `auth`. Default: none.
     pub(crate) oauth2: Option<Box<oauth2::Spec>>,
-    /// The `:authority` of the call. Default: the host and port that are probed.
+    /// The `:authority` of the call. Default: the `server_name` of `tls` if it has one, or else the
+    /// host and port that are probed.
     pub(crate) authority: Option<Authority>,
-    /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
-    /// This is faster and costs
-    /// the target less, but the check does not notice if new connections fail or if the name now
-    /// leads elsewhere. If the target has closed the connection in the meantime, the call is
-    /// repeated on a new one. Default: true.
+    /// Make the calls on one connection, which is kept for ten minutes at most, and with TLS for three
+    /// probes. This is faster and costs the target less, but the check does not notice if new
+    /// connections fail or if the name now leads elsewhere. If the target has closed the connection in
+    /// the meantime, the call is repeated on a new one. Default: false.
     pub(crate) keep_alive: bool,
     /// Keep a `Watch` stream open between probes, and probe immediately when the server reports a
     /// change or the connection breaks. Costs the server a stream. A server without `Watch` is only
@@ -105,22 +109,6 @@ pub(crate) struct GrpcSpec {
     /// Whose wording messages use.
     #[serde(skip)]
     pub(crate) form: Dialect,
-}
-
-impl Default for GrpcSpec {
-    fn default() -> Self {
-        Self {
-            service: String::new(),
-            tls: None,
-            metadata: BTreeMap::new(),
-            auth: None,
-            oauth2: None,
-            authority: None,
-            keep_alive: true,
-            watch: false,
-            form: Dialect::Own,
-        }
-    }
 }
 
 /// The name of a metadata entry: lower case, not binary.
@@ -203,10 +191,6 @@ try_from_string!(MetadataName);
 
 impl Probe {
     pub(super) fn prepare(spec: &GrpcSpec) -> Result<Self, PrepareError> {
-        if spec.watch && !spec.keep_alive {
-            let rule = "`watch` cannot be combined with `keep_alive: false`";
-            return Err(PrepareError::Conflict(rule));
-        }
         let is_given = spec.metadata.keys().any(|name| name.as_str() == "authorization");
         if spec.oauth2.is_some() && is_given {
             let rule = "both `oauth2` and `metadata` set authorization; remove one";
@@ -261,9 +245,29 @@ impl Probe {
         self.credentials.as_ref()
     }
 
+    /// Whether a connection stays open between probes, for their calls or for the `Watch` stream.
+    pub(super) const fn keeps_connection(&self) -> bool {
+        self.spec.keep_alive || self.spec.watch
+    }
+
     /// Whether the probe is only an unencrypted call on a fresh connection.
     pub(super) fn is_one_shot(&self) -> bool {
-        !self.spec.keep_alive && self.tls.is_none() && self.spec.oauth2.is_none()
+        !self.keeps_connection() && self.tls.is_none() && self.spec.oauth2.is_none()
+    }
+
+    /// The `:authority` of a call. Proxies route by it, and many refuse a call whose authority is not
+    /// the name of the handshake. So gRPC's libraries send that name, without a port.
+    fn authority(&self, endpoint: &Endpoint) -> Cow<'_, str> {
+        if let Some(authority) = &self.spec.authority {
+            return authority.as_str().into();
+        }
+        match self.tls.as_ref().and_then(tls::Client::given_name) {
+            Some(name @ ServerName::IpAddress(IpAddr::V6(_))) => {
+                format!("[{}]", name.to_str()).into()
+            }
+            Some(name) => name.to_str(),
+            None => endpoint.to_string().into(),
+        }
     }
 
     fn request(&self) -> tonic::Request<HealthCheckRequest> {
@@ -302,11 +306,18 @@ pub(super) async fn probe(
             Box::pin(probe_watched(probe, endpoint, kept, trace)).await
         }
         Some(kept) => probe_kept(probe, endpoint, kept, trace).await,
-        None => {
-            let mut connection = Connection::open(probe, endpoint, Close::Reset, trace).await?;
-            judge(connection.call(probe, endpoint, trace).await?, trace)
-        }
+        None => judge(call_afresh(probe, endpoint, trace).await?, trace),
     }
+}
+
+/// Makes the call on a connection of its own.
+async fn call_afresh(
+    probe: &Probe,
+    endpoint: &Endpoint,
+    trace: &mut Trace,
+) -> Result<Reply, Fault> {
+    let mut connection = Connection::open(probe, endpoint, Close::Reset, trace).await?;
+    connection.call(probe, endpoint, trace).await
 }
 
 /// What a call has found besides its result.
@@ -382,13 +393,21 @@ async fn probe_kept(
     judge(reply, trace)
 }
 
-/// Like [`probe_kept`], on a connection on which the target is also watched.
+/// Makes the call for a target that is watched. If there is no connection for the stream, that of the
+/// call is kept for it.
 async fn probe_watched(
     probe: &Probe,
     endpoint: &Endpoint,
     (kept, permits): (&IdleConnection, &Permits),
     trace: &mut Trace,
 ) -> Result<(), Fault> {
+    if !probe.spec.keep_alive && kept.has_fit_channel() {
+        let reply = call_afresh(probe, endpoint, trace).await?;
+        if let Some(Transport::Channel(held)) = kept.take() {
+            keep(probe, kept, held, &reply);
+        }
+        return judge(reply, trace);
+    }
     if let Some(Transport::Channel(mut held)) = kept.take()
         && held.0.is_fit()
         && trace.relies_on(held.0.certificate())

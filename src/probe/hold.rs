@@ -109,6 +109,12 @@ impl Target {
         is_there.then_some(Holding::Shared)
     }
 
+    /// Whether an idle connection may keep the target from serving others, as it does an HTTP server
+    /// with one worker. Every client of a gRPC server holds one.
+    pub(crate) fn may_be_blocked_by_idle_client(&self) -> bool {
+        self.probe_type() != ProbeType::Grpc
+    }
+
     /// Whether the check's request may change something on the target (RFC 9110, 9.2.1).
     pub(crate) fn has_side_effects(&self) -> bool {
         self.probe.http().is_some_and(|spec| !spec.method.is_safe())

@@ -87,7 +87,6 @@ impl Action {
             Self::Grpc { service, transport } => ProbeSpec::Grpc(grpc::GrpcSpec {
                 service: service.clone(),
                 tls: transport.tls(),
-                keep_alive: false,
                 ..grpc::GrpcSpec::default()
             }),
         };

@@ -17,7 +17,7 @@ impl TargetCache {
     pub(super) fn of(probe: &Probe) -> Option<Self> {
         let session = probe.resumes().then(Arc::default);
         if let Kind::Grpc(probe) = &probe.0
-            && (probe.spec().watch || probe.spec().keep_alive)
+            && probe.keeps_connection()
         {
             return Some(Self::Grpc(grpc::IdleConnection::of(probe.spec().watch), session));
         }
@@ -115,7 +115,7 @@ impl Probe {
     /// Whether its connections are kept from one probe to the next.
     pub fn keeps_connections(&self) -> bool {
         matches!(&self.0, Kind::Http(probe) if probe.spec().keep_alive)
-            || matches!(&self.0, Kind::Grpc(probe) if probe.spec().keep_alive)
+            || matches!(&self.0, Kind::Grpc(probe) if probe.keeps_connection())
     }
 
     /// Whether each probe may leave a local port in `TIME_WAIT`.

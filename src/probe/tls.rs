@@ -409,6 +409,11 @@ impl Client {
         })
     }
 
+    /// The server name that is configured, if any.
+    pub(in crate::probe) const fn given_name(&self) -> Option<&ServerName<'static>> {
+        self.server_name.as_ref()
+    }
+
     /// The configured server name, or else `host`.
     fn name(&self, host: &Host) -> Result<ServerName<'static>, Fault> {
         self.server_name.clone().map_or_else(|| server_name(host), Ok)

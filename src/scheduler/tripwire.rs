@@ -15,7 +15,8 @@
 //! - Servers that suffer from a separate connection. By default, a target gets no more once a probe
 //!   fails, or two in a row are slow, while one is held. If the check asks for a tripwire, that takes
 //!   more evidence: twice, a probe times out while a connection is held and the target responds once
-//!   it is closed, without a successful probe beside a held connection in between.
+//!   it is closed, without a successful probe beside a held connection in between. gRPC servers are
+//!   made for idle connections, and are never suspected of this.
 
 use std::{collections::HashMap, convert::identity, sync::Arc, time::Duration};
 
@@ -229,7 +230,8 @@ impl Wire {
         let ProbeResult { outcome, took, status, now } = result;
         let (schedule, record) = (&check.definition.schedule, &mut self.record);
         // A shared connection cannot hinder the probes, which use it.
-        let is_extra = self.holding != Holding::Shared;
+        let may_hinder =
+            self.holding != Holding::Shared && check.target.may_be_blocked_by_idle_client();
         let is_default = schedule.pace.tripwire != Tripwire::On;
         self.state = match (std::mem::replace(&mut self.state, State::Loose), outcome) {
             (state, Outcome::Inconclusive(_)) => state,
@@ -253,7 +255,7 @@ impl Wire {
             }
             // A task that has finished holds nothing: the target has died during the probe.
             (State::Armed(task), _)
-                if is_extra
+                if may_hinder
                     && is_default
                     && !task.is_finished()
                     && !record.tolerates(outcome, took) =>
@@ -265,7 +267,7 @@ impl Wire {
             (State::Armed(task), Outcome::Failure(reason)) => {
                 task.abort();
                 let is_timeout = matches!(reason, Reason::TimeoutResponse | Reason::TimeoutConnect);
-                if is_extra && is_timeout { State::Suspected } else { State::Loose }
+                if may_hinder && is_timeout { State::Suspected } else { State::Loose }
             }
             (State::Armed(task), Outcome::Success | Outcome::Warning(_)) => {
                 // The target responds while the connection is held, so earlier timeouts had another
@@ -392,7 +394,8 @@ impl Wires {
         let interval = check.definition.schedule.interval;
         let expires = renewal(now + micros(wire.life(holding, check, now)));
         let life = Duration::from_micros(expires.abs_diff(now));
-        let (prober, check, is_proven) = (prober.clone(), Arc::clone(check), record.is_proven);
+        let is_proven = record.is_proven || !check.target.may_be_blocked_by_idle_client();
+        let (prober, check) = (prober.clone(), Arc::clone(check));
         let task = self.tasks.spawn(async move {
             let (within, began) = (check.definition.schedule.timeout, Instant::now());
             let how = if is_proven {

@@ -144,7 +144,7 @@ pub(crate) struct CheckEntry {
     /// at once: when the connection closes, the target is probed immediately. With `http` and `grpc`,
     /// it is a connection that has completed the check's request and that the server keeps open. With
     /// `tcp` and `h2ping`, it is a silent one, which blocks or upsets some servers. Unless this is
-    /// set to true, a target whose probes fail or slow down beside the connection gets no more.
+    /// set to true, an HTTP target whose probes fail or slow down beside the connection gets no more.
     /// Default: true for `grpc`, and for `http` with a read-only method or `keep_alive`, if more than
     /// one failure in a row is needed for critical.
     pub(crate) tripwire: Option<bool>,

@@ -351,10 +351,7 @@ impl State {
         let (request, stream) = (&probe.request, self.stream());
         let credentials = probe.credentials.as_ref().map(CredentialSource::current);
         let authorization = credentials.as_ref().map(|credentials| credentials.header());
-        let authority = match &probe.spec.authority {
-            Some(authority) => authority.as_str(),
-            None => &endpoint.to_string(),
-        };
+        let authority = &*probe.authority(endpoint);
         let is_given = || probe.spec.metadata.keys().any(|name| name.as_str() == "traceparent");
         let ids =
             crate::probe::http::Ids::current().filter(|_| !is_given()).map(|ids| ids.header());

@@ -343,13 +343,9 @@ where
 }
 
 fn origin(probe: &Probe, endpoint: &Endpoint) -> Result<http::Uri, Fault> {
-    let authority = match &probe.spec.authority {
-        Some(authority) => authority.as_str().to_owned(),
-        None => endpoint.to_string(),
-    };
     http::Uri::builder()
         .scheme(if probe.tls.is_some() { "https" } else { "http" })
-        .authority(authority)
+        .authority(&*probe.authority(endpoint))
         .path_and_query("/")
         .build()
         .map_err(|error| Fault::ours(format!("no valid authority: {error}")))

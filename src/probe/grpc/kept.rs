@@ -91,6 +91,11 @@ impl IdleConnection {
         self.slot.lock().held.is_some()
     }
 
+    /// Whether there is a connection that can still carry a `Watch` stream.
+    pub(super) fn has_fit_channel(&self) -> bool {
+        matches!(&self.slot.lock().held, Some((Transport::Channel(held), _)) if held.0.is_fit())
+    }
+
     /// Waits until the target ends an idle connection; returns for how long that was idle. Not for
     /// targets that are watched. Cancel safe.
     pub(in crate::probe) async fn until_its_end(&self) -> Duration {

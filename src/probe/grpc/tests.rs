@@ -133,10 +133,10 @@ fn grpc(json: Value, endpoint: Endpoint) -> Target {
 /// Asks on a connection that could be kept, and on one of the call's own, without a task: they find
 /// the same.
 async fn ask_both(spec: Value, endpoint: Endpoint, within: Duration) -> Observation {
-    let mut alone = spec.clone();
-    alone["keep_alive"] = false.into();
-    let alone = ask_within(&grpc(alone, endpoint.clone()), within).await;
-    let kept = ask_within(&grpc(spec, endpoint), within).await;
+    let mut kept = spec.clone();
+    kept["keep_alive"] = true.into();
+    let alone = ask_within(&grpc(spec, endpoint.clone()), within).await;
+    let kept = ask_within(&grpc(kept, endpoint), within).await;
     assert_eq!(verdict(&alone), verdict(&kept));
     assert_eq!(
         (&alone.detail, alone.peer, alone.ask_again),
@@ -219,9 +219,49 @@ async fn metadata_is_sent() {
 }
 
 #[tokio::test]
-async fn the_connection_is_kept_between_probes() {
+async fn a_server_that_takes_no_new_connections_fails_although_it_serves_its_old_ones() {
+    let consuls = GrpcSpec { form: Dialect::Consul { shown: 4096 }, ..GrpcSpec::default() };
+    for spec in [GrpcSpec::default(), consuls, GrpcSpec { watch: true, ..GrpcSpec::default() }] {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let target =
+            target(&AnySpec::Grpc(spec), testing::endpoint(listener.local_addr().unwrap()));
+        let _serving = testing::spawn(async move {
+            let (stream, _) = listener.accept().await.unwrap();
+            drop(listener);
+            let service = TowerToHyperService::new(HealthServer::new(Fake::default()));
+            let serving = hyper::server::conn::http2::Builder::new(TokioExecutor::new())
+                .serve_connection(TokioIo::new(stream), service);
+            serving.await.unwrap_or_default();
+        });
+        assert_eq!(verdict(&ask(&target).await), "success SERVING");
+        assert_eq!(verdict(&ask(&target).await), "failure connection_refused");
+    }
+}
+
+#[test]
+fn the_authority_is_the_name_of_the_handshake_unless_it_is_given() {
+    let endpoint = testing::endpoint(([10, 0, 0, 1], 443).into());
+    let named = |name: &str| json!({ "server_name": name, "insecure_skip_verify": true });
+    for (spec, authority) in [
+        (json!({}), "10.0.0.1:443"),
+        (json!({ "tls": { "insecure_skip_verify": true } }), "10.0.0.1:443"),
+        (json!({ "tls": named("cart.example") }), "cart.example"),
+        (json!({ "tls": named("2001:db8::1") }), "[2001:db8::1]"),
+        (json!({ "tls": named("cart.example"), "authority": "shop:1" }), "shop:1"),
+    ] {
+        let probe = Probe::prepare(&testing::spec(spec)).unwrap();
+        assert_eq!(probe.authority(&endpoint), authority);
+    }
+    // As a module of `/probe` gives its settings.
+    let client = tls::Client::prepare(&testing::spec(named("cart.example")), None).unwrap();
+    let probe = Probe::prepare(&testing::spec(json!({ "tls": {} }))).unwrap().with_tls(client);
+    assert_eq!(probe.authority(&endpoint), "cart.example");
+}
+
+#[tokio::test]
+async fn with_keep_alive_the_connection_is_kept_between_probes() {
     let running = start().await;
-    let target = grpc(json!({}), running.server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), running.server.endpoint());
     for _ in 0..5 {
         let observation = ask(&target).await;
         assert_eq!(verdict(&observation), "success SERVING");
@@ -236,7 +276,7 @@ async fn the_connection_is_kept_between_probes() {
 #[tokio::test]
 async fn a_restart_between_probes_is_no_failure() {
     let running = start().await;
-    let target = grpc(json!({}), running.server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), running.server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     // Cut while nobody looks, and once with time to notice.
     for pause in [Duration::ZERO, Duration::from_millis(20)] {
@@ -251,7 +291,7 @@ async fn a_restart_between_probes_is_no_failure() {
 async fn a_target_that_is_gone_is_noticed_on_a_kept_connection() {
     let _clock = crate::testing::stepped_clock();
     let running = start().await;
-    let target = grpc(json!({}), running.server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), running.server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     let Running { server, cut, .. } = running;
     drop(server);
@@ -264,7 +304,8 @@ async fn a_target_that_is_gone_is_noticed_on_a_kept_connection() {
 async fn no_more_connections_are_kept_than_there_are_places() {
     let running = start().await;
     let (first, second) = (running.server.endpoint(), running.server.endpoint());
-    let (first, second) = (grpc(json!({}), first), grpc(json!({}), second));
+    let (first, second) =
+        (grpc(json!({ "keep_alive": true }), first), grpc(json!({ "keep_alive": true }), second));
     let network = Network::keeping(1, egress::Policy::default());
     let ask_twice = async |target: &Target| {
         let before = running.server.connections();
@@ -326,7 +367,8 @@ async fn pass(time: Duration) {
 #[tokio::test]
 async fn a_replaced_certificate_is_seen_within_ten_minutes() {
     let (server, file) = rotating().await;
-    let target = grpc(json!({ "tls": { "ca_file": file.path() } }), server.endpoint());
+    let target =
+        grpc(json!({ "tls": { "ca_file": file.path() }, "keep_alive": true }), server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     pass(Duration::from_secs(500)).await;
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
@@ -339,7 +381,7 @@ async fn a_replaced_certificate_is_seen_within_ten_minutes() {
 async fn no_connection_serves_for_more_than_ten_minutes() {
     for watch in [false, true] {
         let running = start().await;
-        let target = grpc(json!({ "watch": watch }), running.server.endpoint());
+        let target = grpc(json!({ "watch": watch, "keep_alive": true }), running.server.endpoint());
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
         pass(Duration::from_secs(590)).await;
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
@@ -366,7 +408,7 @@ async fn the_connection_ends_with_the_target() {
         }
     })
     .await;
-    let target = grpc(json!({}), server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     drop(target);
     tokio::time::timeout(PATIENCE, ended.notified()).await.unwrap();
@@ -473,7 +515,7 @@ async fn a_rotated_token_is_sent_and_an_echo_of_it_is_hidden() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "first-token\n").unwrap();
     let targets =
-        [json!({}), json!({ "keep_alive": false }), json!({ "watch": true })].map(|mut spec| {
+        [json!({}), json!({ "keep_alive": true }), json!({ "watch": true })].map(|mut spec| {
             spec["service"] = json!("locked");
             spec["auth"] = json!({ "bearer_file": file.path() });
             target(&AnySpec::Grpc(testing::spec(spec)), running.server.endpoint())

@@ -227,7 +227,8 @@ async fn what_is_not_plain_is_given_back() {
         target(&ProbeSpec::Tcp(spec(json!({ "tls": {} }))), numbered()),
         target(&ProbeSpec::Tcp(spec(json!({ "send": "PING" }))), numbered()),
         target(&ProbeSpec::Tcp(spec(json!({ "expect": "220" }))), numbered()),
-        target(&ProbeSpec::Grpc(spec(json!({}))), numbered()),
+        target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": true }))), numbered()),
+        target(&ProbeSpec::Grpc(spec(json!({ "watch": true }))), numbered()),
         target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": false, "tls": {} }))), numbered()),
         target(&ProbeSpec::Grpc(spec(json!({ "keep_alive": false }))), named()),
     ] {

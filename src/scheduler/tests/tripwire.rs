@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     judge::self_health::Seen,
     model::{Extra, Tripwire},
-    probe::{h2ping, http, tcp},
+    probe::{grpc, h2ping, http, tcp},
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -227,6 +227,18 @@ async fn by_default_a_target_that_fails_or_slows_down_is_let_go_for_good() {
         assert_eq!((rig.holds(1).len(), rig.prober.held.load(Relaxed)), (1, 0), "{number}");
         assert!(rig.told().iter().all(|told| !told.contains("critical")), "{number}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grpc_server_that_has_failed_before_is_still_seen_to_crash_within_a_second() {
+    let death = Instant::now() + MINUTE * 10 + Duration::from_millis(4321);
+    let script = move |_, n| if n != 3 && Instant::now() < death { OK } else { FAILS };
+    let lives = move |_, _| death.saturating_duration_since(Instant::now());
+    let rig = Rig::with_lives(SETTINGS, script, lives);
+    let spec = ProbeSpec::Grpc(grpc::GrpcSpec::default());
+    rig.check_table.replace(vec![checking(&spec, 1, watched(MINUTE))]).await;
+    tokio::time::sleep_until(death + Duration::from_secs(1)).await;
+    assert!(rig.told().last().unwrap().contains("passing to critical"), "{:?}", rig.told());
 }
 
 #[tokio::test(start_paused = true)]

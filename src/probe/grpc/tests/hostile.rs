@@ -198,7 +198,7 @@ fn answered(stream: u8) -> Vec<u8> {
 #[tokio::test]
 async fn what_was_said_before_is_remembered_on_a_kept_connection() {
     let server = saying(vec![answered(1), answered(3), answered(5)]).await;
-    let target = grpc(json!({}), server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), server.endpoint());
     for _ in 0..3 {
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
     }
@@ -212,7 +212,7 @@ async fn what_comes_between_two_calls_is_taken_in() {
     for cut in [0, 5, after.len()] {
         let first = [&answered(1), &after[..cut]].concat();
         let server = saying(vec![first, [&after[cut..], &answered(3)].concat()]).await;
-        let target = grpc(json!({}), server.endpoint());
+        let target = grpc(json!({ "keep_alive": true }), server.endpoint());
         for _ in 0..2 {
             assert_eq!(verdict(&ask(&target).await), "success SERVING");
         }
@@ -226,7 +226,7 @@ async fn a_connection_that_ends_in_order_is_not_used_again() {
     for text in [[goaway, &answered(1)[9..]].concat(), [&answered(1)[9..], goaway].concat()] {
         let first = [b"\0\0\0\x04\0\0\0\0\0", &text[..]].concat();
         let server = saying(vec![first]).await;
-        let target = grpc(json!({}), server.endpoint());
+        let target = grpc(json!({ "keep_alive": true }), server.endpoint());
         for _ in 0..2 {
             assert_eq!(verdict(&ask(&target).await), "success SERVING");
         }
@@ -238,7 +238,7 @@ async fn a_connection_that_ends_in_order_is_not_used_again() {
 async fn a_fault_on_a_kept_connection_is_not_held_against_the_target() {
     for fault in [&b"\0\0\x04\x03\0\0\0\0\x03\0\0\0\x07"[..], b"nonsense, and no frames", b""] {
         let server = saying(vec![answered(1), fault.to_vec()]).await;
-        let target = grpc(json!({}), server.endpoint());
+        let target = grpc(json!({ "keep_alive": true }), server.endpoint());
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
         if fault.is_empty() {
             // Silence lasts as long as the probe may.
@@ -268,22 +268,22 @@ async fn a_slow_target_has_its_settings_and_pings_answered() {
         }
     })
     .await;
-    assert_eq!(verdict(&ask(&grpc(json!({}), server.endpoint())).await), "success SERVING");
+    assert_eq!(
+        verdict(&ask(&grpc(json!({ "keep_alive": true }), server.endpoint())).await),
+        "success SERVING"
+    );
     let text = answers.recv().await.unwrap();
     assert!(text.ends_with(b"\0\0\0\x04\x01\0\0\0\0\0\0\x08\x06\x01\0\0\0\0question"));
 }
 
 #[tokio::test]
-async fn without_keep_alive_each_call_has_its_connection() {
+async fn by_default_each_call_has_its_connection() {
     let running = start().await;
-    let target = grpc(json!({ "keep_alive": false }), running.server.endpoint());
+    let target = grpc(json!({}), running.server.endpoint());
     for _ in 0..3 {
         assert_eq!(verdict(&ask(&target).await), "success SERVING");
     }
     assert_eq!(running.server.connections(), 3);
-    let both = testing::spec::<GrpcSpec>(json!({ "keep_alive": false, "watch": true }));
-    let error = Probe::prepare(&both).unwrap_err();
-    assert!(error.to_string().contains("`watch` cannot be combined"), "{error}");
 }
 
 #[tokio::test]

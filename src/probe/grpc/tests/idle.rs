@@ -33,7 +33,7 @@ async fn probed() -> (Target, TcpStream) {
         }
     })
     .await;
-    let target = grpc(json!({}), server.endpoint());
+    let target = grpc(json!({ "keep_alive": true }), server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     (target, streams.recv().await.unwrap())
 }
@@ -79,7 +79,8 @@ async fn the_connection_ends_with_its_target() {
 #[tokio::test]
 async fn the_kept_connection_is_the_tripwire_also_after_further_probes() {
     let Running { server, fake, cut } = start().await;
-    let (network, target) = (Network::default(), grpc(json!({}), server.endpoint()));
+    let (network, target) =
+        (Network::default(), grpc(json!({ "keep_alive": true }), server.endpoint()));
     assert_eq!(target.holding(), None);
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     assert_eq!(target.holding(), Some(Holding::Shared));
@@ -97,7 +98,7 @@ async fn the_kept_connection_is_the_tripwire_also_after_further_probes() {
 #[tokio::test]
 async fn a_check_that_keeps_no_connection_holds_one_that_has_made_a_call() {
     let Running { server, fake, cut: _cut } = start().await;
-    let target = grpc(json!({ "keep_alive": false }), server.endpoint());
+    let target = grpc(json!({}), server.endpoint());
     let network = Network::default();
     let called = async {
         while fake.calls.load(Ordering::Relaxed) == 0 {

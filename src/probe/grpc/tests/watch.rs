@@ -70,7 +70,7 @@ async fn watched() -> Watched {
     let telling = telling();
     let (cut, cuts) = channel(());
     let server = serve_cut(HealthServer::new(telling.clone()), cuts).await;
-    let target = grpc(json!({ "watch": true }), server.endpoint());
+    let target = grpc(json!({ "watch": true, "keep_alive": true }), server.endpoint());
     Watched { server, telling, cut, target }
 }
 
@@ -149,7 +149,7 @@ async fn a_flood_between_two_probes_breaks_the_connection() {
         }
     })
     .await;
-    let target = grpc(json!({ "watch": true }), server.endpoint());
+    let target = grpc(json!({ "watch": true, "keep_alive": true }), server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
     timeout(PATIENCE, telling.asked_now.notified()).await.unwrap();
     assert_eq!(verdict(&ask(&target).await), "success SERVING");
@@ -236,4 +236,18 @@ async fn a_target_without_a_stream_is_held_as_any_other() {
     };
     let (held, ()) = tokio::join!(held, cuts);
     assert!(matches!(held, probe::Held::Cut(_)), "{held:?}");
+}
+
+#[tokio::test]
+async fn by_default_a_watched_target_is_called_on_new_connections_beside_its_stream() {
+    let watched = watched().await;
+    let target = grpc(json!({ "watch": true }), watched.server.endpoint());
+    let watched = Watched { target, ..watched };
+    assert_eq!(watched.ask().await, "success SERVING");
+    watched.asked().await;
+    assert_eq!(watched.ask().await, "success SERVING");
+    watched.telling.status.send_replace(2);
+    watched.woken().await;
+    assert_eq!(watched.ask().await, "failure not_serving NOT_SERVING");
+    assert_eq!((watched.times_asked(), watched.server.connections()), (1, 3));
 }

@@ -69,8 +69,9 @@ async fn it_is_seen_by_the_third_probe_at_the_latest() {
         http(json!({ "tls": tls, "version": "2", "keep_alive": true })),
         http(json!({ "tls": full, "version": "2", "keep_alive": true })),
         grpc(json!({ "tls": tls })),
-        grpc(json!({ "tls": tls, "keep_alive": false })),
+        grpc(json!({ "tls": tls, "keep_alive": true })),
         grpc(json!({ "tls": tls, "watch": true })),
+        grpc(json!({ "tls": tls, "watch": true, "keep_alive": true })),
     ] {
         switch.1.store(false, Relaxed);
         let target = target(&spec, server.endpoint());
