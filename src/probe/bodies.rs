@@ -1,7 +1,8 @@
 //! The memory that probes may take together for the large bodies that they keep.
 //!
-//! It is taken as a body arrives, since most are far below their limit. A probe that finds none left
-//! does not wait, which would count as the target's time: it ends without a verdict.
+//! It is taken as a body arrives, since most are far below their limit. What counts is the capacity of
+//! a body's buffer, not its length. A probe that finds no memory left does not wait, which would count
+//! as the target's time: it ends without a verdict.
 
 use std::sync::{
     Arc,
@@ -12,10 +13,16 @@ use super::fault::Fault;
 use crate::model::{Outcome, Reason};
 
 /// Most bytes that the probes of one origin keep at once, beyond [`FREE`] each.
-const MAX_BYTES: usize = 128 << 20;
+pub(super) const MAX_BYTES: usize = 128 << 20;
 
 /// What every probe may keep, so that large bodies cannot stop the probes of small ones.
 pub(super) const FREE: usize = 64 << 10;
+
+/// With less room than this in a buffer, a read is not worth a system call.
+pub(super) const LEAST_ROOM: usize = 256;
+
+/// The longest announced length for which a buffer is made before the body has arrived.
+const MAX_ANNOUNCED: usize = 16 << 20;
 
 /// Why a probe has got no room.
 pub(crate) const EXHAUSTED: &str = "too many large bodies are being read at once";
@@ -31,6 +38,14 @@ pub(super) struct Reservation {
     bytes: usize,
 }
 
+/// What is known of the length of a body that is arriving.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Length {
+    /// How much of it is kept at most.
+    pub(super) limit: usize,
+    pub(super) announced: Option<u64>,
+}
+
 impl Budget {
     pub(super) fn reserve(&self) -> Reservation {
         Reservation { budget: self.clone(), bytes: 0 }
@@ -38,6 +53,29 @@ impl Budget {
 }
 
 impl Reservation {
+    /// Enlarges a body's buffer for `length` bytes and the read after them, and takes the memory for it.
+    pub(super) fn enlarge(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        length: usize,
+        whole: Length,
+    ) -> Result<(), Fault> {
+        if length <= FREE {
+            return Ok(());
+        }
+        let mut capacity = buffer.capacity();
+        if capacity < length + LEAST_ROOM {
+            // The allocator keeps for a while what a buffer has outgrown, so it should grow only once.
+            let announced = whole.announced.and_then(|length| usize::try_from(length).ok());
+            let announced = announced.map(|length| length.min(MAX_ANNOUNCED));
+            let wanted = announced.filter(|whole| *whole >= length).unwrap_or(2 * length);
+            capacity = wanted.min(whole.limit).max(length) + LEAST_ROOM;
+        }
+        self.grow_to(capacity)?;
+        buffer.reserve_exact(capacity - buffer.len());
+        Ok(())
+    }
+
     /// Makes room for a body of this length. A body that is alone has only its own limit.
     pub(super) fn grow_to(&mut self, length: usize) -> Result<(), Fault> {
         let more = length.saturating_sub(FREE + self.bytes);
@@ -65,6 +103,28 @@ pub(super) fn is_refusal(fault: &Fault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Reads 3 MiB in pieces of 32 KiB. Returns the capacities that the buffer has had beyond [`FREE`].
+    fn capacities(announced: Option<u64>) -> Vec<usize> {
+        let (budget, mut buffer, mut capacities) = (Budget::default(), Vec::new(), Vec::new());
+        let mut reservation = budget.reserve();
+        for length in (1..=96).map(|pieces| pieces << 15) {
+            reservation.enlarge(&mut buffer, length, Length { limit: 4 << 20, announced }).unwrap();
+            buffer.resize(length, 0);
+            assert_eq!(budget.0.load(Relaxed), buffer.capacity().saturating_sub(FREE));
+            capacities.extend((length > FREE).then_some(buffer.capacity() - LEAST_ROOM));
+        }
+        capacities.dedup();
+        capacities
+    }
+
+    #[test]
+    fn the_whole_buffer_counts_and_an_announced_body_gets_only_one() {
+        assert_eq!(capacities(Some(3 << 20)), [3 << 20]);
+        assert_eq!(capacities(Some(u64::MAX)), [4 << 20]);
+        let doubled = capacities(None);
+        assert!(doubled.len() <= 6 && doubled.last() <= Some(&(4 << 20)), "{doubled:?}");
+    }
 
     #[test]
     fn large_bodies_share_the_budget_and_small_ones_need_none() {

@@ -79,7 +79,7 @@ pub(super) use self::{
     cookies::Jar,
     exchange::{Reader, Received},
     guard::{Allowance, Guarded},
-    json::JsonValues,
+    json::{JsonValues, reserve_for_json},
     kept::{Idle, IdleConnection},
     reported::url_before,
     session::{Connection, open_idle},

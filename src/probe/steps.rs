@@ -261,7 +261,7 @@ impl Session {
             let response = http::ask_step(&prepared.http, &request, &mut self.jar, trace).await;
             let mut result = response.and_then(|response| {
                 // Also from a response that is not as expected, whose fault may quote the values.
-                let taken = take::all(&step.take, &response, &mut self.values);
+                let taken = take::all(&step.take, &response, &mut self.values, &trace.gate.bodies);
                 response.verdict.and(taken)
             });
             let Some(bearer) = &mut bearer else { return result };

@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    bodies::{self, Reservation},
+    bodies::{self, LEAST_ROOM, Length, Reservation},
     dial,
     fault::Fault,
     http,
@@ -255,13 +255,14 @@ impl Trace {
         is_due
     }
 
-    /// Takes the memory for the body in the buffer from what all probes share, or fails if there is none left.
-    pub(super) fn account_for_body(&mut self) -> Result<(), Fault> {
-        if self.buffer.len() <= bodies::FREE {
+    /// Makes room in the buffer for `length` bytes of a body, with memory from what all probes share. Fails
+    /// if there is none left.
+    pub(super) fn make_room_for_body(&mut self, length: usize, whole: Length) -> Result<(), Fault> {
+        if length <= bodies::FREE {
             return Ok(());
         }
         let reservation = self.reservation.get_or_insert_with(|| self.gate.bodies.reserve().into());
-        reservation.grow_to(self.buffer.len())
+        reservation.enlarge(&mut self.buffer, length, whole)
     }
 
     /// Records that the response has begun to arrive.
@@ -282,10 +283,8 @@ impl Trace {
 
     /// Makes room in the buffer for the next read.
     pub(super) fn make_room(&mut self) {
-        /// With less room than this, a read is not worth a system call.
-        const LEAST: usize = 256;
-        if self.buffer.capacity() - self.buffer.len() < LEAST {
-            self.buffer.reserve(LEAST);
+        if self.buffer.capacity() - self.buffer.len() < LEAST_ROOM {
+            self.buffer.reserve(LEAST_ROOM);
         }
     }
 

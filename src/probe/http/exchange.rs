@@ -13,6 +13,7 @@ use super::{
 use crate::{
     model::{Answer, Phase, Reason},
     probe::{
+        bodies::Length,
         endpoint::Endpoint,
         fault::Fault,
         resolve::{self, Acknowledge},
@@ -175,13 +176,15 @@ impl Reader {
                     trace.buffer.drain(..end);
                     self.take(head, terms, trace)?;
                 }
-                Part::Body(_, decoder) => {
-                    let progress = decoder.advance(&mut trace.buffer).map_err(protocol)?;
-                    trace.account_for_body()?;
-                    return match progress {
+                Part::Body(head, decoder) => {
+                    return match decoder.advance(&mut trace.buffer).map_err(protocol)? {
                         Progress::Whole => Ok(self.finish(false)),
                         Progress::Cut => Ok(self.finish(true)),
-                        Progress::More => Ok(None),
+                        Progress::More => {
+                            let announced = head.framing.announced();
+                            let whole = Length { limit: terms.room(), announced };
+                            trace.make_room_for_body(trace.buffer.len(), whole).map(|()| None)
+                        }
                     };
                 }
             }

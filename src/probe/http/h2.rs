@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     model::{Answer, Phase, Reason},
-    probe::{fault::Fault, trace::Trace},
+    probe::{bodies::Length, fault::Fault, trace::Trace},
 };
 
 /// Maximum size of a head, in bytes: as much as a [`Guarded`] stream reads.
@@ -182,7 +182,8 @@ async fn converse(
         // A body that is sent all the same is ignored, as in HTTP/1.1.
         return Ok(Received { is_reusable: body.is_end_stream(), head, cut: false });
     }
-    let cut = read_body(&mut body, allowance, terms.room(), trace).await?;
+    let whole = Length { limit: terms.room(), announced: Summary::announced(&parts.headers) };
+    let cut = read_body(&mut body, allowance, whole, trace).await?;
     Ok(Received { is_reusable: !cut, head, cut })
 }
 
@@ -202,15 +203,16 @@ async fn pass_interim(response: &mut ResponseFuture) -> Result<(), Fault> {
 async fn read_body(
     body: &mut RecvStream,
     allowance: &Allowance,
-    most: usize,
+    whole: Length,
     trace: &mut Trace,
 ) -> Result<bool, Fault> {
     while let Some(part) = body.data().await {
         let part = part.map_err(|error| fault(&error))?;
         allowance.credit(part.len());
-        let room = most - trace.buffer.len();
-        trace.buffer.extend_from_slice(&part[..part.len().min(room)]);
-        trace.account_for_body()?;
+        let room = whole.limit - trace.buffer.len();
+        let kept = &part[..part.len().min(room)];
+        trace.make_room_for_body(trace.buffer.len() + kept.len(), whole)?;
+        trace.buffer.extend_from_slice(kept);
         if part.len() > room || (part.len() == room && !body.is_end_stream()) {
             return Ok(true);
         }

@@ -98,6 +98,16 @@ impl Terms<'_> {
     }
 }
 
+impl Framing {
+    /// The length of the body, if the head gives it.
+    pub(super) const fn announced(self) -> Option<u64> {
+        match self {
+            Self::Length(length) => Some(length),
+            Self::Chunked | Self::Close => None,
+        }
+    }
+}
+
 /// Whether the request allows a body in its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Body {

@@ -2,6 +2,7 @@
 //!
 //! Two integers of up to 64 bits are compared exactly, other numbers to about 15 digits.
 
+mod footprint;
 mod number;
 mod path;
 mod regexp;
@@ -11,6 +12,7 @@ use std::fmt;
 use serde::Deserializer;
 use serde_json::{Number, Value};
 
+pub(in crate::probe) use self::footprint::reserve as reserve_for_json;
 pub use self::path::{JsonPath, JsonPathError};
 use self::{number::Range, path::Document};
 use crate::{

@@ -132,7 +132,8 @@ fn conclude(probe: &Probe, head: Head, response: Response, trace: &mut Trace) ->
         .as_ref()
         .map_or(Ok(cut), |coding| content::decompress(coding, &mut body, cut, limit.bytes()));
     let verdict = verdict::judge(&probe.spec, &Received { head, cut, is_reusable: false }, trace);
-    trace.buffer.clear();
+    // The copy must not stay in memory during the next steps, where no budget counts it.
+    trace.buffer = Vec::new();
     StepResponse {
         verdict,
         fields: summary.map(|summary| summary.fields).unwrap_or_default(),

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     model::{Answer, Phase, Reason, clock},
     probe::{
+        bodies::Budget,
         dialect::Dialect,
         fault::{DETAIL_LEN, Fault, printable},
         pattern::contains,
@@ -82,7 +83,7 @@ impl Probe {
 pub(super) fn judge(spec: &HttpSpec, answer: &Received, trace: &mut Trace) -> Result<(), Fault> {
     let wish = answer.head.retry_after.as_deref();
     trace.ask_again = wish.and_then(|text| retry_after::wait(text, clock::now()));
-    let result = judge_answer(spec, answer, &mut trace.buffer);
+    let result = judge_answer(spec, answer, &mut trace.buffer, &trace.gate.bodies);
     if result.is_err() && answer.head.lacks_scope {
         trace.clue = Clue::LacksScope;
     }
@@ -108,7 +109,12 @@ fn unexpected(spec: &HttpSpec, status: u16, text: &[u8]) -> Fault {
     }
 }
 
-fn judge_answer(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Result<(), Fault> {
+fn judge_answer(
+    spec: &HttpSpec,
+    answer: &Received,
+    body: &mut Vec<u8>,
+    budget: &Budget,
+) -> Result<(), Fault> {
     let status = answer.head.status;
     if !spec.expected_status.contains(status) {
         // It is only quoted, as far as it can be read.
@@ -121,10 +127,12 @@ fn judge_answer(spec: &HttpSpec, answer: &Received, body: &mut Vec<u8>) -> Resul
     if !spec.expects_body() {
         return Ok(());
     }
-    let unmet = decompress(spec, answer, body).and_then(|is_cut| {
-        judge_body(spec, (&content::text(body, answer.head.charset), body), is_cut)
-    });
-    unmet.map_err(|unmet| Fault::new(Reason::Body, format!("{}; {unmet}", name(status))))
+    let fault = |unmet| Fault::new(Reason::Body, format!("{}; {unmet}", name(status)));
+    let is_cut = decompress(spec, answer, body).map_err(fault)?;
+    let text = content::text(body, answer.head.charset);
+    let is_parsed = !spec.body_json.is_empty() && !is_cut;
+    let _memory = is_parsed.then(|| json::reserve_for_json(&text, budget)).transpose()?;
+    judge_body(spec, (&text, body), is_cut).map_err(fault)
 }
 
 /// Returns whether the body is longer than what is there.

@@ -24,7 +24,7 @@ use crate::{
     model::{Answer, Phase, Reason, clock},
     probe::{
         Host, HttpUrl,
-        bodies::Reservation,
+        bodies::{Length, Reservation},
         fault::Fault,
         resolve, tls,
         trace::{Clue, Trace},
@@ -108,9 +108,12 @@ impl Sink<'_> {
             return Err(Fault::new(Reason::Body, format!("the body is longer than {most} bytes")));
         }
         if self.download.keeps_body {
-            let kept = &part[..part.len().min(self.room - self.response.body.len())];
-            self.response.reservation.grow_to(self.response.body.len() + kept.len())?;
-            self.response.body.extend_from_slice(kept);
+            let Response { summary, body, reservation, .. } = self.response;
+            let kept = &part[..part.len().min(self.room - body.len())];
+            let announced = summary.as_ref().and_then(|summary| summary.length);
+            let whole = Length { limit: self.room, announced };
+            reservation.enlarge(body, body.len() + kept.len(), whole)?;
+            body.extend_from_slice(kept);
         }
         Ok(())
     }
@@ -134,7 +137,8 @@ pub(in crate::probe) async fn download(
         *response =
             Response { redirects, reservation: trace.gate.bodies.reserve(), ..Response::default() };
         let fields = walk.fields();
-        let sink = &mut Sink { download, response, room: usize::MAX };
+        let room = usize::try_from(download.most_bytes).unwrap_or(usize::MAX);
+        let sink = &mut Sink { download, response, room };
         let result = exchange(probe, walk.outgoing(&fields), sink, trace).await;
         let head = result.map_err(|fault| if redirects > 0 { walk.blame(fault) } else { fault })?;
         if head.lacks_scope {
@@ -233,11 +237,10 @@ async fn over_http1(
     trace.answer = Answer::Http(head.status);
     let (minor, fields) = head::fields(&trace.buffer[..end]);
     trace.buffer.drain(..end);
-    let length = match head.framing {
+    let length = match terms.body {
         // A response to HEAD announces the length of the body that it leaves out.
-        _ if terms.body == Body::Forbidden => Summary::announced(&fields),
-        Framing::Length(length) => Some(length),
-        Framing::Chunked | Framing::Close => None,
+        Body::Forbidden => Summary::announced(&fields),
+        Body::Allowed => head.framing.announced(),
     };
     let version = if minor == 0 { "1.0" } else { "1.1" };
     sink.begin(Summary { status: head.status, version, length, fields });

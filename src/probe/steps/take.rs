@@ -10,8 +10,9 @@ use super::values::{Name, Values};
 use crate::{
     model::Reason,
     probe::{
+        bodies::Budget,
         fault::{Fault, printable},
-        http::{AnswerHeader, JsonPath, JsonValues, StepResponse},
+        http::{AnswerHeader, JsonPath, JsonValues, StepResponse, reserve_for_json},
         pattern::Pattern,
     },
 };
@@ -60,7 +61,14 @@ pub(super) fn all(
     takes: &BTreeMap<Name, Take>,
     response: &StepResponse,
     values: &mut Values,
+    budget: &Budget,
 ) -> Result<(), Fault> {
+    let _memory = match &response.body {
+        Ok((body, None)) if takes.values().any(|take| take.json.is_some()) => {
+            Some(reserve_for_json(body, budget)?)
+        }
+        Ok(_) | Err(_) => None,
+    };
     let mut json = None;
     let mut result = Ok(());
     for (name, take) in takes {

@@ -159,3 +159,22 @@ async fn a_large_body_that_finds_no_memory_gives_no_verdict() {
     drop(others);
     ask().await.unwrap();
 }
+
+#[tokio::test]
+async fn parsed_json_takes_its_memory_from_the_same_budget() {
+    // 0.2 MB as text, and 17 MiB as values.
+    let body = format!("[{}]", vec![r#"{"a":0}"#; 25_000].join(","));
+    let server = Server::answering(encoded("identity", body.as_bytes())).await;
+    let gate = Arc::new(Gate::default());
+    let mut others = gate.bodies.reserve();
+    others.grow_to(120 << 20).unwrap();
+    let ask = async |key: &str, expectation| {
+        let spec = testing::spec(json!({ key: expectation, "max_body_size": "1MiB" }));
+        let trace = &mut Trace::new(Duration::from_secs(60), Arc::clone(&gate));
+        probe(&Probe::prepare(&spec).unwrap(), &server.endpoint(), None, trace).await
+    };
+    ask("body_contains", json!("a")).await.unwrap();
+    assert!(is_refusal(&ask("body_json", json!([{ "path": "$[0].a" }])).await.unwrap_err()));
+    drop(others);
+    ask("body_json", json!([{ "path": "$[0].a" }])).await.unwrap();
+}
