@@ -16,7 +16,7 @@ use tracing::{debug, info};
 use crate::{
     judge::{Change, Machine, Maintenance, Verdict},
     model::{
-        Cause, Observation, Outcome, Status, Transition,
+        Cause, CheckKey, Observation, Outcome, Status, Transition,
         clock::{self, Timestamp},
     },
     monitor::{
@@ -97,6 +97,11 @@ impl Monitor {
 
     pub(crate) fn uplink(&self) -> &uplink::Uplink {
         self.check_table.uplink()
+    }
+
+    /// See [`CheckTable::take_follow_up`].
+    pub(crate) fn take_follow_up(&self, key: &CheckKey) -> bool {
+        self.check_table.take_follow_up(key)
     }
 
     /// Makes a check stale at once that the daemon is cut off from, so that this time is unknown to the public.

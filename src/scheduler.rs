@@ -40,6 +40,7 @@ pub mod canary;
 mod pacing;
 mod plan;
 mod pulse;
+mod rate_limit;
 mod row;
 mod rows;
 mod shard;

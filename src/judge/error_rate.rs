@@ -57,6 +57,8 @@ pub(crate) struct Test {
     since_failure: u32,
     /// How many results are left of [`FOLLOW_UP`].
     wanted: u32,
+    /// Whether a target has refused extra probes since the last failure.
+    is_rate_limited: bool,
     /// Once errors are found: their percentage, and the progress towards [`RECOVERY`].
     found: Option<(u8, u32)>,
 }
@@ -139,6 +141,7 @@ impl Test {
         self.failures = self.failures.mul_add(kept, failure);
         self.short_runs = self.short_runs.mul_add(kept, f64::from(!fails && run > 0));
         self.since_failure = if fails { 0 } else { self.since_failure.saturating_add(1) };
+        self.is_rate_limited &= !fails;
         self.wanted = if !fails && run > 0 { FOLLOW_UP } else { self.wanted.saturating_sub(1) };
         // The limit keeps the failures of an outage from prolonging the test for hours.
         let limit = 5.0 + scale / 3.0;
@@ -190,7 +193,21 @@ impl Test {
             None => self.wanted > 0 && self.results < MEMORY,
             Some(_) => !self.is_recent(),
         };
-        is_undecided && (1..MIN_TARGETS).contains(&self.targets)
+        is_undecided && !self.is_rate_limited && (1..MIN_TARGETS).contains(&self.targets)
+    }
+
+    /// Takes a short run of failures that were inconclusive at first, and have turned out to be the target's.
+    pub(crate) fn add_withheld_failures(&mut self, count: u8) {
+        self.results += f64::from(count);
+        self.failures += f64::from(count);
+        self.excess += f64::from(count) * (1.0 - NOISE);
+        self.short_runs += 1.0;
+        self.wanted = FOLLOW_UP;
+    }
+
+    /// Wants no further results before the next failure, because only the extra probes fail.
+    pub(crate) const fn end_follow_ups(&mut self) {
+        self.is_rate_limited = true;
     }
 
     pub(crate) const fn is_recent(&self) -> bool {

@@ -6,6 +6,7 @@
 //! and wait for each other only while one state is copied.
 
 use std::{
+    collections::HashSet,
     num::NonZeroU32,
     path::Path,
     sync::{Arc, RwLockReadGuard},
@@ -243,6 +244,8 @@ pub struct CheckTable {
     dirty: DirtySet,
     recent: Recent,
     graces: Graces,
+    /// The checks for which a [`Command::Recheck`] is under way that is a follow-up.
+    follow_ups: Mutex<HashSet<CheckKey>>,
     uplink: Uplink,
     hub: Mutex<Option<Arc<Hub>>>,
     outbox: Outbox,
@@ -263,6 +266,7 @@ impl CheckTable {
             dirty: DirtySet::default(),
             recent: Recent::default(),
             graces: Graces::default(),
+            follow_ups: Mutex::default(),
             uplink: Uplink::default(),
             hub: Mutex::default(),
             outbox: Outbox::new(commands),

@@ -202,6 +202,11 @@ impl Pacing {
         (now, Extra::Operator)
     }
 
+    /// Leaves out the next run, as if the target had asked for that.
+    pub(super) const fn leave_out_next(&mut self) {
+        self.rests = true;
+    }
+
     /// Resets the back-off.
     pub(super) fn forgive(&mut self, machine: &Machine) {
         self.forgiven = machine.streak().failures();

@@ -40,6 +40,7 @@ use super::{
     pacing::due_after,
     plan::{self, Grid, Micros, micros},
     pulse::{self, Beat},
+    rate_limit::LimitTest,
     row::{FlightId, Row},
     rows::Rows,
     slots::{self, Planned, Slots, Turn},
@@ -50,6 +51,7 @@ use super::{
 
 mod extra;
 mod flights;
+mod refusals;
 mod silence;
 mod traced;
 
@@ -110,6 +112,8 @@ pub(super) struct Shard<P> {
     /// When the next check may be probed whose maintenance has ended.
     next_return: Micros,
     wires: Wires,
+    /// By row, for the few checks that have had extra probes lately.
+    limit_tests: HashMap<u32, LimitTest, foldhash::fast::RandomState>,
     stall: Stall,
     silences: Silences,
 }
@@ -132,6 +136,7 @@ impl<P: Prober> Shard<P> {
             fired: Vec::new(),
             extras: BinaryHeap::new(),
             next_return: 0,
+            limit_tests: HashMap::default(),
             stall: Stall::new(),
             silences: Silences::default(),
         }
@@ -232,9 +237,15 @@ impl<P: Prober> Shard<P> {
                 self.rows.rest(index, self.now());
             }
             Command::Recheck(key) => {
+                let is_follow_up = self.partners.monitor.take_follow_up(&key);
                 let Some(index) = self.rows.find(&key) else { return };
                 let now = self.now();
                 let row = self.rows.wake(index);
+                // Unless there are follow-ups, the test is idle, and the result counts.
+                let test = self.limit_tests.entry(index).or_default();
+                if is_follow_up && let Some(check) = &row.check {
+                    test.follow_up(now, &check.definition.schedule);
+                }
                 let extra = row.pacing.recheck(now, &row.machine);
                 self.add(index, extra);
             }
@@ -249,10 +260,13 @@ impl<P: Prober> Shard<P> {
         let schedule = &check.definition.schedule;
         let grid = Grid::new(key.stable_hash(), schedule, &self.anchor);
         let last = check.slot.last_started().filter(|_| schedule.pace.fixed_delay);
-        let grid = last.map_or(grid, |last| grid.through(self.planned(last)));
+        let last = last.map(|last| self.planned(last));
+        let grid = last.map_or(grid, |last| grid.through(last));
         let now = self.now();
         let from = now + micros(schedule.initial_delay);
-        let mut row = Row::new(&grid, grid.first_from(from));
+        // The run at the grid point of the last probe has taken place, wherever its jitter puts it.
+        let after_last = last.map_or(from, |last| last.min(now) + plan::jitter(schedule) + 1);
+        let mut row = Row::new(&grid, grid.first_from(from.max(after_last)));
         let existing = self.rows.find(&key);
         let before = existing.and_then(|existing| self.rows.get(existing).check.clone());
         let is_other = before.is_some_and(|before| !before.asks_the_same_as(&check));
@@ -271,6 +285,7 @@ impl<P: Prober> Shard<P> {
         }
         let is_same_run = |existing: &u32| self.rows.get(*existing).due == row.due;
         let slot = existing.filter(is_same_run).and_then(|it| self.slots.of(it, row.due));
+        let limit_test = existing.and_then(|existing| self.limit_tests.remove(&existing));
         if let Some(existing) = existing {
             self.retire(existing);
         }
@@ -280,6 +295,7 @@ impl<P: Prober> Shard<P> {
         self.partners.metrics.queue_length.inc();
         let extra = row.extra;
         let index = self.rows.add(row);
+        self.limit_tests.extend(limit_test.map(|test| (index, test)));
         self.extras.extend(extra.map(|(due, _)| Reverse((due, index))));
         if let Some((slot, existing)) = slot.zip(existing) {
             self.slots.hand_over(slot, existing, index);
@@ -334,6 +350,7 @@ impl<P: Prober> Shard<P> {
         }
         self.rows.vacate(index);
         self.wires.forget(index);
+        self.limit_tests.remove(&index);
         self.partners.metrics.queue_length.dec();
     }
 

@@ -12,6 +12,7 @@ mod jobs;
 mod lookout;
 mod oracle;
 mod play;
+mod rate_limits;
 mod reminders;
 mod scenes;
 mod script;

@@ -14,7 +14,7 @@ use crate::{
         Machine,
         error_rate::{Errors, Test},
     },
-    model::{Observation, Outcome, ServiceName, Status},
+    model::{CheckKey, Observation, Outcome, ServiceName, Status},
 };
 
 impl Definition {
@@ -29,9 +29,33 @@ impl Check {
     pub(crate) fn wants_results(&self) -> bool {
         self.class.slot.errors.wants_results()
     }
+
+    /// See [`Test::add_withheld_failures`].
+    pub(crate) fn add_withheld_failures(&self, count: u8) {
+        self.class.slot.errors.amend(|test| test.add_withheld_failures(count));
+    }
+
+    /// See [`Test::end_follow_ups`].
+    pub(crate) fn end_follow_ups(&self) {
+        self.class.slot.errors.amend(Test::end_follow_ups);
+    }
 }
 
 impl CheckTable {
+    /// Probes a check at once, because its test for errors wants results.
+    pub(crate) async fn follow_up(&self, key: &CheckKey) {
+        self.follow_ups.lock().insert(key.clone());
+        if !self.recheck(key).await {
+            self.take_follow_up(key);
+        }
+    }
+
+    /// Whether the command to recheck this check was given by [`Self::follow_up`]. The released
+    /// [`Command`](super::Command) can get no variant that would say so.
+    pub(in crate::monitor) fn take_follow_up(&self, key: &CheckKey) -> bool {
+        self.follow_ups.lock().remove(key)
+    }
+
     /// Adds a result to the test of its class. `before` is the check's state without it.
     #[inline]
     pub(in crate::monitor) fn test_for_errors(

@@ -394,7 +394,7 @@ async fn what_stays_is_seen_once_by_who_goes_through_all_in_parts() {
     assert_eq!(seen.iter().filter(stayed).count(), (0..3000).filter(|n| stays(*n)).count());
     assert!(seen.iter().any(|key| key.instance.as_str() == "i0001x"));
     assert!(!seen.iter().any(|key| key.instance.as_str() == "early"), "it is not gone back to");
-    assert_eq!(seen.iter().collect::<std::collections::HashSet<_>>().len(), seen.len());
+    assert_eq!(seen.iter().collect::<HashSet<_>>().len(), seen.len());
 }
 
 #[test]

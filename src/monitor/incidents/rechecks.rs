@@ -27,6 +27,10 @@ use crate::{
 /// The shortest time between two probes of a dependency or dependent, however many services fail.
 const PAUSE: Duration = Duration::from_secs(10);
 
+/// Follow-ups come at most so many times in an interval. At the default interval, that finds one bad
+/// back end of three within half a minute.
+const FOLLOW_UPS_PER_INTERVAL: u32 = 10;
+
 /// Most instances at the place of a failure that are probed at a time, and most services whose recovery or errors are.
 const MAX_NEIGHBOURS: usize = 100;
 
@@ -58,7 +62,9 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
         let present = incidents.present();
         let services = Arc::clone(&present.standings);
         let mut due = of_recovered(&present.pages, &mut recovered, check_table);
-        due.extend(of_undecided(incidents, &mut undecided, check_table));
+        for check in of_undecided(incidents, &mut undecided, check_table) {
+            check_table.follow_up(&check.key()).await;
+        }
         for (name, failing) in services.iter() {
             if failing.awaits_failing > before.get(name).and_then(|it| it.awaits_failing) {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
@@ -107,10 +113,19 @@ fn of_recovered(
             && known.recovered.is_some_and(|at| !has_passed(at, RECOVERY - PROBE, now));
         if is_watched && probed.len() < MAX_NEIGHBOURS && !probed.contains_key(name) {
             probed.insert(name.clone(), Instant::now());
-            due.extend(passing_checks(check_table, name));
+            let passing = passing_checks(check_table, name);
+            due.extend(passing.filter(|check| has_rested(check, duration(PROBE))));
         }
     }
     due
+}
+
+/// Whether a check's last probe was long enough ago for a further one, if that is asked once in each
+/// `period`. A long interval may have been chosen because the target allows no more.
+fn has_rested(check: &Check, period: Duration) -> bool {
+    let pause = check.definition.schedule.interval / FOLLOW_UPS_PER_INTERVAL;
+    let is_nearest = |last| clock::now().since(last) + period / 2 >= pause;
+    pause <= period || check.slot.last_started().is_none_or(is_nearest)
 }
 
 /// The checks to probe so that errors behind a single address are found in seconds instead of minutes.
@@ -135,7 +150,9 @@ fn of_undecided(
         for check in passing_checks(check_table, name).filter(|it| it.wants_results()) {
             probed.insert(name.clone(), Instant::now());
             // After a failure or a request for a pause, the schedule knows better.
-            if check.slot.read_numbers().last_outcome == Some(Outcome::Success) {
+            if check.slot.read_numbers().last_outcome == Some(Outcome::Success)
+                && has_rested(&check, TICK)
+            {
                 due.push(check);
             }
         }

@@ -59,6 +59,13 @@ impl ErrorTest {
         self.running.lock().as_ref().is_some_and(|it| it.0.wants_results())
     }
 
+    /// Changes the test, if one runs.
+    pub(crate) fn amend(&self, change: impl FnOnce(&mut Test)) {
+        if let Some((test, _)) = self.running.lock().as_deref_mut() {
+            change(test);
+        }
+    }
+
     /// Forgets all results.
     pub(crate) fn reset(&self) {
         let mut running = self.running.lock();

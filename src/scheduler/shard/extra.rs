@@ -8,12 +8,13 @@ use tracing::debug;
 use super::Shard;
 use crate::{
     judge::Maintenance,
-    model::{Extra, Observation, Status, clock},
+    model::{Extra, Observation, Outcome, Status, clock},
     probe::Prober,
     runtime::metrics::Skip,
     scheduler::{
         pacing::{Ended, Pacing},
         plan::Micros,
+        rate_limit::LimitTest,
         row::Row,
         tripwire::{End, ProbeResult, Then},
     },
@@ -24,7 +25,7 @@ const RETRY: Micros = 50_000;
 
 /// How soon a check is probed whose next run is long in coming, or, with many checks, how long it takes
 /// for each of them.
-const SOON: Micros = 10_000_000;
+pub(super) const SOON: Micros = 10_000_000;
 const SPACE: Micros = 1000;
 
 /// The longest time between the first probes of two checks whose maintenance has ended together.
@@ -117,6 +118,8 @@ impl<P: Prober> Shard<P> {
         now: Micros,
         observation: &mut Observation,
     ) {
+        let is_usual = observation.outcome == Outcome::Success && self.limit_tests.is_empty();
+        let retest = if is_usual { None } else { self.test_for_limit(index, started, observation) };
         let row = self.rows.wake(index);
         let Some(check) = row.check.clone() else { return };
         row.delay(now, &check.definition.schedule);
@@ -130,6 +133,7 @@ impl<P: Prober> Shard<P> {
         // The last of the probes that overlap decides what follows them.
         let is_last = row.flight.is_none();
         let extra = is_last.then(|| row.pacing.after(&ended, schedule, thresholds)).flatten();
+        let extra = retest.map(|at| (at.max(now), Extra::Confirm)).or(extra);
         // A probe that started before a connection was cut says nothing about the cut.
         let is_older = row.extra.is_some_and(|(due, why)| due <= now && why == Extra::Tripwire);
         if !is_older {
@@ -202,6 +206,8 @@ impl<P: Prober> Shard<P> {
                 let Some(check) = &row.check else { return };
                 debug!(check = %check.key(), "Target closed an idle connection");
                 check.slot.hinted(clock::now());
+                // No rate limit closes an idle connection, so what the next probes find counts.
+                self.limit_tests.insert(index, LimitTest::default());
                 if let Some(extra) = row.pacing.tripped(now, &check.definition.schedule) {
                     self.add(index, extra);
                 }

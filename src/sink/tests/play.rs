@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     lookout,
+    rate_limits::ProxyState,
     script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site, Team},
     teams,
 };
@@ -103,6 +104,7 @@ pub(super) struct Heard {
     /// The services of which Alertmanager has heard that they are now down, each with when.
     pub(super) now_down: BTreeMap<String, Ms>,
     pub(super) last_verdict: Ms,
+    pub(super) proxy: ProxyState,
     pub(super) log: Vec<String>,
     /// What the chat and the pager of each team have heard.
     pub(super) teams: BTreeMap<&'static str, Self>,
@@ -274,6 +276,8 @@ impl Prober for World {
                 (timeout, (Outcome::Failure(Reason::TimeoutConnect), Answer::None))
             }
         };
+        let (outcome, answer) =
+            self.script.proxy.relay(&mut self.heard.lock().unwrap().proxy, now, (outcome, answer));
         sleep(takes).await;
         let own = &self.script.instances[instance];
         let site = own.site.filter(|_| outcome.reason() != Some(Reason::Dns));

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use super::rate_limits::Proxy;
+
 /// Milliseconds since the world began.
 pub(super) type Ms = i64;
 pub(super) type Span = Range<Ms>;
@@ -129,6 +131,8 @@ pub(super) struct Script {
     pub(super) interval: Option<Ms>,
     /// So many of a thousand requests always fail.
     pub(super) noise: Ms,
+    /// What stands in front of the instances.
+    pub(super) proxy: Proxy,
     pub(super) story: Vec<String>,
 }
 
