@@ -10,6 +10,7 @@
 //!   setting.
 //! - Of a check: `CheckEntry`, and its `over` if `check_defaults` may have them. The running daemon
 //!   gets them in the probe's `CommonSettings`, like `critical_latency`.
+//! - Of a check or service in Consul's form: the types of `crate::definition`.
 //! - Of a probe: `HttpSpec`, `GrpcSpec`; of credentials: `AuthSpec`. Their errors have no front.
 //! - Of a receiver: `WebhookConfig`, `AlertingConfig`; of `/metrics`: `runtime::metrics::Settings`.
 //! - Of the whole file: the list in `daemon/config/settings.rs`; of what the API serves:
@@ -17,6 +18,7 @@
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
+pub(crate) mod definition;
 pub(crate) mod exposition;
 pub(crate) mod file;
 mod forwarders;

@@ -32,14 +32,18 @@ pub(crate) use self::unique::UniqueIds;
 pub use self::{
     ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
-    check::{CheckDefinition, InvalidCheck, Kind, Status},
+    check::{InvalidCheck, Kind, Status},
     json::{DecodeError, decode_json, same_key},
     meta::validate as validate_meta,
     scalar::Time,
-    service::{ServiceAddress, ServiceDefinition, Weights},
+    service::{ServiceAddress, Weights},
     sidecar::sidecar_id,
 };
-pub(crate) use self::{ask::Context, check::consul_type};
+pub(crate) use self::{
+    ask::Context,
+    check::{CheckDefinition, consul_type},
+    service::ServiceDefinition,
+};
 
 /// A definition that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -63,7 +63,7 @@ impl Agent {
     /// Registers an instance with its checks, replacing any with the same id. If it requests a
     /// sidecar proxy, both are registered or neither. Existing checks keep their status. Those not
     /// mentioned remain, unless the terms say otherwise.
-    pub async fn register(
+    pub(crate) async fn register_instance(
         &self,
         definition: &ServiceDefinition,
         terms: Terms,
@@ -166,7 +166,10 @@ impl Agent {
     }
 
     /// Registers a check of an instance, or of the node if it names no instance.
-    pub async fn register_check(&self, definition: &CheckDefinition) -> Result<(), Refused> {
+    pub(crate) async fn register_single_check(
+        &self,
+        definition: &CheckDefinition,
+    ) -> Result<(), Refused> {
         let name = definition.name.clone();
         let name = name.ok_or_else(|| Refused::Invalid("Missing check name".to_owned()))?;
         let id = definition.id.as_ref().map_or(name.as_str(), CheckId::as_str).to_owned();

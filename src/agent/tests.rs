@@ -198,13 +198,13 @@ impl Rig {
 
     async fn put_on(&self, definition: Value, terms: Terms) -> Result<(), Refused> {
         let definition = decode_json(definition.to_string().as_bytes()).unwrap();
-        self.agent.register(&definition, terms).await
+        self.agent.register_instance(&definition, terms).await
     }
 
     /// Registers a check.
     async fn put_check(&self, definition: Value) -> Result<(), Refused> {
         let definition = decode_json(definition.to_string().as_bytes()).unwrap();
-        self.agent.register_check(&definition).await
+        self.agent.register_single_check(&definition).await
     }
 
     async fn heartbeat(&self, check: &str, status: &str, output: &str) {

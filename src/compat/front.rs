@@ -4,7 +4,8 @@
 //! them their defaults on the way back.
 
 /// `struct Front { fields } from Own: traits`. A field whose type is a front too names its conversion.
-/// The traits are among `Into`, `Default` and `Deserialize` (with the schema), all by way of `Own`.
+/// The traits are among `Into`, `Default`, `Deserialize` (with the schema) and `Serde` (both directions,
+/// without a schema), all by way of `Own`.
 macro_rules! front {
     (
         $(#[$meta:meta])*
@@ -37,6 +38,19 @@ macro_rules! front {
         impl Default for $name {
             fn default() -> Self {
                 $own::default().into()
+            }
+        }
+    };
+    (@Serde $name:ident $own:ident $fields:tt) => {
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                <$own as serde::Deserialize>::deserialize(deserializer).map(Self::from)
+            }
+        }
+
+        impl serde::Serialize for $name {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serde::Serialize::serialize(&$own::from(self.clone()), serializer)
             }
         }
     };

@@ -21,7 +21,13 @@ pub(crate) mod agent {
 }
 
 pub(crate) mod consul {
-    pub use crate::{compat::probe::type_word, definition::*};
+    pub use crate::{
+        compat::{
+            definition::{CheckDefinition, ServiceDefinition},
+            probe::type_word,
+        },
+        definition::*,
+    };
 
     pub mod catalog {
         pub use crate::source::consul::Config;

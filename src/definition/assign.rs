@@ -9,6 +9,7 @@ use crate::{
     judge::{Thresholds, Verdict},
     model::{
         CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
+        share::Share,
     },
     monitor::checks::{CheckSpec, Definition},
     probe::{Alias, ProbeSpec, egress::Origin},
@@ -23,6 +24,9 @@ const DEFAULT_TIMEOUT_OF_PROGRAMS: Duration = Duration::from_secs(30);
 /// The interval of an alias check. Aliases follow other checks immediately, so this only says how
 /// long one may go without a result.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(60);
+
+/// With more jitter than this, a run could overtake the one before it.
+const MAX_JITTER: Share = Share::percent(50);
 
 /// Maximum TTL: 100 years.
 const LONGEST_TTL: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -62,17 +66,21 @@ impl Naming {
 
 impl CheckDefinition {
     /// Consul raises shorter intervals to this.
-    pub const MIN_INTERVAL: Duration = Duration::from_secs(1);
+    pub(crate) const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Determines what is probed, where, how often, and how many consecutive results decide.
     ///
     /// Reads no files, but sets up TLS if the check needs it.
-    pub fn assigned(&self, naming: &Naming, programs: Programs) -> Result<CheckSpec, Invalid> {
+    pub(crate) fn assigned(
+        &self,
+        naming: &Naming,
+        programs: Programs,
+    ) -> Result<CheckSpec, Invalid> {
         self.assigned_by(Origin::Configuration, naming, programs)
     }
 
     /// Like [`assigned`](Self::assigned), for a check that was defined by `origin`.
-    pub fn assigned_by(
+    pub(crate) fn assigned_by(
         &self,
         origin: Origin,
         naming: &Naming,
@@ -192,10 +200,21 @@ impl CheckDefinition {
         Ok(Schedule {
             interval,
             timeout,
-            jitter: 0.0,
+            jitter: self.jitter()?,
             initial_delay: Duration::ZERO,
             pace: self.pace()?,
         })
+    }
+
+    fn jitter(&self) -> Result<f64, Invalid> {
+        match self.jitter {
+            None => Ok(Schedule::DEFAULT_JITTER),
+            Some(share) if share <= MAX_JITTER => Ok(share.fraction()),
+            Some(share) => Err(Invalid {
+                note: format!("set to {share}").into(),
+                ..Invalid::new("jitter", format!("`jitter` must be at most {MAX_JITTER}"), "")
+            }),
+        }
     }
 
     /// Consul's thresholds count runs that are an interval apart. So do ours, unless the check says

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::scalar::{Time, parsed, text};
 use crate::{
     judge::Verdict,
-    model::{CheckId, InstanceId, closed_set},
+    model::{CheckId, InstanceId, closed_set, share::Share},
     probe::{Dialect, ProbeType},
 };
 
@@ -18,85 +18,87 @@ const MAX_OUTPUT: u16 = 4096;
 const MIN_DEREGISTER: Duration = Duration::from_secs(60);
 
 /// A check as Consul defines it, with only the fields that are set. Strings are never empty.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields are Consul's")]
-#[expect(missing_docs, reason = "the fields are Consul's")]
-pub struct CheckDefinition {
+pub(crate) struct CheckDefinition {
     #[serde(alias = "check_id", with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub id: Option<CheckId>,
+    pub(crate) id: Option<CheckId>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
+    pub(crate) name: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub notes: Option<String>,
+    pub(crate) notes: Option<String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub service_id: Option<InstanceId>,
+    pub(crate) service_id: Option<InstanceId>,
     #[serde(deserialize_with = "status", skip_serializing_if = "Option::is_none")]
-    pub status: Option<Status>,
+    pub(crate) status: Option<Status>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl: Option<Time>,
+    pub(crate) ttl: Option<Time>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub http: Option<String>,
+    pub(crate) http: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub method: Option<String>,
+    pub(crate) method: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub header: BTreeMap<String, Vec<String>>,
+    pub(crate) header: BTreeMap<String, Vec<String>>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub body: Option<String>,
+    pub(crate) body: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub disable_redirects: bool,
+    pub(crate) disable_redirects: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub tcp: Option<String>,
+    pub(crate) tcp: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub tcp_use_tls: bool,
+    pub(crate) tcp_use_tls: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub udp: Option<String>,
+    pub(crate) udp: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub grpc: Option<String>,
+    pub(crate) grpc: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub grpc_use_tls: bool,
+    pub(crate) grpc_use_tls: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub h2ping: Option<String>,
+    pub(crate) h2ping: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub h2ping_use_tls: Option<bool>,
+    pub(crate) h2ping_use_tls: Option<bool>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub docker_container_id: Option<String>,
+    pub(crate) docker_container_id: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub shell: Option<String>,
+    pub(crate) shell: Option<String>,
     #[serde(alias = "script_args", skip_serializing_if = "Vec::is_empty")]
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub os_service: Option<String>,
+    pub(crate) os_service: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub alias_node: Option<String>,
+    pub(crate) alias_node: Option<String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub alias_service: Option<InstanceId>,
+    pub(crate) alias_service: Option<InstanceId>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub tls_server_name: Option<String>,
+    pub(crate) tls_server_name: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub tls_skip_verify: bool,
+    pub(crate) tls_skip_verify: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub interval: Option<Time>,
+    pub(crate) interval: Option<Time>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub timeout: Option<Time>,
+    pub(crate) timeout: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
-    pub success_before_passing: u32,
+    pub(crate) success_before_passing: u32,
     #[serde(skip_serializing_if = "is_default")]
-    pub failures_before_warning: u32,
+    pub(crate) failures_before_warning: u32,
     #[serde(skip_serializing_if = "is_default")]
-    pub failures_before_critical: u32,
+    pub(crate) failures_before_critical: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub deregister_critical_service_after: Option<Time>,
+    pub(crate) deregister_critical_service_after: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
-    pub output_max_size: i64,
+    pub(crate) output_max_size: i64,
     /// Not in Consul, which ignores it: the maximum number of extra probes that confirm the first
     /// failure of a healthy check.
     #[serde(skip_serializing_if = "is_default")]
-    pub confirm_probes: u32,
+    pub(crate) confirm_probes: u32,
     /// Not in Consul either: whether to hold an idle connection to the target and probe it when the
     /// connection closes.
     #[serde(skip_serializing_if = "is_default")]
-    pub tripwire: bool,
+    pub(crate) tripwire: bool,
+    /// Not in Consul either: how far a run may move, as a share of the interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) jitter: Option<Share>,
 }
 
 /// The status a check starts with.
@@ -225,18 +227,18 @@ pub(crate) const fn consul_type(protocol: ProbeType) -> &'static str {
 
 impl CheckDefinition {
     /// Whether nothing is set: Consul treats `"check": {}` as no check.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     /// The kind of the check; `None` if it has none. If several apply, it is the one Consul
     /// prefers.
-    pub fn kind(&self) -> Option<Kind> {
+    pub(crate) fn kind(&self) -> Option<Kind> {
         PREFERENCE.into_iter().find(|kind| self.is(*kind))
     }
 
     /// The `Type` that Consul shows; empty if there is none.
-    pub fn type_word(&self) -> &'static str {
+    pub(crate) fn type_word(&self) -> &'static str {
         SHOWN.into_iter().find(|kind| self.is(*kind)).map_or("", Kind::as_str)
     }
 
@@ -256,7 +258,7 @@ impl CheckDefinition {
     }
 
     /// Rejects what Consul's API rejects.
-    pub fn validate(&self) -> Result<(), InvalidCheck> {
+    pub(crate) fn validate(&self) -> Result<(), InvalidCheck> {
         let (interval, ttl) = (set(self.interval).is_some(), self.is(Kind::Ttl));
         let alias = self.is(Kind::Alias);
         let active = !self.args.is_empty()
@@ -278,12 +280,12 @@ impl CheckDefinition {
 
     /// How long the check must be critical before its service is deregistered, at least a minute;
     /// `None` if it never is.
-    pub fn deregister_after(&self) -> Option<Duration> {
+    pub(crate) fn deregister_after(&self) -> Option<Duration> {
         set(self.deregister_critical_service_after).map(|time| time.max(MIN_DEREGISTER))
     }
 
     /// Maximum size of the output that is kept, in bytes.
-    pub fn max_output(&self) -> u16 {
+    pub(crate) fn max_output(&self) -> u16 {
         match u16::try_from(self.output_max_size) {
             Ok(0) | Err(_) => MAX_OUTPUT,
             Ok(size) => size.min(MAX_OUTPUT),
@@ -296,7 +298,7 @@ impl CheckDefinition {
     }
 
     /// The status it starts with; critical if none is given.
-    pub fn initial_status(&self) -> Status {
+    pub(crate) fn initial_status(&self) -> Status {
         self.status.unwrap_or(Status::Critical)
     }
 }

@@ -21,40 +21,39 @@ use crate::{
 /// settings are only kept to be shown.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[expect(missing_docs, reason = "the fields are Consul's")]
-pub struct ServiceDefinition {
+pub(crate) struct ServiceDefinition {
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub id: Option<InstanceId>,
+    pub(crate) id: Option<InstanceId>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub name: Option<ServiceName>,
+    pub(crate) name: Option<ServiceName>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    pub(crate) kind: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tags: Vec<String>,
+    pub(crate) tags: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub meta: BTreeMap<String, String>,
+    pub(crate) meta: BTreeMap<String, String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub address: Option<Host>,
+    pub(crate) address: Option<Host>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub tagged_addresses: BTreeMap<String, ServiceAddress>,
+    pub(crate) tagged_addresses: BTreeMap<String, ServiceAddress>,
     #[serde(skip_serializing_if = "is_default")]
-    pub port: u16,
+    pub(crate) port: u16,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub socket_path: Option<String>,
+    pub(crate) socket_path: Option<String>,
     #[serde(deserialize_with = "check", skip_serializing_if = "Option::is_none")]
-    pub check: Option<Box<CheckDefinition>>,
+    pub(crate) check: Option<Box<CheckDefinition>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<CheckDefinition>,
+    pub(crate) checks: Vec<CheckDefinition>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub weights: Option<Weights>,
+    pub(crate) weights: Option<Weights>,
     #[serde(skip_serializing_if = "is_default")]
-    pub enable_tag_override: bool,
+    pub(crate) enable_tag_override: bool,
     #[serde(deserialize_with = "mesh::proxy", skip_serializing_if = "Option::is_none")]
-    pub proxy: Option<Value>,
+    pub(crate) proxy: Option<Value>,
     #[serde(deserialize_with = "mesh::connect", skip_serializing_if = "Option::is_none")]
-    pub connect: Option<Value>,
+    pub(crate) connect: Option<Value>,
     #[serde(deserialize_with = "mesh::locality", skip_serializing_if = "Option::is_none")]
-    pub locality: Option<Value>,
+    pub(crate) locality: Option<Value>,
 }
 
 /// A tagged address of a service.
@@ -88,25 +87,25 @@ impl Default for Weights {
 
 impl ServiceDefinition {
     /// The id of the instance, which defaults to the service's name.
-    pub fn instance_id(&self) -> Option<InstanceId> {
+    pub(crate) fn instance_id(&self) -> Option<InstanceId> {
         self.id.clone().or_else(|| self.name.as_ref()?.as_str().parse().ok())
     }
 
     /// The endpoint of the instance. Without an address it is on this host, as with Consul's agent.
-    pub fn endpoint(&self) -> Endpoint {
+    pub(crate) fn endpoint(&self) -> Endpoint {
         let host = self.address.clone().unwrap_or(Host::Ip(Ipv4Addr::LOCALHOST.into()));
         Endpoint { host, port: self.port }
     }
 
     /// Its checks, `check` before `checks`.
-    pub fn all_checks(&self) -> impl Iterator<Item = &CheckDefinition> {
+    pub(crate) fn all_checks(&self) -> impl Iterator<Item = &CheckDefinition> {
         self.check.as_deref().into_iter().chain(&self.checks)
     }
 
     /// Determines what its own checks mean, and makes their ids unique.
     ///
     /// Reads no files, but sets up TLS if a check needs it.
-    pub fn assigned(&self, programs: Programs) -> Result<Vec<CheckSpec>, Invalid> {
+    pub(crate) fn assigned(&self, programs: Programs) -> Result<Vec<CheckSpec>, Invalid> {
         let missing = || Invalid::new("name", "a service needs a name", "has no `name`");
         let name = self.name.as_ref().ok_or_else(missing)?;
         let id = self.instance_id().ok_or_else(missing)?;

@@ -29,7 +29,7 @@ impl ServiceDefinition {
     /// The proxy to register with the service, if it asks for one. Without a port of its own, it
     /// gets the one that `port` returns for its id. Without checks of its own, it gets two: that
     /// the proxy is listening, and that the service is passing.
-    pub fn sidecar(
+    pub(crate) fn sidecar(
         &self,
         port: impl FnOnce(&str) -> u16,
     ) -> Result<Option<ServiceDefinition>, DecodeError> {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     judge::Machine,
-    model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire},
+    model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire, share::Share},
     probe::{Alias, Passive, exec},
 };
 
@@ -211,7 +211,7 @@ fn an_active_check_has_consuls_defaults_and_its_first_result_counts_at_once() {
     assert_eq!(definition.schedule.interval, Duration::from_secs(1));
     assert_eq!(definition.schedule.timeout, Duration::from_secs(10));
     // So that three failures are three runs, each an interval after the end of the last.
-    assert_eq!((definition.schedule.pace, definition.schedule.jitter), (CONSULS, 0.0));
+    assert_eq!((definition.schedule.pace, definition.schedule.jitter), (CONSULS, 0.05));
     assert_eq!(definition.thresholds.failures_before_warning(), 3);
     assert_eq!(
         (definition.id.as_str(), definition.name.as_deref()),
@@ -240,6 +240,19 @@ fn a_check_in_consuls_form_may_ask_for_confirmation_and_a_tripwire() {
     let too_many = Err("`confirm_probes` must be at most 10".to_owned());
     assert_eq!(pace(r#","ConfirmProbes":11"#), too_many);
     assert_eq!(pace(r#","ConfirmProbes":300"#), too_many);
+}
+
+#[test]
+fn a_check_in_consuls_form_has_the_usual_jitter_unless_it_says_otherwise() {
+    let jitter = |more: &str| {
+        let check = check(&format!(r#"{{"HTTP":"http://10.0.0.1/","Interval":"10s"{more}}}"#));
+        let check_spec = check.assigned(&naming(), Programs::Refused);
+        check_spec.map(|spec| spec.definition.schedule.jitter).map_err(|invalid| invalid.message)
+    };
+    assert_eq!(jitter(""), Ok(0.05));
+    assert_eq!(jitter(r#","Jitter":"20%""#), Ok(0.2));
+    assert_eq!(jitter(r#","jitter":0"#), Ok(0.0));
+    assert_eq!(jitter(r#","Jitter":0.6"#), Err("`jitter` must be at most 50%".to_owned()));
 }
 
 #[test]
@@ -392,6 +405,7 @@ prop_compose! {
             output_max_size,
             confirm_probes: counts[3],
             tripwire: flags[4],
+            jitter: flags[3].then(|| Share::percent(counts[3].to_le_bytes()[0])),
         }
     }
 }

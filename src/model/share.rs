@@ -18,6 +18,11 @@ impl Share {
         if parts < 100 { Self(parts as f64 / 100.0) } else { Self(1.0) }
     }
 
+    /// The share as a number from 0 to 1.
+    pub(crate) const fn fraction(self) -> f64 {
+        self.0
+    }
+
     /// The share of a count, rounded down.
     #[expect(
         clippy::cast_possible_truncation,

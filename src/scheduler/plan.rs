@@ -7,7 +7,7 @@
 //! move, so a slow target or a late run does not delay later runs.
 //!
 //! Only checks with a fixed delay (`Pace::fixed_delay`) have a grid that moves: at the end of each
-//! probe, so that the next run is due an interval later.
+//! probe, so that the next run is due an interval later, give or take its jitter.
 //!
 //! All times are in microseconds since the schedule's anchor.
 

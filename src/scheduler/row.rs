@@ -4,7 +4,7 @@ use std::{num::NonZeroU64, sync::Arc};
 
 use super::{
     pacing::{Pacing, is_timeout},
-    plan::{Grid, Micros, Phase, interval},
+    plan::{Grid, Micros, Phase},
 };
 use crate::{
     judge::Machine,
@@ -75,12 +75,14 @@ impl Row {
     }
 
     /// Counts the interval from now, where a probe has just ended, if the check is scheduled like that.
+    /// The grid moves until the last run is due now, so the gap to the next one keeps its jitter.
     pub(super) fn delay(&mut self, now: Micros, schedule: &Schedule) {
         if schedule.pace.fixed_delay {
+            let grid = self.phase.grid(schedule);
             // The timing wheel cannot return a row earlier than planned.
-            let delay = (now + interval(schedule) - self.due).max(0);
+            let delay = (now - grid.due(self.number - 1)).max(0);
             self.phase = self.phase.moved(delay);
-            self.due += delay;
+            self.due = grid.due(self.number) + delay;
         }
     }
 

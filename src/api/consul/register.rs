@@ -148,7 +148,7 @@ async fn register(
         require_to_register(app, caller, &definition)?;
         sidecar.map_or(Ok(()), |sidecar| require_to_register(app, caller, &sidecar))?;
     }
-    app.view.agent.register(&definition, terms).await?;
+    app.view.agent.register_instance(&definition, terms).await?;
     Ok(definition)
 }
 
@@ -182,7 +182,7 @@ pub(super) async fn check(asked: ApiRequest, body: Bytes) -> ApiResult<()> {
         Some(id) => caller.require_own_instance(&app.view, id.as_str())?,
         None => caller.require(Level::Write, Resource::Nodes, &app.view.node_name)?,
     }
-    Ok(app.view.agent.register_check(&definition).await?)
+    Ok(app.view.agent.register_single_check(&definition).await?)
 }
 
 /// `PUT /v1/agent/check/deregister/:id`.

@@ -67,7 +67,7 @@ impl Registry for Handlers {
             caller.owner().unwrap_or_else(|| token(&Params::parse(None), metadata.as_ref()));
         let terms = Terms { replaces_checks: false, respects_owner: true, token };
         let agent = Arc::clone(&self.calls.view.agent);
-        let work = async move { agent.register(&definition, terms).await };
+        let work = async move { agent.register_instance(&definition, terms).await };
         write(&self.calls, &request, CALL, work).await?;
         Ok(Response::new(pb::RegisterResponse { check_id }))
     }

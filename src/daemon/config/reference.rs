@@ -112,10 +112,10 @@ a sidecar proxy.
   Intervals below 1s are raised to 1s.
 - A service without an address has the node's. An address that is neither an IP address nor a DNS
   name is only displayed, with a warning.
-- Each run starts one interval after the end of the last, as in Consul, and thresholds count these
-  runs. The first result of all takes effect immediately, whatever the thresholds. Two keys that
-  Consul does not know, `confirm_probes` and `tripwire`, work as for the checks above, but are off
-  by default.
+- On average, each run starts one interval after the end of the last, as in Consul, and thresholds
+  count these runs. The first result of all takes effect immediately, whatever the thresholds.
+- Three keys that Consul does not know work as for the checks above: `jitter`, with the same
+  default, and `confirm_probes` and `tripwire`, which are off by default.
 
 | check | behaviour |
 |---|---|

@@ -87,3 +87,20 @@ async fn runs_without_a_place_are_made_up_for_as_places_become_free() {
     let probed = (1..=2000).filter(|port| !rig.starts(*port).is_empty()).count();
     assert!((80..=130).contains(&probed), "as many as there are places: {probed}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn jitter_spreads_the_pauses_and_keeps_their_mean() {
+    let took = Duration::from_secs(3);
+    let rig = Rig::new(SETTINGS, move |_, _| Act::Finds(took, Outcome::Success));
+    rig.check_table.replace(vec![registration(1, Schedule { jitter: 0.05, ..delayed(TEN) })]).await;
+    sleep(TEN * 1000).await;
+    let starts = rig.starts(1);
+    let pauses: Vec<_> =
+        starts[1..].windows(2).map(|pair| (pair[1] - pair[0] - took).as_secs_f64()).collect();
+    assert!(pauses.iter().all(|pause| (8.99..=11.01).contains(pause)), "{pauses:?}");
+    let shorter = pauses.iter().filter(|pause| **pause < 9.7).count();
+    let longer = pauses.iter().filter(|pause| **pause > 10.3).count();
+    assert!(shorter.min(longer) * 6 > pauses.len(), "{shorter} and {longer} of {}", pauses.len());
+    let mean = pauses.iter().sum::<f64>() / f64::from(u32::try_from(pauses.len()).unwrap());
+    assert!((mean - 10.0).abs() < 0.01, "{mean}");
+}

@@ -224,7 +224,6 @@ impl World {
         let mut dice = Dice::new(seed ^ 0x6465_6c61_7900);
         for one in &mut world.subjects {
             one.fixed_delay = dice.one_in(4);
-            one.jitter *= u64::from(!one.fixed_delay);
         }
         let mut dice = Dice::new(seed ^ 0x0066_6577);
         // In worlds this small, the default leaves little to the limits.
