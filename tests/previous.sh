@@ -3,7 +3,7 @@
 # target/debug/rollcall in that folder. With PREVIOUS_BINARY set, nothing is built.
 set -euo pipefail
 
-release=ffea9155
+release=0256a784
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 folder=$PWD/target/previous/$release
