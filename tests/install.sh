@@ -59,8 +59,8 @@ needs() {
         cluster | upgrade-cluster) echo "$network" git python3 etcd etcdctl prometheus-alertmanager nft ;;
         browser | browser-smoke) echo "$network" chromium openssl pypi:playwright ;;
         manual | manual-smoke)
-            echo "$network" git promtool amtool nginx openssl dig curl conda:{consul,helm,prometheus}
-            echo pypi:{markdown-it-py,PyYAML}
+            echo "$network $monitoring" git nginx openssl dig curl
+            echo conda:{consul,helm,prometheus} pypi:{markdown-it-py,PyYAML}
             ;;
         demo) echo "$network $monitoring" curl nginx redis-server ;;
         crash-smoke) echo "$network" strace ;;

@@ -101,7 +101,7 @@ def prometheus(folder, text):
         return
     # Debian's promtool lacks that discovery, and conda-forge has only the server.
     options = [f"--config.file={name}", "--web.listen-address=127.0.0.1:9090"]
-    with Background(folder, "prometheus", *options) as server:
+    with Background(folder, "prometheus-with-discovery", *options) as server:
         server.await_answer("--fail", "http://127.0.0.1:9090/-/ready")
 
 

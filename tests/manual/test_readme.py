@@ -8,12 +8,16 @@ from programs import eventually
 from walk import Walk
 
 TOKENS = page("README.md").section("Watch your own URLs")
+# The README leaves windows to that page. This one mutes `api`.
+WINDOW = next(one.text for one in page("docs/maintenance.md").blocks() if "mute_only" in one.text)
 
 
 class Readme(Walk):
     def test_watch_your_own_urls(self):
         self.begin(TOKENS)
         self.add_example("services")
+        self.examples.append(WINDOW.replace("[reports]", "[api]"))
+        self.add_example("maintenance_windows")
         self.assertIn("3 services, 3 instances, 3 checks", self.type("rollcall validate"))
         self.type("rollcall notify test")
         self.await_message(1, "(?i)test")
@@ -21,7 +25,7 @@ class Readme(Walk):
             self.await_statuses("passing", "passing", "passing")
             self.assertTrue((self.folder / "rollcall-data").is_dir())
             self.assert_web_page(TOKENS, "shop")
-            self.assertIn("window nightly opens at", self.type("rollcall maint ls"))
+            self.assertIn("window night opens at", self.rollcall("maint", "ls"))
 
             self.broken = ["shop"]
             self.await_statuses("passing", "critical", "passing")
@@ -33,7 +37,7 @@ class Readme(Walk):
 
             self.move_window(timedelta(minutes=-1))
             self.type("rollcall reload")
-            self.assertIn("window nightly is open", self.rollcall("maint", "ls"))
+            self.assertIn("window night is open", self.rollcall("maint", "ls"))
             self.broken = ["api"]
             self.rollcall("recheck", self.instance_of("api"))
             self.await_statuses("critical", "passing", "passing")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from programs import Background, eventually, http_server, run
 
-COMMAND = re.compile(r"(rollcall|dig|curl) ")
+COMMAND = re.compile(r"(rollcall|dig|curl|prometheus|promtool|alertmanager|amtool) ")
 
 
 def on_loopback(text):
@@ -52,7 +52,8 @@ class Walk(unittest.TestCase):
         return run(self.folder, *self.take(start))
 
     def start(self, start, **variables):
-        return Background(self.folder, *self.take(start), **variables)
+        words = [word for word in self.take(start) if word != "&"]
+        return Background(self.folder, *words, **variables)
 
     def type_the_rest(self):
         """So that no command of the page goes untried."""
