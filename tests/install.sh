@@ -44,6 +44,7 @@ needs() {
         verdicts) echo "$network" python3 prometheus etcd ;;
         templates) echo "$network" python3 prometheus-alertmanager ;;
         messages) echo "$network" python3 openssl conda:ntfy ;;
+        probes) echo "$network $grpc" prometheus nft curl ;;
         live-smoke) echo "$network $monitoring $grpc" nginx redis-server etcd dig prometheus-blackbox-exporter ;;
         live)
             echo "$(needs live-smoke)" curl gunicorn mariadbd mariadb tinyproxy client:grpc_go

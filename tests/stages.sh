@@ -37,6 +37,7 @@ default       2 browser-smoke   build  an outage in Chromium
 default       2 manual-smoke    build  the README, and the examples and links of the manual
 default       2 crash-smoke     build  ten kills, and failing and full disks
 default       2 messages        build  messages for people: the daemon's formats, and what a chat hears
+default       2 probes          build  what the targets of registered checks saw, against what Prometheus has
 default       2 compat          build  what earlier releases offered and stored
 default       3 live-smoke      build  nginx, Redis, gRPC, Prometheus, Alertmanager, blackbox_exporter
 lint          1 format          -      cargo fmt
@@ -232,6 +233,11 @@ stage_drill() { tests/drill/run.sh "$binary" "$@"; }
 stage_drill-smoke() {
     stage_drill outage/rules {recovery-one-by-one,maintenance-in-an-outage,webhook-across-a-restart}/direct \
         cause-redis-dies/chat
+}
+
+stage_probes() {
+    needs_namespace
+    tests/probes/run.sh "$binary"
 }
 
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }
