@@ -37,6 +37,7 @@ default       2 browser-smoke   build  an outage in Chromium
 default       2 manual-smoke    build  the README, and the examples and links of the manual
 default       2 crash-smoke     build  ten kills, and failing and full disks
 default       2 messages        build  messages for people: the daemon's formats, and what a chat hears
+default       2 probes          build  what the targets of registered checks saw, against what Prometheus has
 default       2 compat          build  what earlier releases offered and stored
 default       3 live-smoke      build  nginx, Redis, gRPC, Prometheus, Alertmanager, blackbox_exporter
 lint          1 format          -      cargo fmt
@@ -234,6 +235,11 @@ stage_drill-smoke() {
         cause-redis-dies/chat
 }
 
+stage_probes() {
+    needs_namespace
+    tests/probes/run.sh "$binary"
+}
+
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }
 
 stage_templates() {
@@ -255,7 +261,7 @@ stage_manual() {
     tests/manual/run.sh "$binary" "$@"
 }
 
-stage_manual-smoke() { stage_manual readme examples links; }
+stage_manual-smoke() { stage_manual readme monitoring examples links; }
 
 stage_browser() { tests/browser/run.sh "$binary" "$@"; }
 
