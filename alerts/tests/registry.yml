@@ -69,7 +69,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: Deregistrations of critical instances are held back.
-              description: "The rollcall daemon a:8500 keeps 3 instances that have been critical long enough to be deregistered, because too much of their service is critical at once. If they are gone for good, deregister them."
+              description: "The rollcall daemon a:8500 keeps 3 instances that have been critical long enough to be deregistered, because their service has no healthy instance or the results are in doubt. If they are gone for good, deregister them."
               runbook_url: docs/runbooks/RollcallDeregistrationHeld.md
       - eval_time: 20m
         alertname: RollcallDeregistrationHeld

@@ -131,7 +131,7 @@ impl Rig {
     }
 
     fn reaper(&self) -> upkeep::Reaper {
-        upkeep::Reaper::of(&self.agent)
+        upkeep::Reaper::new(&self.agent, Arc::clone(&self.store))
     }
 
     /// Has whatever is critical published at once.

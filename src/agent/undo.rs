@@ -7,7 +7,7 @@ use crate::{
     judge::Change,
     model::{Registered, Status},
     store::{
-        Tx,
+        Key, Tx,
         row::{Check, Tombstone},
     },
 };
@@ -61,8 +61,7 @@ impl Agent {
         for check in &tombstone.checks {
             tx.put(Check { since, ..check.clone() });
         }
-        // It still counts against what may be deregistered in its window.
-        tx.put(Tombstone { checks: Vec::new(), is_spent: true, ..Tombstone::clone(&tombstone) });
+        tx.delete(Key::Tombstone(tombstone.service.id.clone()));
         Ok(tombstone)
     }
 }

@@ -151,7 +151,7 @@ impl Agent {
 
     /// Deregisters instances that have been critical for too long, until `stop`.
     pub async fn reap(self: Arc<Self>, stop: CancellationToken) {
-        Reaper::of(&self).run(stop).await;
+        Reaper::new(&self, Arc::clone(&self.local.store)).run(stop).await;
     }
 
     /// Marks checks as they become stale, until `stop`.

@@ -273,7 +273,7 @@ impl Core {
         let sweeper = Sweeper { node: agent.node().clone(), catalog: Arc::clone(&self.catalog) };
         tasks.spawn("uptime", Arc::clone(&agent.ttl_clock).run(end.clone()));
         tasks.spawn_until(end, "sweeper", sweeper.run());
-        tasks.spawn("reaper", Reaper::of(agent).run(end.clone()));
+        tasks.spawn("reaper", Reaper::new(agent, Arc::clone(&self.catalog)).run(end.clone()));
         tasks.spawn_until(end, "tags", Arc::clone(&self.tag_expiry).run());
         tasks.spawn_until(end, "maintenance", Arc::clone(&self.maintenance).run_when_configured());
         tasks.spawn_until(end, "jobs", Arc::clone(&self.jobs).run());

@@ -392,7 +392,7 @@ pub struct Tombstone {
     pub checks: Vec<Check>,
     /// When it was deregistered, in milliseconds since the Unix epoch.
     pub at: i64,
-    /// Whether it has been restored. The row then only tells that it was deregistered.
+    /// Whether it has been restored. Only releases up to 0.4 keep such a row.
     pub is_spent: bool,
     /// When the row was created and last changed.
     pub stamp: Stamp,

@@ -9,20 +9,25 @@ fn later(hours: i64) -> Timestamp {
     Timestamp::from_millis(clock::now().millis() + hours * HOUR)
 }
 
-/// A rig whose catalog has a healthy instance of `web` on another node, so that half of the service
-/// may be deregistered.
+/// A rig whose catalog has a healthy instance of `web` on another node, so that the dead ones may be
+/// deregistered.
 async fn in_company() -> Rig {
     let rig = Rig::new().await;
-    let shape = ServiceShape { node: "node-2".into(), name: "web".into(), ..Default::default() };
+    put_healthy(&rig.store, "node-2").await;
+    rig
+}
+
+/// Puts an instance of `web` without checks on a node.
+async fn put_healthy(store: &Store, node: &str) {
+    let shape = ServiceShape { node: node.into(), name: "web".into(), ..Default::default() };
     let other = Service { id: "web-9".into(), shape: shape.into(), ..Default::default() };
-    let node = Node { name: "node-2".into(), ..Default::default() };
-    let written = rig.store.write(|tx| {
+    let node = Node { name: node.into(), ..Default::default() };
+    let written = store.write(|tx| {
         tx.put(node);
         tx.put(other);
         Ok::<_, WriteError>(())
     });
     written.await.unwrap();
-    rig
 }
 
 /// `instance check from to word` of what was told last.
@@ -212,34 +217,49 @@ async fn what_was_out_when_it_was_deregistered_is_out_when_it_is_brought_back() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_window_outlasts_rounds_and_restarts() {
+async fn the_dead_go_however_many_they_are_once_another_instance_passes() {
     let rig = Rig::new().await.without_guard();
-    for n in 0..10 {
-        rig.put(fleeting(&format!("web-{n}"))).await.unwrap();
-        let output = if n < 5 { "critical" } else { "passing" };
-        rig.heartbeat(&format!("service:web-{n}"), output, "").await;
-    }
-    let count = |rig: &Rig| rig.store.read().service("web").count();
     let started = Timestamp::from_millis(0);
-    let after = |minutes: i64| {
-        as_of(Timestamp::from_millis(clock::now().millis() + HOUR + minutes * 60_000))
+    let left_after_round = async || {
+        rig.reaper().reap_once(started, &as_of(later(1))).await.unwrap();
+        (rig.store.read().service("web").count(), rig.metrics.deregistrations_held.get())
     };
-    rig.reaper().reap_once(started, &after(0)).await.unwrap();
-    rig.reaper().reap_once(started, &after(1)).await.unwrap();
-    assert_eq!(count(&rig), 9);
-    let gone = rig.store.read().tombstones().next().unwrap().service.id.to_string();
-    rig.agent.undo(&gone).await.unwrap();
-    rig.reaper().reap_once(started, &after(2)).await.unwrap();
-    assert_eq!(count(&rig), 10, "none goes instead of one that was brought back");
-    rig.agent.deregister(&gone).await.unwrap();
-    let again = rig.agent.undo(&gone).await.unwrap_err();
-    assert!(matches!(again, Refused::NoTombstone(_)), "{again}");
-    let rig = rig.restarted().await;
-    rig.reaper().reap_once(started, &after(9)).await.unwrap();
-    assert_eq!(count(&rig), 9);
-    rig.reaper().reap_once(started, &after(11)).await.unwrap();
-    rig.reaper().reap_once(started, &after(12)).await.unwrap();
-    assert_eq!(count(&rig), 8);
+    for id in ["web-1", "web-2", "web-3"] {
+        rig.put(fleeting(id)).await.unwrap();
+        rig.heartbeat(&format!("service:{id}"), "critical", "").await;
+    }
+    assert_eq!(left_after_round().await, (3, 3));
+    rig.heartbeat("service:web-3", "passing", "").await;
+    assert_eq!(left_after_round().await, (1, 0));
+
+    // It crashes again, and starts with a new id.
+    rig.heartbeat("service:web-3", "critical", "").await;
+    rig.put(fleeting("web-4")).await.unwrap();
+    rig.heartbeat("service:web-4", "passing", "").await;
+    assert_eq!(left_after_round().await, (1, 0));
+    assert_eq!(rig.checks("web-4"), ["service:web-4"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_separate_catalog_speaks_only_for_other_nodes_that_are_alive() {
+    let (rig, catalog) = (Rig::new().await, Arc::new(Store::in_memory()));
+    rig.put(fleeting("web-1")).await.unwrap();
+    let reaper = upkeep::Reaper::new(&rig.agent, Arc::clone(&catalog));
+    let stays = async || {
+        reaper.reap_once(Timestamp::from_millis(0), &as_of(later(1))).await.unwrap();
+        rig.store.read().instance("node-1", "web-1").is_some()
+    };
+    let set_other_node = async |status| {
+        let row = Check { status, ..rows::alive(&"node-2".into(), clock::now()) };
+        catalog.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
+    };
+    put_healthy(&catalog, "node-1").await;
+    assert!(stays().await, "the local store knows better");
+    put_healthy(&catalog, "node-2").await;
+    set_other_node(Health::Critical).await;
+    assert!(stays().await, "the other node has failed");
+    set_other_node(Health::Passing).await;
+    assert!(!stays().await);
 }
 
 /// Tells of so many changes of a check.

@@ -3,10 +3,10 @@
 //! Consul allows definitions to ask for this. A daemon that is wrong must not empty a service, so
 //! there are limits:
 //!
-//! - At most a tenth of a service's instances are deregistered in ten minutes, but always at least
-//!   one.
-//! - None are deregistered while more than half of them are critical: the cause is then unlikely to
-//!   be the instances, and somebody has to look. A service therefore keeps its last instance.
+//! - They are deregistered only while another instance of their service, on any node, is healthy.
+//!   Otherwise the cause may not be the instances, and somebody has to look. A service therefore
+//!   keeps its last instance. The share of the dead does not matter: those of a service that takes a
+//!   new id at each start soon outnumber the living.
 //! - Instances in maintenance stay.
 //! - Nothing is deregistered while the guard holds back failures or the daemon's self-health is poor.
 //! - Only the observed status counts, not one that is kept critical because the check is flapping.
@@ -37,51 +37,43 @@ use crate::{
         clock::{self, Ages, Timestamp},
     },
     runtime::housekeeping,
-    store::{
-        CheckRef, Checked, Key, Tables, WriteError, folded,
-        row::{Health, Tombstone},
-    },
+    store::{CheckRef, Checked, Key, Store, Tables, WriteError, folded, row::Health},
 };
 
 /// How often instances are examined, as in Consul.
 const EVERY: Duration = Duration::from_secs(30);
 
+/// Most instances that one round deregisters. Each waits for the disk, and a stop waits for the round.
+const MAX_PER_ROUND: usize = 1000;
+
 /// How long a deregistered instance can be restored.
 const RESTORABLE_FOR: Duration = Duration::from_secs(86_400);
 
-/// Most that can be restored, unless more have gone within [`WINDOW`]. The oldest are forgotten.
+/// Most that can be restored, unless more have gone within [`ALWAYS_RESTORABLE_FOR`]. The oldest are forgotten.
 const MAX_RESTORABLE: usize = 10_000;
 
-/// One in this many instances of a service may be deregistered per window.
-const SHARE: usize = 10;
+/// How long a deregistered instance can be restored however many have gone.
+const ALWAYS_RESTORABLE_FOR: Duration = Duration::from_secs(600);
 
-/// The window. The tombstones show what was deregistered in it, even after a restart.
-const WINDOW: Duration = Duration::from_secs(600);
-
-/// The actions of one round.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Round {
-    /// Instances to deregister, by id.
-    due: Vec<ArcStr>,
-    /// The number of instances that are due but held back.
-    held: usize,
-    /// Deregistered instances that can no longer be restored.
-    forgotten: Vec<ArcStr>,
-}
+/// The ids of overdue instances, the longest critical first, by the name of their service in lower case.
+type Overdue = BTreeMap<String, Vec<ArcStr>>;
 
 /// Deregisters instances that have been critical for too long.
 #[derive(Debug)]
 pub(crate) struct Reaper {
     local: LocalNode,
+    /// Has the instances of other nodes.
+    catalog: Arc<Store>,
     reconciler: Arc<Reconciler>,
     publisher: Arc<Publisher>,
     stale: Arc<StaleMarker>,
 }
 
 impl Reaper {
-    pub(crate) fn of(agent: &Agent) -> Self {
+    pub(crate) fn new(agent: &Agent, catalog: Arc<Store>) -> Self {
         Self {
             local: agent.local.clone(),
+            catalog,
             reconciler: Arc::clone(&agent.reconciler),
             publisher: Arc::clone(&agent.publisher),
             stale: Arc::clone(&agent.stale),
@@ -113,23 +105,14 @@ impl Reaper {
         started: Timestamp,
         ages: &Ages,
     ) -> Result<(), WriteError> {
-        let round = {
+        let (overdue, forgotten) = {
             let tables = self.local.store.read();
             let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
-            plan(&tables, &self.local.node, started, ages, observed)
+            (overdue(&tables, &self.local.node, started, ages, observed), forgotten(&tables, ages))
         };
-        let round = if self.publisher.holds.is_unreliable() { round.paused() } else { round };
-        let held = i64::try_from(round.held).unwrap_or(i64::MAX);
-        if held > self.local.metrics.deregistrations_held.get() {
-            warn!(
-                held,
-                "Instances have been critical long enough to be deregistered, but are kept because \
-                 too much of their service is critical; check the network and this node, or \
-                 deregister them"
-            );
-        }
-        self.local.metrics.deregistrations_held.set(held);
-        let forgotten = round.forgotten;
+        let (due, held): (Overdue, Overdue) =
+            overdue.into_iter().partition(|(service, _)| self.may_deregister_from(service));
+        self.report_held(held.values().map(Vec::len).sum());
         self.local
             .store
             .write(|tx| {
@@ -139,14 +122,42 @@ impl Reaper {
                 Ok::<_, WriteError>(())
             })
             .await?;
-        for id in round.due {
+        let due = due.iter().flat_map(|(service, ids)| ids.iter().map(move |id| (service, id)));
+        for (service, id) in due.take(MAX_PER_ROUND).collect::<Vec<_>>() {
             // Each of them waits for the disk, and everything may change in the meantime.
-            if self.publisher.holds.is_unreliable() {
-                break;
+            if self.may_deregister_from(service) {
+                self.expire(id, started, ages).await?;
             }
-            self.expire(&id, started, ages).await?;
         }
         Ok(())
+    }
+
+    fn report_held(&self, held: usize) {
+        let held = i64::try_from(held).unwrap_or(i64::MAX);
+        if held > self.local.metrics.deregistrations_held.get() {
+            warn!(
+                held,
+                "Instances have been critical long enough to be deregistered, but are kept because \
+                 their service has no healthy instance or the results are in doubt; check the \
+                 network and this node, or deregister them"
+            );
+        }
+        self.local.metrics.deregistrations_held.set(held);
+    }
+
+    /// Whether the daemon trusts its results, and the service has a healthy instance.
+    fn may_deregister_from(&self, service: &str) -> bool {
+        let has_healthy = |store: &Store, is_on_own_node: bool| {
+            let tables = store.read();
+            tables.checked_service(service).any(|instance| {
+                instance.row.node.eq_ignore_ascii_case(&self.local.node) == is_on_own_node
+                    && is_healthy(&tables, instance)
+            })
+        };
+        // The catalog may be behind on the own node, and show an instance as healthy that has died.
+        !self.publisher.holds.is_unreliable()
+            && (has_healthy(&self.local.store, true)
+                || (!self.catalog.is_stale() && has_healthy(&self.catalog, false)))
     }
 
     /// Since when a check has been observed as critical. `None` if it is not critical, or if its
@@ -180,10 +191,7 @@ impl Reaper {
                 let observed = |check: CheckRef<'_>| self.critical_since(check, ages);
                 let is_overdue = |check: CheckRef<'_>| is_overdue(check, started, ages, observed);
                 let is_due = tx.instance_checks(&self.local.node, id).any(is_overdue);
-                if !is_due
-                    || is_out(tx, &self.local.node, id)
-                    || is_mostly_critical(tx, &service.name)
-                {
+                if !is_due || is_out(tx, &self.local.node, id) {
                     return Ok(None);
                 }
                 let sidecar = sidecar::of(tx, &self.local.node, id);
@@ -211,21 +219,13 @@ impl Reaper {
     }
 }
 
-impl Round {
-    /// The same round with everything held back.
-    fn paused(self) -> Self {
-        Self { held: self.held + self.due.len(), due: Vec::new(), ..self }
-    }
-}
-
-fn plan(
+fn overdue(
     tables: &Tables,
     node: &str,
     started: Timestamp,
     ages: &Ages,
     critical_since: impl Fn(CheckRef<'_>) -> Option<Timestamp>,
-) -> Round {
-    let mut round = Round::default();
+) -> Overdue {
     let mut due: BTreeMap<Cow<'_, str>, Vec<(Timestamp, &ArcStr)>> = BTreeMap::new();
     let all = (tables.tally(node).expiring > 0).then(|| tables.each_checked_on(node));
     for instance in all.into_iter().flatten().filter(|one| one.row.origin.is_local()) {
@@ -236,65 +236,36 @@ fn plan(
             due.entry(folded(&row.name)).or_default().push((since, &row.id));
         }
     }
-    let lately = if due.is_empty() { BTreeMap::new() } else { deregistered(tables, node, ages) };
-    for (name, mut instances) in due {
-        if is_mostly_critical(tables, &name) {
-            round.held += instances.len();
-            continue;
-        }
-        let all = tables.service(&name).count();
-        let Deregistered { gone, missing } = lately.get(&name).copied().unwrap_or_default();
+    let sorted = |(service, mut instances): (Cow<'_, str>, Vec<(Timestamp, &ArcStr)>)| {
         instances.sort_unstable();
-        instances.truncate(((all + missing) / SHARE).max(1).saturating_sub(gone));
-        round.due.extend(instances.into_iter().map(|(_, id)| id.clone()));
-    }
-    round.forgotten = forgotten(tables, ages);
-    round
+        (service.into_owned(), instances.into_iter().map(|(_, id)| id.clone()).collect())
+    };
+    due.into_iter().map(sorted).collect()
 }
 
-/// The deregistered instances that can no longer be restored. Those within the window always stay,
-/// since they limit how many more may go.
+/// The deregistered instances that can no longer be restored.
 fn forgotten(tables: &Tables, ages: &Ages) -> Vec<ArcStr> {
     let with_age =
         tables.tombstones().map(|it| (ages.of(Timestamp::from_millis(it.at)), &it.service.id));
     let mut all: Vec<_> = with_age.collect();
     all.sort_unstable();
-    let kept_for = |rank| if rank < MAX_RESTORABLE { RESTORABLE_FOR } else { WINDOW };
+    let kept_for =
+        |rank| if rank < MAX_RESTORABLE { RESTORABLE_FOR } else { ALWAYS_RESTORABLE_FOR };
     let old = all.into_iter().enumerate().filter(|(rank, (age, _))| *age >= kept_for(*rank));
     old.map(|(_, (_, id))| id.clone()).collect()
 }
 
-/// Whether more than half of a service's instances are critical, on all nodes together.
-fn is_mostly_critical(tables: &Tables, service: &str) -> bool {
-    let is_critical =
-        |instance: &&Checked| instance.checks().any(|check| check.status == Health::Critical);
-    let (all, critical) =
-        (tables.service(service), tables.checked_service(service).filter(is_critical));
-    critical.count() * 2 > all.count()
-}
-
-/// The instances of a service that were deregistered in the window.
-#[derive(Debug, Clone, Copy, Default)]
-struct Deregistered {
-    gone: usize,
-    /// How many of them have not been registered again.
-    missing: usize,
-}
-
-/// What was deregistered in the window, by the name of the service in lower case.
-fn deregistered<'a>(
-    tables: &'a Tables,
-    node: &str,
-    ages: &Ages,
-) -> BTreeMap<Cow<'a, str>, Deregistered> {
-    let mut all = BTreeMap::<_, Deregistered>::new();
-    let lately = tables.tombstones().filter(|one| ages.of(Timestamp::from_millis(one.at)) < WINDOW);
-    for Tombstone { service, .. } in lately.map(|one| &**one) {
-        let of_service = all.entry(folded(&service.name)).or_default();
-        of_service.gone += 1;
-        of_service.missing += usize::from(tables.instance(node, &service.id).is_none());
-    }
-    all
+/// Whether clients are sent to an instance, and present results are the reason.
+fn is_healthy(tables: &Tables, instance: &Checked) -> bool {
+    instance.checks().chain(tables.node_checks(&instance.row.node)).all(|check| {
+        // A check that a daemon has yet to run only has the status that it was registered with.
+        let has_result = check.judged || check.run.is_empty();
+        let remarks = check.remarks();
+        matches!(check.status, Health::Passing | Health::Warning)
+            && has_result
+            && !remarks.stale
+            && !remarks.held
+    })
 }
 
 /// Whether a check has been critical for so long that its instance may be deregistered.
@@ -313,13 +284,14 @@ fn is_overdue(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::row::Check;
-    use crate::store::{
-        Store,
-        row::{CheckShape, Node, Origin, Service, ServiceShape},
+    use crate::store::row::{
+        Check, CheckShape, Node, Origin, Remarks, Service, ServiceShape, Tombstone,
     };
 
     const HOUR: i64 = 3_600_000;
+
+    /// In minutes.
+    const LONG_AGO: i64 = 60_000;
 
     /// A service `web` with this many instances. The first ones have been critical for the given
     /// numbers of hours.
@@ -367,11 +339,15 @@ mod tests {
         Ages::new(Instant::now(), Timestamp::from_millis(0))
     }
 
-    async fn planned(instances: usize, critical: &[i64]) -> (usize, usize) {
-        let store = web(instances, critical).await;
-        let long_ago = Timestamp::from_millis(-1000 * HOUR);
-        let round = plan(&store.read(), "n", long_ago, &ages(), seen);
-        (round.due.len(), round.held)
+    /// The overdue instances of `web`, for a daemon that started so many minutes ago.
+    fn overdue_ids(
+        store: &Store,
+        minutes: i64,
+        ages: &Ages,
+        seen: fn(CheckRef<'_>) -> Option<Timestamp>,
+    ) -> Vec<ArcStr> {
+        let started = Timestamp::from_millis(-minutes * 60_000);
+        overdue(&store.read(), "n", started, ages, seen).remove("web").unwrap_or_default()
     }
 
     /// Adds tombstones of `web` instances that were deregistered this many minutes ago.
@@ -389,25 +365,6 @@ mod tests {
         written.await.unwrap();
     }
 
-    #[tokio::test]
-    async fn no_more_than_a_tenth_of_a_service_goes_in_ten_minutes() {
-        for (instances, critical, minutes, due) in [
-            (9, 4, &[9][..], 0),
-            (9, 4, &[10], 1),
-            (2, 1, &[9], 0),
-            (40, 12, &[1, 5, 9, 9], 0),
-            (36, 12, &[1, 5, 9, 30], 0),
-            (37, 12, &[1, 5, 9, 30], 1),
-            (50, 12, &[1, 2], 3),
-        ] {
-            let store = web(instances, &vec![2; critical]).await;
-            went(&store, minutes).await;
-            let long_ago = Timestamp::from_millis(-1000 * HOUR);
-            let round = plan(&store.read(), "n", long_ago, &ages(), seen);
-            assert_eq!((round.due.len(), round.held), (due, 0), "{instances} {minutes:?}");
-        }
-    }
-
     #[tokio::test(start_paused = true)]
     async fn the_oldest_tombstones_go_after_a_day_or_if_there_are_too_many() {
         for (recent, expected) in [(0, 1), (MAX_RESTORABLE - 1, 2), (MAX_RESTORABLE + 5, 3)] {
@@ -419,47 +376,46 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_more_than_a_tenth_of_a_service_goes_in_one_round() {
-        assert_eq!(planned(2, &[1]).await, (1, 0), "always at least one");
-        assert_eq!(planned(2, &[0]).await, (0, 0), "not before its time");
-        assert_eq!(planned(10, &[2, 2, 2]).await, (1, 0), "one of ten");
-        assert_eq!(planned(40, &[2; 12]).await, (4, 0), "four of forty");
+    async fn only_a_present_result_shows_that_an_instance_is_healthy() {
+        let plain = Remarks::default();
+        for (status, judged, remarks, expected) in [
+            (Health::Passing, true, plain, true),
+            (Health::Warning, true, plain, true),
+            (Health::Critical, true, plain, false),
+            (Health::Passing, false, plain, false),
+            (Health::Passing, true, Remarks { stale: true, ..plain }, false),
+            (Health::Passing, true, Remarks { held: true, ..plain }, false),
+        ] {
+            let store = web(1, &[]).await;
+            let row = store.read().check("n", "service:web-0").unwrap().run_as("page".into());
+            let row = Check { status, judged, ..row }.with_output("output".into(), remarks);
+            store.write(|tx| Ok::<_, WriteError>(tx.put(row))).await.unwrap();
+            let tables = store.read();
+            let instance = tables.checked_service("web").next().unwrap();
+            assert_eq!(is_healthy(&tables, instance), expected, "{status:?} {judged} {remarks:?}");
+        }
     }
 
     #[tokio::test]
-    async fn none_goes_while_more_than_half_is_critical() {
-        assert_eq!(planned(1, &[5]).await, (0, 1), "one alone is all of its service");
-        assert_eq!(planned(2, &[5, 5]).await, (0, 2));
-        assert_eq!(planned(10, &[5; 6]).await, (0, 6));
-        assert_eq!(planned(10, &[5, 0, 0, 0, 0, 0]).await, (0, 1), "the young count as critical");
-        assert_eq!(planned(10, &[5; 5]).await, (1, 0), "half is not more than half");
-    }
-
-    #[tokio::test]
-    async fn what_is_observed_to_be_well_does_not_go_and_nobody_while_there_is_doubt() {
-        let store = web(10, &[2]).await;
-        let round = |seen: fn(CheckRef<'_>) -> Option<Timestamp>| {
-            let long_ago = Timestamp::from_millis(-1000 * HOUR);
-            plan(&store.read(), "n", long_ago, &ages(), seen)
-        };
-        assert_eq!(round(|_| None), Round::default());
-        assert_eq!(round(|_| Some(Timestamp::from_millis(-HOUR / 2))), Round::default());
-        assert_eq!(round(seen).paused(), Round { held: 1, ..Round::default() });
+    async fn what_is_observed_to_be_well_or_has_not_had_its_time_does_not_go() {
+        let store = web(10, &[2, 0]).await;
+        let ids = |seen| overdue_ids(&store, LONG_AGO, &ages(), seen);
+        assert_eq!(ids(|_| None), [""; 0]);
+        assert_eq!(ids(|_| Some(Timestamp::from_millis(-HOUR / 2))), [""; 0]);
+        assert_eq!(ids(seen), ["web-0"]);
     }
 
     #[tokio::test]
     async fn the_longest_critical_goes_first_and_our_absence_does_not_count() {
         let store = web(10, &[2, 7, 3]).await;
-        let round = |started| plan(&store.read(), "n", started, &ages(), seen);
-        assert_eq!(round(Timestamp::from_millis(-10 * HOUR)).due, ["web-1"]);
-        assert_eq!(round(Timestamp::from_millis(-HOUR / 2)), Round::default());
+        assert_eq!(overdue_ids(&store, 600, &ages(), seen), ["web-1", "web-2", "web-0"]);
+        assert_eq!(overdue_ids(&store, 30, &ages(), seen), [""; 0]);
     }
 
     #[tokio::test]
     async fn a_clock_that_is_set_makes_nobody_critical_for_longer() {
         let store = web(10, &[2]).await;
-        let long_ago = Timestamp::from_millis(-1000 * HOUR);
-        let round = |ages: &Ages| plan(&store.read(), "n", long_ago, ages, seen).due.len();
+        let round = |ages: &Ages| overdue_ids(&store, LONG_AGO, ages, seen).len();
         let (start, hour) = (Instant::now(), Duration::from_secs(3600));
         let mut ages = Ages::new(start, Timestamp::from_millis(-HOUR * 3 / 2));
         assert_eq!(round(&ages), 0, "half an hour");

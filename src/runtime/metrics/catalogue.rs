@@ -336,7 +336,7 @@ families! {
     REGISTRATIONS = "rollcall_registrations_total" Counter Process ["action"]
         "Instances registered (register), deregistered (deregister), deregistered for being critical too long (expire), and restored after that (restore).";
     DEREGISTRATIONS_HELD = "rollcall_deregistrations_held" Gauge Process []
-        "Instances that have been critical long enough to be deregistered, but are kept because too much of their service is critical at once.";
+        "Instances that have been critical long enough to be deregistered, but are kept because their service has no healthy instance, the guard holds a failure, or the daemon doubts itself.";
     PUBLISHED_HELD = "rollcall_published_held" Gauge Process ["by"]
         "Checks whose published status differs from the observed one: critical checks that the guard holds at their previous status (guard), and healthy ones that are kept critical because they are flapping (damping).";
     GUARD_ACTIVE = "rollcall_guard_active" Gauge Process []

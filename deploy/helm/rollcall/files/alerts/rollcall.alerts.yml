@@ -1555,8 +1555,8 @@ groups:
           summary: Deregistrations of critical instances are held back.
           description: >-
             The rollcall daemon {{ $labels.instance }} keeps {{ $value }} instances that have been
-            critical long enough to be deregistered, because too much of their service is critical
-            at once. If they are gone for good, deregister them.
+            critical long enough to be deregistered, because their service has no healthy instance
+            or the results are in doubt. If they are gone for good, deregister them.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDeregistrationHeld.md'
 
       # About the path, not the targets: those follow the quorum. The owners of the checks export it.
