@@ -4,7 +4,7 @@
 //!
 //! *Pending output* is what a heartbeat reported, until consumers see it. A client that got its
 //! answer relies on its output being kept, but while the status stays the same, output is published
-//! only every few seconds ([`super::publish`]). If the daemon is killed meanwhile, the next one
+//! only every few minutes ([`super::publish`]). If the daemon is killed meanwhile, the next one
 //! publishes it.
 //! The same goes for the last output of a probe in favour of a status, if later ones are not.
 

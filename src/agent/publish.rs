@@ -3,7 +3,8 @@
 //! Prober threads record which checks have changed ([`crate::monitor::checks::DirtySet`]). Their
 //! rows are updated here, many in one transaction. A change of status is published immediately.
 //! Output alone is published every [`SAY_EVERY`], so that a check with different output each time
-//! does not wake all readers each time.
+//! neither wakes all readers nor writes to the catalog each time. That of all checks is published
+//! together, which wakes a reader once and not once for each instance.
 //!
 //! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
 //! status. These decisions are reviewed every [`RECONSIDER`].
@@ -42,8 +43,13 @@ mod standing;
 
 use holds::{Candidate, Holds, Report, Scope};
 
-/// How often output is published for checks whose status has not changed.
-pub const SAY_EVERY: Duration = Duration::from_secs(5);
+/// How often output is published for checks whose status has not changed: Consul's
+/// `check_update_interval`.
+pub const SAY_EVERY: Duration = Duration::from_secs(300);
+
+/// How often changed outputs are examined for what must not wait that long, such as the remark that a
+/// result is stale.
+const EXAMINE_EVERY: Duration = Duration::from_secs(5);
 
 /// How often decisions to hold back a status are reviewed.
 pub const RECONSIDER: Duration = Duration::from_secs(1);
@@ -80,26 +86,37 @@ impl Publisher {
 
     /// Publishes observed changes until `stop`, and then those that remain.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (mut outputs, mut reconsider) = (housekeeping::ticks(SAY_EVERY), interval(RECONSIDER));
+        let (mut say, mut examine) =
+            (housekeeping::later_ticks(SAY_EVERY), housekeeping::ticks(EXAMINE_EVERY));
+        let mut reconsider = interval(RECONSIDER);
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let dirty = self.local.check_table.dirty();
         loop {
-            let (output, mut changed, is_over) = tokio::select! {
+            let (mut changed, mut outputs, mut is_over) = (Vec::new(), Vec::new(), false);
+            let mut output_when = Output::Now;
+            tokio::select! {
                 biased;
-                () = stop.cancelled() => (dirty.take_outputs(), Vec::new(), true),
-                _ = outputs.tick() => (dirty.take_outputs(), Vec::new(), false),
+                () = stop.cancelled() => (outputs, is_over) = (dirty.take_all_outputs(), true),
+                _ = say.tick() => outputs = dirty.take_all_outputs(),
+                _ = examine.tick() => (outputs, output_when) = (dirty.take_outputs(), Output::Later),
                 // Comes before new changes, which may arrive without pause, so that no hold exceeds
                 // its limit.
                 _ = reconsider.tick(), if !self.holds.is_idle() => {
                     self.probe_overdue().await;
-                    (Vec::new(), self.pending(), false)
+                    changed = self.pending();
                 }
-                () = dirty.wait() => (Vec::new(), Vec::new(), false),
-            };
+                () = dirty.wait() => {}
+            }
             changed.append(&mut dirty.take_changed());
             self.tell_delegate(&changed);
-            let later = if is_over { Output::Now } else { Output::Later };
-            let is_written = self.publish_both(changed, later, output).await;
+            let when = if is_over { Output::Now } else { Output::Later };
+            let is_written = self.publish_or_retry(changed, when).await
+                & self.publish_or_retry(outputs, output_when).await;
+            if is_written {
+                dirty.done();
+            } else {
+                dirty.failed();
+            }
             if is_over {
                 return;
             }
@@ -109,24 +126,6 @@ impl Publisher {
                 drop(timeout(RETRY, stop.cancelled()).await);
             }
         }
-    }
-
-    /// Publishes changed statuses, and then changed outputs. Returns whether all is written.
-    async fn publish_both(
-        &self,
-        changed: Vec<CheckKey>,
-        when: Output,
-        outputs: Vec<CheckKey>,
-    ) -> bool {
-        let is_written = self.publish_or_retry(changed, when).await
-            & self.publish_or_retry(outputs, Output::Now).await;
-        let dirty = self.local.check_table.dirty();
-        if is_written {
-            dirty.done();
-        } else {
-            dirty.failed();
-        }
-        is_written
     }
 
     /// Passes on the checks among these that the delegate publishes.
@@ -275,8 +274,12 @@ impl Publisher {
         let is_alone = (row.status, row.judged) == (existing.status, existing.judged);
         let may_wait = when == Output::Later && is_alone;
         // A new remark never waits: it tells consumers how far to trust the status.
-        if may_wait && text != existing.text() && row.output == output::with_text(&existing, text) {
-            dirty.output_changed(&check.key());
+        let is_deferred = may_wait
+            && text != existing.text()
+            && row.remarks() == existing.remarks()
+            && row.output == output::with_text(&existing, text);
+        dirty.set_deferred(&check.key(), is_deferred);
+        if is_deferred {
             if check.current_output(&stats).is_none() {
                 notes::keep_output(tx, &existing.id, text);
             }

@@ -185,7 +185,7 @@ impl Rig {
     async fn publish(&self) {
         for _ in 0..4 {
             self.settle().await;
-            let mut dirty = self.check_table.dirty().take_outputs();
+            let mut dirty = self.check_table.dirty().take_all_outputs();
             dirty.append(&mut self.check_table.dirty().take_changed());
             self.agent.publish_now(dirty).await.unwrap();
         }

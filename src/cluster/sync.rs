@@ -35,7 +35,7 @@ use crate::store::{
 /// Maximum number of instances in a transaction.
 const BATCH: usize = 60;
 
-/// Changes of output alone get one transaction in this time, since they may come with every result.
+/// Changes of output alone get one transaction in this time, since those of all checks come at once.
 const OUTPUT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The pause before it looks again whether the catalog can be written.

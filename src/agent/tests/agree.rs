@@ -71,7 +71,7 @@ async fn what_cannot_be_published_is_published_later() {
 #[tokio::test(start_paused = true)]
 async fn outputs_are_published_also_while_statuses_change_all_the_time() {
     let rig = Rig::new().await;
-    rig.put(web()).await.unwrap();
+    rig.put(json!({"ID": "web-1", "Name": "web", "Check": {"TTL": "1h"}})).await.unwrap();
     rig.heartbeat(WEB, "passing", "one").await;
     rig.agent.heartbeat(WEB, Health::Passing, "two").await.unwrap();
     let mut tasks = Tasks::default();
@@ -81,16 +81,16 @@ async fn outputs_are_published_also_while_statuses_change_all_the_time() {
     tasks.spawn("changes", async move {
         loop {
             check_table.dirty().changed(&other);
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     });
-    wait(5.1).await;
+    wait(publish::SAY_EVERY.as_secs_f64() + 0.1).await;
     assert_eq!(rig.said(WEB), "passing two");
     rig.stop.cancel();
 }
 
 #[tokio::test(start_paused = true)]
-async fn outputs_alone_wake_nobody_more_than_every_five_seconds() {
+async fn outputs_alone_wake_nobody_more_than_every_five_minutes() {
     let rig = Rig::new().await;
     rig.put(json!({"ID": "web-1", "Name": "web", "Port": 80, "Check": {"Name": "page",
         "HTTP": "http://127.0.0.1/", "Interval": "1s", "FailuresBeforeCritical": 3}}))
@@ -101,7 +101,7 @@ async fn outputs_alone_wake_nobody_more_than_every_five_seconds() {
     let check = rig.check_table.check(&rig.key(WEB)).unwrap();
     let mut machine = Machine::default();
     let (mut changes, mut before) = (0, 0);
-    for n in 0..60 {
+    for n in 0..1000 {
         // Every other probe fails, which never suffices for another status.
         let outcome = if n % 2 == 0 { Outcome::Success } else { FAILED };
         let output = Observation { detail: Some(format!("{n}").into()), ..observation(outcome) };
@@ -110,8 +110,45 @@ async fn outputs_alone_wake_nobody_more_than_every_five_seconds() {
         let now = rig.row(WEB).stamp.modify;
         (changes, before) = (changes + u32::from(now != before), now);
     }
-    assert!((11..=13).contains(&changes), "{changes} in a minute");
+    assert_eq!(changes, 4, "the first status, and the outputs after 5, 10 and 15 minutes");
     assert!(rig.said(WEB).starts_with("passing HTTP GET http://127.0.0.1/: "), "{}", rig.said(WEB));
+    rig.stop.cancel();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_with_a_timestamp_changes_no_row_but_a_remark_or_a_status_does_not_wait() {
+    let rig = Rig::new().await.without_guard();
+    rig.put(json!({"ID": "web-1", "Name": "web", "Port": 80, "Check": {"Name": "page",
+        "HTTP": "http://127.0.0.1/", "Interval": "10s"}}))
+        .await
+        .unwrap();
+    let mut tasks = Tasks::default();
+    tasks.spawn("publisher", Arc::clone(&rig.agent).publish(rig.stop.clone()));
+    let check = rig.check_table.check(&rig.key(WEB)).unwrap();
+    let mut machine = Machine::default();
+    let mut probe = |outcome, text: &str| {
+        let result = Observation { detail: Some(text.into()), ..observation(outcome) };
+        rig.monitor.observe(&check, &mut machine, result);
+    };
+    probe(Outcome::Success, "time 0");
+    wait(10.0).await;
+    let index = rig.store.read().index();
+    for time in 1..=20 {
+        probe(Outcome::Success, &format!("time {time}"));
+        wait(10.0).await;
+    }
+    assert_eq!(rig.store.read().index(), index);
+    assert!(rig.freshest(WEB).output.ends_with("time 20"));
+
+    rig.agent.stale.mark_once(&as_of(clock::now().after(Duration::from_secs(3600)))).await;
+    wait(5.1).await;
+    assert!(rig.row(WEB).remarks().stale);
+    probe(Outcome::Success, "time 21");
+    wait(5.1).await;
+    assert!(rig.said(WEB).ends_with("time 21"), "{}", rig.said(WEB));
+    probe(FAILED, "down");
+    wait(0.1).await;
+    assert_eq!(rig.said(WEB), "critical down");
     rig.stop.cancel();
 }
 
@@ -145,7 +182,9 @@ async fn an_output_is_published_also_if_the_next_result_points_elsewhere() {
     assert!(rig.said(WEB).ends_with("one"), "{}", rig.said(WEB));
     let note = rig.store.read().notes(notes::PENDING_OUTPUT).next().map(|note| note.text.clone());
     assert!(note.unwrap().ends_with("two"), "a kill does not undo it");
-    wait(5.0).await;
+    wait(290.0).await;
+    assert_eq!(latest().as_deref(), Some("two"), "it is kept while it waits");
+    wait(10.0).await;
     assert!(rig.said(WEB).ends_with("two"), "{}", rig.said(WEB));
     wait(5.0).await;
     assert_eq!(rig.check_table.dirty().kept(&key), None);

@@ -107,9 +107,9 @@ async fn another_time_to_live_begins_with_its_registration() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_word_is_on_disk_when_it_is_answered_and_an_output_soon_after() {
+async fn a_word_is_on_disk_when_it_is_answered_and_an_output_is_published_later() {
     let rig = Rig::new().await;
-    rig.put(web()).await.unwrap();
+    rig.put(json!({"ID": "web-1", "Name": "web", "Check": {"TTL": "1h"}})).await.unwrap();
     rig.agent.heartbeat(WEB, Health::Passing, "one").await.unwrap();
     assert_eq!(rig.said(WEB), "passing one");
     rig.agent.heartbeat(WEB, Health::Passing, "two").await.unwrap();

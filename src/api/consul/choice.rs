@@ -126,7 +126,7 @@ impl Choice {
         tables: &Tables,
         services: impl Iterator<Item = &'a Service>,
     ) -> Vec<Entry> {
-        Entry::all(tables, self.placed(tables, services), |_| true)
+        Entry::all(tables, self.placed(tables, services), |check| Some(check.into()))
     }
 
     /// The checks on selected nodes, each with the instance it belongs to.

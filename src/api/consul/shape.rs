@@ -64,14 +64,14 @@ struct NodeChecks {
 }
 
 impl Entry {
-    /// These instances, each with those of its own and of its node's checks that are `wanted`.
+    /// These instances, each with what `show` makes of its own and of its node's checks.
     pub(super) fn all(
         tables: &Tables,
         instances: Vec<Placed>,
-        wanted: fn(&CheckRef<'_>) -> bool,
+        show: impl Fn(CheckRef<'_>) -> Option<OwnedCheck>,
     ) -> Vec<Self> {
         let checks = |node: &str, id: &str| -> Vec<OwnedCheck> {
-            tables.checks_of(node, id).filter(wanted).map(OwnedCheck::from).collect()
+            tables.checks_of(node, id).filter_map(&show).collect()
         };
         let mut nodes = HashMap::<_, _, foldhash::fast::RandomState>::default();
         let entry = |placed: Placed| {

@@ -113,6 +113,8 @@ async fn a_body_is_shown_after_consuls_words_and_another_one_wakes_nobody_at_onc
     assert_eq!(rig.index(), before, "no status has changed");
     let now = rig.get("/v1/agent/checks").await.json();
     assert_eq!(now["service:web"]["Output"], format!("{output} 2"));
+    let own = rig.get("/v1/agent/health/service/id/web").await.json();
+    assert_eq!(own["Checks"][0]["Output"], format!("{output} 2"));
     let left = rig.view.check_table.dirty().take_outputs();
     rig.view.agent.publish_now(left).await.unwrap();
     let told = rig.get("/v1/health/checks/web").await.json();

@@ -31,6 +31,8 @@ pub struct DirtySet {
 struct Left {
     changed: HashSet<CheckKey, foldhash::fast::RandomState>,
     outputs: HashSet<CheckKey, foldhash::fast::RandomState>,
+    /// Checks whose new output the publisher has examined, and left for later.
+    deferred: HashSet<CheckKey, foldhash::fast::RandomState>,
     /// Outputs that may still have to be published.
     pending: HashMap<CheckKey, String, foldhash::fast::RandomState>,
     /// Checks that were critical and have recovered.
@@ -124,10 +126,30 @@ impl DirtySet {
     /// Takes the checks recorded by [`DirtySet::output_changed`].
     pub fn take_outputs(&self) -> Vec<CheckKey> {
         let mut left = self.left.lock();
-        let Left { changed, outputs, pending, .. } = &mut *left;
-        pending.retain(|key, _| changed.contains(key) || outputs.contains(key));
+        let Left { changed, outputs, deferred, pending, .. } = &mut *left;
+        pending.retain(|key, _| {
+            changed.contains(key) || outputs.contains(key) || deferred.contains(key)
+        });
         let outputs = mem::take(outputs);
         drop(left);
         outputs.into_iter().collect()
+    }
+
+    /// Records whether a check has an output that is left for [`DirtySet::take_all_outputs`].
+    pub(crate) fn set_deferred(&self, key: &CheckKey, is_deferred: bool) {
+        let deferred = &mut self.left.lock().deferred;
+        if is_deferred {
+            deferred.insert(key.clone());
+        } else {
+            deferred.remove(key);
+        }
+    }
+
+    /// Like [`DirtySet::take_outputs`], with the checks whose output was deferred.
+    pub(crate) fn take_all_outputs(&self) -> Vec<CheckKey> {
+        let outputs = self.take_outputs();
+        let mut all = mem::take(&mut self.left.lock().deferred);
+        all.extend(outputs);
+        all.into_iter().collect()
     }
 }

@@ -8,7 +8,7 @@ use crate::{
         consul::shape::{Entry, OwnedCheck, Placed},
         state::App,
     },
-    store::{Tables, row::Service},
+    store::{CheckRef, Tables, row::Service},
 };
 
 /// Reads from the tables and waits until what was read is on disk.
@@ -35,19 +35,34 @@ pub(super) async fn local_services(app: &App, caller: &Caller) -> Vec<Service> {
 }
 
 /// Those instances that `select` returns and that are registered here, each with its checks and those
-/// of the node, and their published statuses.
+/// of the node, their published statuses and their latest outputs.
 pub(super) async fn local_health(
     app: &App,
     select: impl Fn(&Tables) -> Vec<&Service>,
 ) -> Vec<Entry> {
-    settled(app, |tables| {
+    let entries = settled(app, |tables| {
         let Some(node) = tables.node(&app.view.node_name) else { return Vec::new() };
         let rows = select(tables).into_iter();
         let rows = rows.filter(|row| row.origin.is_local() && row.node == node.name);
         let rows = rows.map(|row| Placed { node: Arc::clone(node), service: row.clone() });
-        Entry::all(tables, rows.collect(), |check| check.origin.is_local())
+        Entry::all(tables, rows.collect(), |check| {
+            check.origin.is_local().then(|| with_latest_output(app, check))
+        })
     })
-    .await
+    .await;
+    app.view.agent.flushed().await;
+    entries
+}
+
+/// A check with its latest output, unless that is about another status than the published one.
+fn with_latest_output(app: &App, row: CheckRef<'_>) -> OwnedCheck {
+    let mut shown = OwnedCheck::from(row);
+    if let Some((status, output)) = app.view.agent.publisher.freshest(row)
+        && status == row.status
+    {
+        shown.check.set_result(status, &output);
+    }
+    shown
 }
 
 /// The checks registered here that the caller may read, with their latest results, published or not.
