@@ -47,6 +47,7 @@ mod state;
 mod tests;
 pub mod tls;
 mod traced;
+mod unknown_keys;
 mod view;
 mod web;
 

@@ -25,10 +25,10 @@ mod sidecar;
 #[cfg(test)]
 mod tests;
 mod unique;
+mod unknown;
 
 use std::borrow::Cow;
 
-pub(crate) use self::unique::UniqueIds;
 pub use self::{
     ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
@@ -40,6 +40,7 @@ pub use self::{
     sidecar::sidecar_id,
 };
 pub(crate) use self::{ask::Context, check::consul_type};
+pub(crate) use self::{json::Decoded, unique::UniqueIds, unknown::UnknownKey};
 
 /// A definition that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -11,6 +11,7 @@ use super::{
     places::HttpPlaces,
     public::{Queue, cache::Caches},
     revisions::Revisions,
+    unknown_keys::UnknownKeys,
     view::DaemonView,
 };
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub(super) struct App {
     pub(super) fired: Fired,
     pub(super) revisions: Arc<Revisions>,
     pub(super) answers: Arc<idempotency::Answers>,
+    pub(super) unknown_keys: UnknownKeys,
     pub(super) stop: CancellationToken,
 }
 
@@ -54,6 +56,7 @@ impl App {
             fired: Fired::default(),
             revisions: Arc::default(),
             answers: Arc::default(),
+            unknown_keys: UnknownKeys::default(),
             stop,
         }
     }

@@ -5,7 +5,7 @@
 //! that is given twice counts once, and an alias only counts if the field's own name is absent:
 //! Go's client sends both for an embedded check, and Consul's catalog shows both for a check.
 
-use std::fmt;
+use std::{cell::RefCell, fmt};
 
 use serde::{
     Deserializer,
@@ -16,7 +16,10 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::node::{Members, Node};
+use super::{
+    node::{Members, Node},
+    unknown::UnknownKey,
+};
 use crate::model::limits;
 
 /// Aliases, each with the name that takes precedence over it.
@@ -31,6 +34,9 @@ const ALIASES: &[(&str, &str)] = &[
 /// `serde_json::Value` would parse the value of this key as JSON of its own, with a new allowance of
 /// depth each time.
 const RESERVED: &str = "$serde_json::private::RawValue";
+
+/// Most unknown keys that are noted of a body.
+const MAX_UNKNOWN_KEYS: usize = 16;
 
 /// A body that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,15 +86,33 @@ impl de::Error for DecodeError {
 
 /// Decodes a request body. Bodies that are nested deeper than 128 levels are rejected.
 pub fn decode_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
-    let node: Result<Node<'_>, _> = match std::str::from_utf8(body) {
-        // Checked as a whole, its strings need not be checked one by one.
-        Ok(text) => serde_json::from_str(text),
-        // Says where.
-        Err(_) => serde_json::from_slice(body),
-    };
-    let node = node.map_err(DecodeError::custom)?;
-    T::deserialize(De(&node))
+    Decoded::from_json(body).map(|decoded| decoded.value)
 }
+
+/// A decoded body, and the first of its keys that were ignored for being unknown.
+#[derive(Debug)]
+pub(crate) struct Decoded<T> {
+    pub(crate) value: T,
+    pub(crate) unknown_keys: Vec<UnknownKey>,
+}
+
+impl<T: DeserializeOwned> Decoded<T> {
+    /// See [`decode_json`].
+    pub(crate) fn from_json(body: &[u8]) -> Result<Self, DecodeError> {
+        let node: Result<Node<'_>, _> = match std::str::from_utf8(body) {
+            // Checked as a whole, its strings need not be checked one by one.
+            Ok(text) => serde_json::from_str(text),
+            // Says where.
+            Err(_) => serde_json::from_slice(body),
+        };
+        let (node, unknown_keys) = (node.map_err(DecodeError::custom)?, UnknownKeys::default());
+        let value = T::deserialize(De { node: &node, unknown_keys: &unknown_keys })?;
+        Ok(Self { value, unknown_keys: unknown_keys.into_inner() })
+    }
+}
+
+/// Where the deserialisers of all levels note unknown keys.
+type UnknownKeys = RefCell<Vec<UnknownKey>>;
 
 /// Whether Consul treats two keys as the same, such as `DisableRedirects`, `disableredirects` and
 /// `disable_redirects`.
@@ -110,13 +134,16 @@ fn initial(key: &str) -> u32 {
 
 /// serde's view of a value.
 #[derive(Clone, Copy)]
-struct De<'v>(&'v Node<'v>);
+struct De<'v> {
+    node: &'v Node<'v>,
+    unknown_keys: &'v UnknownKeys,
+}
 
 impl<'de> Deserializer<'de> for De<'_> {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0 {
+        match self.node {
             Node::Null => visitor.visit_unit(),
             Node::Bool(value) => visitor.visit_bool(*value),
             Node::Natural(value) => visitor.visit_u64(*value),
@@ -126,17 +153,21 @@ impl<'de> Deserializer<'de> for De<'_> {
             Node::List(items) => {
                 limits::count("items", items.len(), limits::MAX_JSON_ITEMS)
                     .map_err(DecodeError::custom)?;
-                visitor.visit_seq(Items { all: items.iter(), next: 0 })
+                visitor.visit_seq(Items {
+                    all: items.iter(),
+                    next: 0,
+                    unknown_keys: self.unknown_keys,
+                })
             }
             Node::Object(members) if members.iter().any(|(key, _)| key == RESERVED) => {
                 Err(DecodeError::custom(format_args!("the key {RESERVED:?} is reserved")))
             }
-            Node::Object(members) => visitor.visit_map(Entries::of_map(members)),
+            Node::Object(members) => visitor.visit_map(Entries::of_map(members, self.unknown_keys)),
         }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
+        if self.node.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -145,8 +176,10 @@ impl<'de> Deserializer<'de> for De<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        match self.0 {
-            Node::Object(members) => visitor.visit_map(Entries::of_struct(members, fields)),
+        match self.node {
+            Node::Object(members) => {
+                visitor.visit_map(Entries::of_struct(members, fields, self.unknown_keys))
+            }
             // serde would accept a list as the fields of a struct in order.
             Node::List(_) => Err(DecodeError::invalid_type(Unexpected::Seq, &visitor)),
             Node::Null
@@ -172,7 +205,7 @@ impl<'de> Deserializer<'de> for De<'_> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        if let Node::Text(text) = self.0 {
+        if let Node::Text(text) = self.node {
             return visitor.visit_enum((&**text).into_deserializer());
         }
         self.deserialize_any(visitor)
@@ -191,6 +224,7 @@ impl<'de> Deserializer<'de> for De<'_> {
 struct Items<'v> {
     all: std::slice::Iter<'v, Node<'v>>,
     next: usize,
+    unknown_keys: &'v UnknownKeys,
 }
 
 impl<'de> SeqAccess<'de> for Items<'_> {
@@ -204,7 +238,8 @@ impl<'de> SeqAccess<'de> for Items<'_> {
             let index = self.next;
             self.next += 1;
             if !item.is_null() {
-                let read = seed.deserialize(De(item)).map(Some);
+                let read =
+                    seed.deserialize(De { node: item, unknown_keys: self.unknown_keys }).map(Some);
                 return read.map_err(|error| error.within(format!("[{index}]")));
             }
         }
@@ -216,6 +251,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 struct Entries<'v> {
     left: std::vec::IntoIter<(&'v str, &'v Node<'v>)>,
     value: Option<(&'v str, &'v Node<'v>)>,
+    unknown_keys: &'v UnknownKeys,
 }
 
 /// The members that are not `null`.
@@ -225,12 +261,16 @@ fn present<'v>(members: &'v Members<'v>) -> impl Iterator<Item = (&'v str, &'v N
 }
 
 impl<'v> Entries<'v> {
-    fn of_map(members: &'v Members<'v>) -> Self {
+    fn of_map(members: &'v Members<'v>, unknown_keys: &'v UnknownKeys) -> Self {
         let all: Vec<_> = present(members).collect();
-        Self { left: all.into_iter(), value: None }
+        Self { left: all.into_iter(), value: None, unknown_keys }
     }
 
-    fn of_struct(members: &'v Members<'v>, fields: &'static [&'static str]) -> Self {
+    fn of_struct(
+        members: &'v Members<'v>,
+        fields: &'static [&'static str],
+        unknown_keys: &'v UnknownKeys,
+    ) -> Self {
         // Most fields of most structs are absent, and most keys differ in their first letter.
         let members: Vec<_> =
             present(members).map(|(key, value)| (initial(key), key, value)).collect();
@@ -252,7 +292,13 @@ impl<'v> Entries<'v> {
             .filter_map(|field| Some((*field, find(field)?)))
             .filter(|(field, _)| !doubled(field))
             .collect();
-        Self { left: all.into_iter(), value: None }
+        if all.len() < members.len() {
+            let mut noted = unknown_keys.borrow_mut();
+            let room = MAX_UNKNOWN_KEYS - noted.len();
+            let unknown = members.iter().filter_map(|(_, key, _)| UnknownKey::among(key, fields));
+            noted.extend(unknown.take(room));
+        }
+        Self { left: all.into_iter(), value: None, unknown_keys }
     }
 }
 
@@ -274,6 +320,7 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         seed: S,
     ) -> Result<S::Value, DecodeError> {
         let (key, value) = self.value.take().ok_or_else(|| DecodeError::custom("no value"))?;
-        seed.deserialize(De(value)).map_err(|error| error.within(key))
+        seed.deserialize(De { node: value, unknown_keys: self.unknown_keys })
+            .map_err(|error| error.within(key))
     }
 }

@@ -10,6 +10,23 @@ pub fn distance(a: &str, b: &str) -> usize {
     strsim::osa_distance(&start(a), &start(b))
 }
 
+/// The candidate that `word` is most likely a misspelling of, if any is close enough.
+pub(crate) fn nearest<'a>(
+    word: &str,
+    candidates: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
+    let word = word.to_lowercase().replace('-', "_");
+    // Up to a third of the letters may differ: a higher limit would match other words, a lower one
+    // would miss swapped letters.
+    let most = (word.chars().count() / 3).max(1);
+    candidates
+        .into_iter()
+        .map(|candidate| (distance(&word, candidate), candidate))
+        .filter(|&(distance, _)| distance <= most)
+        .min_by_key(|&(distance, _)| distance)
+        .map(|(_, candidate)| candidate)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -228,3 +228,25 @@ fn a_crash_behind_a_check_in_consuls_form_is_told_at_once_if_that_asks_for_it() 
     assert!(extra("tripwire") >= 1.0, "the end of the connection was heard");
     assert!(extra("confirm") >= 1.0, "and what it told confirmed");
 }
+
+#[test]
+fn an_unknown_key_in_a_registration_is_accepted_and_logged_once_with_the_likely_one() {
+    let daemon = Daemon::temporary("").unwrap();
+    for id in ["web-1", "web-2"] {
+        daemon.register(&json!({"ID": id, "Name": "web", "Adress": "a", "Namespace": "default"}));
+    }
+    for (path, body) in [
+        ("/v1/agent/check/register", json!({"Name": "beat", "TTL": "1h", "Nots": "n"})),
+        ("/v1/catalog/register", json!({"Node": "db", "Address": "10.0.0.1", "NodeMetta": {}})),
+    ] {
+        assert_eq!(daemon.send("PUT", path, &body.to_string()).status, 200);
+    }
+    wait_for("the last one is logged", || daemon.process.log().contains("NodeMetta"));
+    let log = daemon.process.log();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("unknown key")).collect();
+    let expected = [["Adress", "address"], ["Nots", "notes"], ["NodeMetta", "NodeMeta\""]];
+    assert_eq!(warnings.len(), expected.len(), "{log}");
+    for (warning, words) in warnings.iter().zip(expected) {
+        assert!(words.iter().all(|word| warning.contains(word)), "{warning}");
+    }
+}

@@ -34,7 +34,7 @@ use crate::{
         request::ApiRequest,
         state::App,
     },
-    definition::{CheckDefinition, DecodeError, ServiceDefinition, decode_json},
+    definition::{CheckDefinition, DecodeError, ServiceDefinition},
     store::row::Health,
 };
 
@@ -140,7 +140,7 @@ async fn register(
 ) -> ApiResult<Box<ServiceDefinition>> {
     const STATUS: &str = "Status for checks must 'passing', 'warning', 'critical'";
     let definition: Box<ServiceDefinition> =
-        decode_json(&body).map_err(|error| undecodable(&error, STATUS))?;
+        app.unknown_keys.decode(&body).map_err(|error| undecodable(&error, STATUS))?;
     // It is a part of the connection's read buffer, which can then be used again.
     drop(body);
     if caller.is_checked() {
@@ -176,7 +176,7 @@ pub(super) async fn deregister(Path(id): Path<String>, asked: ApiRequest) -> Api
 pub(super) async fn check(asked: ApiRequest, body: Bytes) -> ApiResult<()> {
     let ApiRequest { app, caller, .. } = asked;
     let definition: CheckDefinition =
-        decode_json(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
+        app.unknown_keys.decode(&body).map_err(|error| undecodable(&error, "Bad check status"))?;
     drop(body);
     match &definition.service_id {
         Some(id) => caller.require_own_instance(&app.view, id.as_str())?,

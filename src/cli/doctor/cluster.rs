@@ -4,8 +4,8 @@ use futures_util::future::join_all;
 
 use super::{Finding, Level};
 use crate::{
-    daemon::config::{Settings, diagnostic::nearest},
-    model::pattern,
+    daemon::config::Settings,
+    model::{pattern, spelling::nearest},
     outbound::{
         etcd::{self, Client},
         proxy::Proxies,

@@ -16,7 +16,7 @@ use std::{
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use tracing::{error, warn};
 
-use crate::model::{redact, spelling};
+use crate::model::redact;
 
 #[doc(hidden)]
 pub use self::Location as Place;
@@ -411,21 +411,4 @@ impl fmt::Display for Report {
 /// A count with its noun: `1 error`, `2 errors`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
-}
-
-/// The candidate that `word` is most likely a misspelling of, if any is close enough.
-pub(crate) fn nearest<'a>(
-    word: &str,
-    candidates: impl IntoIterator<Item = &'a str>,
-) -> Option<&'a str> {
-    let word = word.to_lowercase().replace('-', "_");
-    // Up to a third of the letters may differ: a higher limit would match other words, a lower one
-    // would miss swapped letters.
-    let most = (word.chars().count() / 3).max(1);
-    candidates
-        .into_iter()
-        .map(|candidate| (spelling::distance(&word, candidate), candidate))
-        .filter(|&(distance, _)| distance <= most)
-        .min_by_key(|&(distance, _)| distance)
-        .map(|(_, candidate)| candidate)
 }

@@ -37,7 +37,8 @@ use crate::{
 
 pub(in crate::api::consul) async fn register(asked: ApiRequest, body: Bytes) -> ApiResult {
     let app = &*asked.app;
-    let registration: Registration = decode(&body)?;
+    let registration: Registration =
+        app.unknown_keys.decode(&body).map_err(|error| ApiError::bad(error.to_string()))?;
     validate_datacenter(app, &registration.datacenter)?;
     let registration = validated(registration)?;
     let own = &app.view.node_name;

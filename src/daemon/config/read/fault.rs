@@ -5,9 +5,12 @@ use std::fmt;
 use serde::de::{self, Expected, Unexpected};
 
 use super::misplaced;
-use crate::daemon::config::{
-    diagnostic::{Location, Problem, counted, nearest},
-    tree::{Node, Span, Value},
+use crate::{
+    daemon::config::{
+        diagnostic::{Location, Problem, counted},
+        tree::{Node, Span, Value},
+    },
+    model::spelling,
 };
 
 /// Describes a value for an error message.
@@ -184,7 +187,7 @@ impl de::Error for Error {
 }
 
 fn suggestions(word: &str, expected: &[&'static str], intro: &str) -> Vec<String> {
-    let near = nearest(word, expected.iter().copied());
+    let near = spelling::nearest(word, expected.iter().copied());
     let all: Vec<_> =
         expected.iter().filter(|key| !key.is_empty()).map(|key| format!("`{key}`")).collect();
     near.map(|near| format!("did you mean `{near}`?"))

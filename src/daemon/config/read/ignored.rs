@@ -6,10 +6,11 @@ use ecow::EcoString;
 
 use crate::{
     daemon::config::{
-        diagnostic::{Location, Problem, Source, nearest},
+        diagnostic::{Location, Problem, Source},
         tree::{Entry, Span},
     },
     definition::same_key,
+    model::spelling,
 };
 
 /// Keys of services and checks that Consul knows and rollcall does not use.
@@ -40,7 +41,7 @@ impl Ignored {
 
     /// The known key that was probably meant.
     pub(in crate::daemon::config) fn meant(&self) -> Option<&'static str> {
-        nearest(&self.key, self.known.iter().copied())
+        spelling::nearest(&self.key, self.known.iter().copied())
     }
 
     pub(in crate::daemon::config) fn into_problem(self, source: &Arc<Source>) -> Problem {
