@@ -4,7 +4,9 @@ use std::{
     fs,
     net::{SocketAddr, UdpSocket},
     path::Path,
+    process::Command,
     thread,
+    time::Duration,
 };
 
 use hickory_proto::{
@@ -196,4 +198,42 @@ fn bad_settings_of_data_centres_are_refused() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && said.contains(problem), "{settings}: {said}");
     }
+}
+
+/// One watch is waiting when the host falls silent. The other is sent afterwards, on a kept connection.
+#[test]
+fn a_watch_moves_on_when_its_host_falls_silent() {
+    if !(crate::testing::is_installed(&["nft"]) && crate::testing::in_own_network()) {
+        return;
+    }
+    let folder = temporary_folder().unwrap();
+    let [at_east, at_first, at_second] = [(); 3].map(|()| unused_address().unwrap());
+    let first = start(&folder.path().join("first"), "west", at_first, "");
+    let second = start(&folder.path().join("second"), "west", at_second, "");
+    let urls = format!("['http://{at_first}', 'http://{at_second}']");
+    let settings = format!("datacenters: {{ west: {{ urls: {urls} }} }}");
+    let east = start(folder.path(), "east", at_east, &settings);
+    for daemon in [&first, &second] {
+        daemon.send("PUT", "/v1/kv/a", "old");
+    }
+    let path = format!("/v1/kv/a?dc=west&raw&wait=10m&index={}", first.index("/v1/kv/a"));
+    let watch = || {
+        // Far less than the wait, after which the watch would move on in any case.
+        let client = Client::connect(at_east, Duration::from_secs(180)).unwrap();
+        client.send_once(Request::get(&path)).unwrap().text()
+    };
+    thread::scope(|scope| {
+        let waiting = scope.spawn(watch);
+        wait_for("the query blocks", || first.metric("rollcall_blocking_queries") == Some(1.0));
+        assert_eq!(east.get("/v1/kv/a?dc=west&raw").text(), "old");
+        let rules = format!(
+            "add table inet t; add chain inet t in {{ type filter hook input priority 0; }}; \
+             add rule inet t in tcp dport {port} drop; add rule inet t in tcp sport {port} drop",
+            port = at_first.port()
+        );
+        let nft = crate::testing::find("nft").unwrap();
+        assert!(Command::new(nft).arg(rules).status().unwrap().success());
+        second.send("PUT", "/v1/kv/a", "new");
+        assert_eq!([watch(), waiting.join().unwrap()], ["new"; 2]);
+    });
 }

@@ -27,6 +27,15 @@ use crate::model::error::with_causes;
 /// A connection that is closed this long after a request, without an answer, has been given up.
 const GIVEN_UP: Duration = Duration::from_secs(1);
 
+/// A connection ends when its host has acknowledged nothing for this long. A blocking query may rightly
+/// get no answer for minutes, so its timeout cannot tell that the host is gone.
+const MAX_SILENCE: Duration = Duration::from_secs(15);
+
+/// After this long without traffic, TCP keep-alives ask for an acknowledgement. They are repeated at the
+/// interval, so that the loss of a few does not end the connection.
+const KEEP_ALIVE_IDLE: Duration = Duration::from_secs(10);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A connection that tells the client whether its requests are for a proxy to forward.
 ///
 /// It is reset if a request is given up. After an orderly close the kernel would go on sending the
@@ -75,7 +84,10 @@ fn tcp(resolver: Resolver) -> HttpConnector<Resolver> {
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(TIMEOUT));
-    tcp.set_keepalive(Some(Duration::from_secs(30)));
+    tcp.set_keepalive(Some(KEEP_ALIVE_IDLE));
+    tcp.set_keepalive_interval(Some(KEEP_ALIVE_INTERVAL));
+    // Unlike a number of keep-alives, it also covers a request that is sent to a host that is already silent.
+    tcp.set_tcp_user_timeout(Some(MAX_SILENCE));
     tcp
 }
 
