@@ -8,11 +8,18 @@
 //! - a floor for data that happen to be uniform: Newcombe's score interval for error rates. For
 //!   latencies, [`INSTANCE_SPREAD`] widens the interval over slices.
 //!
+//! The interval over instances allows for one that is dead through the fault of its host. It does not
+//! excuse a canary of which most instances are dead, however much they differ from the living.
+//!
 //! An error rate is a share of time: each result weighs as much as the time since the one before, so
 //! that neither confirmations nor back-off change it. Latencies are compared as logarithms, which
 //! makes their mean the geometric one.
 
-use std::{array, collections::BTreeMap, time::Duration};
+use std::{
+    array,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use statrs::distribution::{ContinuousCDF as _, Normal, StudentsT};
 
@@ -94,6 +101,8 @@ struct Series {
     protocol: &'static str,
     /// When the last result came; `None` if the next one does not follow on it.
     last: Option<Duration>,
+    /// Whether the last result was a failure.
+    is_dead: bool,
     /// One for each error, zero for each success, weighted by the seconds since the result before.
     errors: Slices,
     /// The same for results without one before, each with a weight of one.
@@ -234,7 +243,8 @@ impl Samples {
             Some(last) => series.spread(error, [last.min(at), at], self.period),
             None => add(&mut series.first_errors, error),
         }
-        if !matches!(outcome, Outcome::Failure(_)) {
+        series.is_dead = matches!(outcome, Outcome::Failure(_));
+        if !series.is_dead {
             add(&mut series.latency, duration.max(Duration::from_micros(1)).as_secs_f64().ln());
         }
     }
@@ -267,7 +277,9 @@ impl Samples {
                 error_rate: errors[group].mean(),
                 latency: latency[group].mean().map(f64::exp),
             });
-            let errors = test_errors(&errors, tolerance, level);
+            let has_canary_died = is_mostly_dead(&groups[Group::Canary as usize])
+                && !is_mostly_dead(&groups[Group::Baseline as usize]);
+            let errors = test_errors(&errors, has_canary_died, tolerance, level);
             let latency = test_latency(&latency, tolerance, level);
             Comparison { check: check.to_owned(), canary, baseline, errors, latency }
         };
@@ -280,6 +292,14 @@ pub(crate) fn decide(comparisons: &[Comparison]) -> Decision {
     let tests = comparisons.iter().flat_map(|one| [one.errors, one.latency]);
     let decisions = tests.map(|test| test.map_or(Decision::Inconclusive, |test| test.decision));
     decisions.max().unwrap_or(Decision::Inconclusive)
+}
+
+/// Whether the last result of a check was a failure at more than half of a group's instances.
+fn is_mostly_dead(group: &[(&InstanceId, &Series)]) -> bool {
+    let all: BTreeSet<_> = group.iter().map(|(instance, _)| instance).collect();
+    let dead = group.iter().filter(|(_, series)| series.is_dead);
+    let dead: BTreeSet<_> = dead.map(|(instance, _)| instance).collect();
+    dead.len() * 2 > all.len()
 }
 
 impl Measure {
@@ -318,13 +338,20 @@ impl Test {
     }
 }
 
-fn test_errors(groups: &[Measure; 2], tolerance: Tolerance, level: f64) -> Option<Test> {
+fn test_errors(
+    groups: &[Measure; 2],
+    has_canary_died: bool,
+    tolerance: Tolerance,
+    level: f64,
+) -> Option<Test> {
     let [canary, baseline] = groups;
     let estimate = canary.mean()? - baseline.mean()?;
-    let margin = over_slices(groups, level)?.max(over_instances(groups, level)?);
+    let slices = over_slices(groups, level)?;
+    let margin = slices.max(over_instances(groups, level)?);
+    let margin_below = if has_canary_died { slices } else { margin };
     let ([canary_below, canary_above], [baseline_below, baseline_above]) =
         (wilson(canary, level)?, wilson(baseline, level)?);
-    let low = estimate - margin.max(canary_below.hypot(baseline_above));
+    let low = estimate - margin_below.max(canary_below.hypot(baseline_above));
     let high = estimate + margin.max(canary_above.hypot(baseline_below));
     let mut test = Test::new(estimate, [low.max(-1.0), high.min(1.0)], 0.0, tolerance.errors);
     // A canary that has crashed and left the registry has no errors.

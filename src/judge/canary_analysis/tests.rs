@@ -161,6 +161,44 @@ fn one_burst_is_inconclusive_and_a_dead_canary_is_rolled_back() {
     }
 }
 
+/// The decision about groups of so many instances, each probed so often, of which the first ones are
+/// dead throughout.
+fn with_dead(instances: usize, probes: usize, dead: [usize; 2]) -> Decision {
+    let mut samples = Samples::new(seconds(probes));
+    for group in [Group::Canary, Group::Baseline] {
+        for instance in 0..instances {
+            let key = &key(&format!("{group:?}-{instance}"), "http");
+            let outcome = if instance < dead[group as usize] { FAILED } else { Outcome::Success };
+            for probe in 0..probes {
+                let (at, duration) = (seconds(probe), Duration::from_millis(5));
+                samples.add(group, Sample { key, protocol: "http", at, outcome, duration });
+            }
+        }
+    }
+    decide(&samples.compare(Tolerance::default()))
+}
+
+#[test]
+fn a_canary_of_which_most_instances_are_dead_is_rolled_back() {
+    for (instances, dead, expected) in [
+        (3, [2, 0], Decision::Rollback),
+        (3, [2, 1], Decision::Rollback),
+        (5, [3, 1], Decision::Rollback),
+        (3, [1, 0], Decision::Inconclusive),
+        (2, [1, 0], Decision::Inconclusive),
+        (3, [2, 2], Decision::Inconclusive),
+        (3, [3, 2], Decision::Inconclusive),
+    ] {
+        assert_eq!(with_dead(instances, 30, dead), expected, "{dead:?} of {instances}");
+    }
+}
+
+#[test]
+fn a_faultless_canary_goes_after_as_many_probes_as_the_manual_says() {
+    let least = (1..200).find(|probes| with_dead(1, *probes, [0, 0]) == Decision::Go);
+    assert_eq!(least, Some(93));
+}
+
 #[test]
 fn nothing_goes_without_evidence() {
     assert_eq!(
