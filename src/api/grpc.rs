@@ -14,7 +14,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::stream;
 use tokio::sync::watch::Receiver;
-use tonic::{Request, Response, Status as Refused};
+use tonic::{Request, Response, Status as Refused, codec::CompressionEncoding};
 use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse,
     health_check_response::ServingStatus,
@@ -39,6 +39,7 @@ mod calls;
 mod catalog;
 mod excerpt;
 mod heartbeats;
+pub(super) mod metrics;
 pub(super) mod registry;
 mod watch;
 
@@ -58,6 +59,7 @@ const SETTLE: Duration = Duration::from_millis(20);
 /// The health service.
 pub(super) fn service(calls: Arc<Calls>) -> HealthServer<Answers> {
     HealthServer::new(Answers { calls, own_watches: Places::new("watches", MAX_WATCHES) })
+        .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MAX_REQUEST)
 }
 

@@ -5,7 +5,7 @@
 use axum::{body::Body, extract::Request};
 use futures_util::StreamExt as _;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
+use tonic::{codec::CompressionEncoding::Gzip, service::Routes};
 use tonic_reflection::server::Builder;
 use tower::util::MapRequestLayer;
 
@@ -24,8 +24,10 @@ pub(super) fn routes(stop: CancellationToken) -> Routes {
             .register_encoded_file_descriptor_set(health)
             .register_encoded_file_descriptor_set(REGISTRY)
     };
-    let v1 = builder().build_v1().expect(BUILT_IN).max_decoding_message_size(MAX_REQUEST);
-    let alpha = builder().build_v1alpha().expect(BUILT_IN).max_decoding_message_size(MAX_REQUEST);
+    let v1 = builder().build_v1().expect(BUILT_IN);
+    let v1 = v1.accept_compressed(Gzip).max_decoding_message_size(MAX_REQUEST);
+    let alpha = builder().build_v1alpha().expect(BUILT_IN);
+    let alpha = alpha.accept_compressed(Gzip).max_decoding_message_size(MAX_REQUEST);
     // Clients keep the call open for as long as they run, which would delay a shutdown.
     let ending = MapRequestLayer::new(move |request: Request| {
         let stopped = stop.clone().cancelled_owned();

@@ -161,14 +161,14 @@ pub(crate) async fn grpc_on(
     stop: CancellationToken,
 ) {
     let room = ConnectionLimit::new(&limits, &view.metrics, b"");
-    let tracer = view.tracer.clone();
+    let (tracer, metrics) = (view.tracer.clone(), view.metrics.clone());
     let calls = grpc::Calls::new(view, &limits, stop.clone());
     let service = super::reflection::routes(stop.clone())
         .add_service(grpc::service(Arc::clone(&calls)))
         .add_service(grpc::registry::service(calls))
         .prepare();
     let service = tonic::service::Routes::from(super::traced::around(
-        service.into_axum_router(),
+        grpc::metrics::around(service.into_axum_router(), &metrics),
         tracer,
         |request| request.uri().path().chars().take(100).collect(),
     ))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::Extensions;
 use serde_json::json;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming, codec::CompressionEncoding};
 
 use super::{
     calls::{Calls, Messages, write},
@@ -37,6 +37,7 @@ const MAX_HEARTBEAT_STREAMS: usize = 100_000;
 pub(in crate::api) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
     let streams = Places::new("heartbeat streams", MAX_HEARTBEAT_STREAMS);
     RegistryServer::new(Handlers { calls, streams, tokens: Tokens::default() })
+        .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MAX_REQUEST)
 }
 

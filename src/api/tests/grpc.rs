@@ -1,7 +1,7 @@
 //! The gRPC health service through a client on a real connection.
 
 use tokio::{net::TcpListener, task::JoinSet};
-use tonic::{Code, transport::Channel};
+use tonic::{Code, codec::CompressionEncoding, transport::Channel};
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
 };
@@ -10,6 +10,7 @@ use super::*;
 
 struct Served {
     rig: Rig,
+    channel: Channel,
     client: HealthClient<Channel>,
     tasks: JoinSet<()>,
 }
@@ -22,8 +23,8 @@ async fn served(rig: Rig) -> Served {
     let listener = super::super::serve::Listener { socket: listener, tls: None };
     tasks.spawn(super::super::serve::grpc_on(listener, view, limits, rig.stop.clone()));
     let channel = Channel::from_shared(format!("http://{address}")).unwrap();
-    let client = HealthClient::new(channel.connect().await.unwrap());
-    Served { rig, client, tasks }
+    let channel = channel.connect().await.unwrap();
+    Served { rig, client: HealthClient::new(channel.clone()), channel, tasks }
 }
 
 impl Served {
@@ -115,7 +116,7 @@ async fn a_watch_ends_when_the_daemon_stops() {
     assert_eq!(next(&mut told).await, ServingStatus::Serving);
     served.rig.stop.cancel();
     assert_eq!(told.message().await.unwrap_err().code(), Code::Unavailable);
-    drop((told, served.client));
+    drop((told, served.client, served.channel));
     let _clock = crate::testing::stepped_clock();
     let ended = tokio::time::timeout(Duration::from_secs(5), served.tasks.join_next()).await;
     ended.expect("the listener ends").unwrap().unwrap();
@@ -131,4 +132,48 @@ async fn a_client_that_asks_too_much_is_refused() {
     assert_eq!(served.check("web").await, Err(Code::NotFound));
     assert_eq!(served.check("web").await, Err(Code::ResourceExhausted));
     assert_eq!(served.check("").await, Ok(ServingStatus::Serving), "its own health has room");
+}
+
+#[tokio::test]
+async fn a_request_may_be_compressed_but_not_to_pass_the_size_limit() {
+    let mut served = served(Rig::new(&[]).await).await;
+    served.client = served.client.send_compressed(CompressionEncoding::Gzip);
+    assert_eq!(served.check("").await, Ok(ServingStatus::Serving));
+    assert_eq!(served.check(&"a".repeat(100_000)).await, Err(Code::ResourceExhausted));
+}
+
+#[tokio::test]
+async fn every_service_accepts_gzip_and_calls_are_counted_by_method_and_code() {
+    let mut served = served(Rig::new(&[]).await).await;
+    assert_eq!(served.check("").await, Ok(ServingStatus::Serving));
+    assert_eq!(served.check("web").await, Err(Code::NotFound));
+    let _open = served.watch("").await;
+    for method in [
+        "rollcall.v1.Registry/Register",
+        "grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+        "grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+        "grpc.health.v1.Health/MadeUp",
+        "made.Up/Check",
+    ] {
+        let client = tonic::client::Grpc::new(served.channel.clone());
+        let mut client = client.send_compressed(CompressionEncoding::Gzip);
+        client.ready().await.unwrap();
+        let path = format!("/{method}").parse().unwrap();
+        let codec = tonic_prost::ProstCodec::<(), ()>::default();
+        drop(client.server_streaming(tonic::Request::new(()), path, codec).await);
+    }
+    let text = served.rig.get("/metrics").await.body;
+    let counted = text.lines().filter_map(|line| line.strip_prefix("rollcall_grpc_requests_total"));
+    let expected = [
+        r#"{code="INVALID_ARGUMENT",method="rollcall.v1.Registry/Register"} 1"#,
+        r#"{code="NOT_FOUND",method="grpc.health.v1.Health/Check"} 1"#,
+        r#"{code="OK",method="grpc.health.v1.Health/Check"} 1"#,
+        r#"{code="OK",method="grpc.health.v1.Health/Watch"} 1"#,
+        r#"{code="OK",method="grpc.reflection.v1.ServerReflection/ServerReflectionInfo"} 1"#,
+        r#"{code="OK",method="grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"} 1"#,
+        r#"{code="UNIMPLEMENTED",method="unmatched"} 2"#,
+    ];
+    assert_eq!(counted.collect::<Vec<_>>(), expected);
+    let timed = r#"duration_seconds_count{method="grpc.health.v1.Health/Check"} 2"#;
+    assert!(text.contains(timed), "{text}");
 }

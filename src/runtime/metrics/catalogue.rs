@@ -392,6 +392,10 @@ families! {
         "HTTP API requests, by route, method and status code.";
     HTTP_DURATION = "rollcall_http_request_duration_seconds" Histogram Process ["handler"]
         "Time until the response headers of an HTTP API request are sent, by route.";
+    GRPC_REQUESTS = "rollcall_grpc_requests_total" Counter Process ["method", "code"]
+        "gRPC API calls, by method and status code. A stream counts when it opens, as OK unless it is refused.";
+    GRPC_DURATION = "rollcall_grpc_request_duration_seconds" Histogram Process ["method"]
+        "Time until the response headers of a gRPC API call are sent, by method.";
 
     DNS_REQUESTS = "rollcall_dns_requests_total" Counter Process ["query_type", "rcode", "transport"]
         "DNS queries, by query type, response code and transport.";

@@ -22,6 +22,8 @@ const LEFT_OUT: &[&Family] = &[
     &catalogue::DNS_REQUESTS,
     &catalogue::EVENTS,
     &catalogue::EXTRA_PROBES,
+    &catalogue::GRPC_DURATION,
+    &catalogue::GRPC_REQUESTS,
     &catalogue::HEARTBEATS,
     &catalogue::HEARTBEATS_MISSED,
     &catalogue::HTTP_DURATION,

@@ -121,6 +121,8 @@ pub struct Daemon {
     pub http_requests: IntCounterVec,
     /// Time until the response headers are sent, by route, in seconds.
     pub http_duration: HistogramVec,
+    pub(crate) grpc_requests: IntCounterVec,
+    pub(crate) grpc_duration: HistogramVec,
     dns_requests: IntCounterVec,
     dns_duration: HistogramVec,
     /// Metrics about the daemon's self-health.
@@ -187,6 +189,8 @@ impl Daemon {
             state_saves: r.counters(&catalogue::STATE_SAVES),
             http_requests: r.counters(&catalogue::HTTP_REQUESTS),
             http_duration: r.histograms(&catalogue::HTTP_DURATION, &HTTP_BUCKETS),
+            grpc_requests: r.counters(&catalogue::GRPC_REQUESTS),
+            grpc_duration: r.histograms(&catalogue::GRPC_DURATION, &HTTP_BUCKETS),
             dns_requests: r.counters(&catalogue::DNS_REQUESTS),
             dns_duration: r.histograms(&catalogue::DNS_DURATION, &DNS_BUCKETS),
             doubt: SelfHealthMetrics::register(r),
@@ -226,6 +230,9 @@ impl Daemon {
         for stage in [OBSERVED, PUBLISHED] {
             self.detection.with_label_values(&[stage]);
         }
+        let health_check = "grpc.health.v1.Health/Check";
+        self.grpc_requests.with_label_values(&[health_check, "OK"]);
+        self.grpc_duration.with_label_values(&[health_check]);
         for transport in ["udp", "tcp"] {
             self.dns_requests.with_label_values(&["A", "NOERROR", transport]);
             self.dns_duration.with_label_values(&[transport]);
