@@ -432,6 +432,24 @@ impl Out {
             self.writer.sample(self.family.name, &[row.labels(), &self.scratch], value);
         }
     }
+
+    /// Like [`Out::sample`], for a counter that is absent until its first event.
+    fn lazy_counter(&mut self, row: &Row, label: (&str, &str), value: Value) {
+        if self.admit(1) {
+            self.scratch.clear();
+            push_label(&mut self.scratch, label.0, label.1);
+            self.writer.lazy_counter(self.family.name, &[row.labels(), &self.scratch], value);
+        }
+    }
+
+    /// Like [`Out::sample`], for a counter that is there from the start unless the scrape is compact.
+    fn counter(&mut self, row: &Row, label: (&str, &str), value: Value) {
+        if self.writer.is_compact {
+            self.lazy_counter(row, label, value);
+        } else {
+            self.sample(row, label, value);
+        }
+    }
 }
 
 impl Opened {

@@ -22,6 +22,7 @@ use super::{
     limits::Limits,
     middleware, native,
     params::Params,
+    request::ApiRequest,
     route::{Routes, get, put_or_post},
     state::App,
     view::{DaemonView, Readiness},
@@ -231,9 +232,9 @@ async fn reload(State(app): State<Arc<App>>) -> ApiResult<String> {
     app.view.reload.reload().await.map_err(ApiError::internal)
 }
 
-async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
+async fn metrics(ApiRequest { app, peer, .. }: ApiRequest, headers: HeaderMap) -> Response {
     // What it tells of each target is read at once.
-    let answer = exposition::answer(&app.view, &headers);
+    let answer = exposition::answer(&app.view, peer, &headers);
     app.view.agent.flushed().await;
     answer
 }

@@ -27,6 +27,7 @@ mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod incidents;
 pub(crate) mod kubernetes;
+pub(crate) mod new_series;
 pub(crate) mod outbound;
 pub(crate) mod process;
 mod protobuf;

@@ -5,7 +5,7 @@
 //! as writing the text. Higher levels take ten times that to save another third, which is not worth
 //! it on any network.
 
-use std::{convert::Infallible, io::Write as _, sync::Arc};
+use std::{convert::Infallible, io::Write as _, net::IpAddr, sync::Arc};
 
 use axum::{
     body::{Body, Bytes},
@@ -28,13 +28,23 @@ use crate::{
 /// Size in bytes from which a compressed chunk is sent.
 const PACKED_CHUNK: usize = 16 * 1024;
 
-/// Responds to a scrape with these request headers.
-pub(in crate::api) fn answer(view: &DaemonView, headers: &HeaderMap) -> Response {
+/// Prometheus sends this header, and so do the agents that scrape in its place.
+const SCRAPE_TIMEOUT: &str = "x-prometheus-scrape-timeout-seconds";
+
+/// Responds to a scrape from this address with these request headers.
+pub(in crate::api) fn answer(
+    view: &DaemonView,
+    peer: Option<IpAddr>,
+    headers: &HeaderMap,
+) -> Response {
     let DaemonView { check_table: registry, store, metrics, metrics_config, .. } = view;
     let format = negotiate(headers, metrics_config.native_histograms);
-    let scrape =
+    let mut scrape =
         Scrape::start(registry, Arc::clone(store), metrics.clone(), metrics_config, format)
             .with_services(view);
+    // Others, such as a person with curl, look only once, and want the values as they are.
+    let scraper = peer.filter(|_| headers.contains_key(SCRAPE_TIMEOUT));
+    scrape.out.writer.new_series = scraper.map(|scraper| metrics.seen_series.begin_scrape(scraper));
     let takes_gzip = takes_gzip(headers);
     let body = if takes_gzip { packed(scrape) } else { plain(scrape) };
     let mut response = body.into_response();

@@ -116,7 +116,7 @@ pub(super) fn failing(out: &mut Out, row: &Row) {
 pub(super) fn by_reason(out: &mut Out, row: &Row) {
     let totals = row.class.slot.read();
     for (reason, count) in Reason::ALL.iter().zip(totals.reasons) {
-        out.sample(row, ("reason", reason.as_str()), Value::Count(count));
+        out.counter(row, ("reason", reason.as_str()), Value::Count(count));
     }
 }
 
@@ -124,8 +124,11 @@ pub(super) fn by_reason(out: &mut Out, row: &Row) {
 pub(super) fn inconclusive(out: &mut Out, row: &Row) {
     let totals = row.class.slot.read();
     for (reason, count) in Reason::ALL.iter().zip(totals.inconclusive) {
-        if count > 0 || *reason == Reason::Internal {
-            out.sample(row, ("reason", reason.as_str()), Value::Count(count));
+        let label = ("reason", reason.as_str());
+        if *reason == Reason::Internal {
+            out.counter(row, label, Value::Count(count));
+        } else if count > 0 {
+            out.lazy_counter(row, label, Value::Count(count));
         }
     }
 }
@@ -160,7 +163,7 @@ pub(super) fn phases(out: &mut Out, row: &Row) {
 pub(super) fn http_responses(out: &mut Out, row: &Row) {
     for (code, count) in row.class.slot.read().codes {
         let code = if code == 0 { "other".to_owned() } else { code.to_string() };
-        out.sample(row, ("code", &code), Value::Count(count));
+        out.lazy_counter(row, ("code", &code), Value::Count(count));
     }
 }
 

@@ -356,6 +356,40 @@ async fn a_large_outage_has_limited_series_and_crowds_out_no_service() {
 }
 
 #[tokio::test]
+async fn prometheus_gets_a_counter_that_appears_with_its_first_event_as_zero_first() {
+    const REASON: &str =
+        r#"by_reason_total{check="http",service_name="web",protocol="http",reason="status"}"#;
+    const LAZY: [&str; 4] = [
+        r#"responses_total{check="http",service_name="web",protocol="http",code="429"}"#,
+        r#"inconclusive_total{check="http",service_name="web",protocol="http",reason="dns"}"#,
+        r#"requests_total{code="404",handler="unmatched",method="GET"}"#,
+        r#"duration_seconds_count{handler="unmatched"}"#,
+    ];
+    for (is_compact, series) in [(false, &LAZY[..]), (true, &[LAZY[0], LAZY[1], REASON])] {
+        let mut rig = Rig::new(ALL).await;
+        rig.view.metrics_config.compact = is_compact;
+        let scrape = async || {
+            let request = Request::get("/metrics")
+                .header("x-prometheus-scrape-timeout-seconds", "10")
+                .extension(peer::Peer(Ipv4Addr::LOCALHOST.into()));
+            answered(rig.router(), request.body(Body::empty()).unwrap()).await.body
+        };
+        let assert_all = |text: String, value: u8| {
+            for series in series {
+                assert!(text.contains(&format!("{series} {value}\n")), "{series} in {text}");
+            }
+        };
+        scrape().await;
+        rig.observe("web-1", Outcome::Failure(Reason::Status), Answer::Http(429));
+        rig.observe("web-2", Outcome::Inconclusive(Reason::Dns), Answer::None);
+        rig.get("/nowhere").await;
+        assert_all(rig.get("/metrics").await.body, 1);
+        assert_all(scrape().await, 0);
+        assert_all(scrape().await, 1);
+    }
+}
+
+#[tokio::test]
 async fn a_removed_target_is_gone_from_the_next_scrape() {
     let rig = busy().await;
     rig.register(&ALL[..3]).await;

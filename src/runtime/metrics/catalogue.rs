@@ -469,6 +469,17 @@ pub fn markdown() -> String {
          [lists of targets](discovery.md) and [trace collector](traces.md).\n\n",
     );
     table(OUTBOUND, &mut out);
+    out.push_str(
+        "\n## Counters that appear with their first event\n\n\
+         Some series, such as that of a status code, exist only once they have counted something. \
+         `increase()` and `rate()` would miss those first events. So Prometheus first gets such a \
+         series as 0, and gets its value one scrape later. With several Prometheus servers, the value \
+         follows once each has seen the 0, or has not scraped for 150 s.\n\n\
+         rollcall knows a Prometheus by the header `X-Prometheus-Scrape-Timeout-Seconds`, and tells \
+         servers apart by their addresses. Other clients, such as `curl`, always get the values.\n\n\
+         Series that appear with their check or target are not delayed. `increase()` misses what \
+         they count before their first scrape.\n",
+    );
     out
 }
 

@@ -20,7 +20,7 @@ use crate::{
 };
 
 use super::{
-    catalogue, incidents::IncidentMetrics, process, registry::Registry,
+    catalogue, incidents::IncidentMetrics, new_series::SeenSeries, process, registry::Registry,
     self_health::SelfHealthMetrics, text::Writer,
 };
 
@@ -130,6 +130,7 @@ pub struct Daemon {
     /// Series that were dropped, by family.
     pub series_dropped: IntCounterVec,
     pub(crate) incidents: IncidentMetrics,
+    pub(crate) seen_series: SeenSeries,
 }
 
 impl Daemon {
@@ -196,6 +197,7 @@ impl Daemon {
             doubt: SelfHealthMetrics::register(r),
             incidents: IncidentMetrics::register(r),
             series_dropped: r.counters(&catalogue::SERIES_DROPPED),
+            seen_series: SeenSeries::default(),
             registry,
             started: clock::now(),
         };

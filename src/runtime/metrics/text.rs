@@ -16,6 +16,7 @@ use super::{
     catalogue::{Family, Kind},
     compact::{Merged, Shape},
     histogram::{Exemplar, Histogram},
+    new_series::NewSeries,
     protobuf,
 };
 use crate::model::clock::Timestamp;
@@ -83,6 +84,8 @@ pub struct Writer {
     pub(crate) is_compact: bool,
     /// That of the current family.
     shape: Shape,
+    /// Present if the reader is a Prometheus.
+    pub(crate) new_series: Option<NewSeries>,
 }
 
 impl Writer {
@@ -164,9 +167,25 @@ impl Writer {
 
     /// Writes a sample. `labels` are strings built by [`push_label`], without braces.
     pub fn sample(&mut self, name: &str, labels: &[&str], value: Value) {
-        if self.shape.hides(labels, value) {
-            return;
+        if !self.shape.hides(labels, value) {
+            self.write_sample(name, labels, value);
         }
+    }
+
+    /// Writes a sample of a counter whose series may appear with its first event: as 0 while it is
+    /// [new](super::new_series).
+    pub(crate) fn lazy_counter(&mut self, name: &str, labels: &[&str], value: Value) {
+        if !self.shape.hides(labels, value) {
+            let value = if self.is_new(name, labels) { Value::Count(0) } else { value };
+            self.write_sample(name, labels, value);
+        }
+    }
+
+    fn is_new(&self, name: &str, labels: &[&str]) -> bool {
+        self.new_series.as_ref().is_some_and(|new_series| new_series.note(name, labels))
+    }
+
+    fn write_sample(&mut self, name: &str, labels: &[&str], value: Value) {
         if self.format == Format::Protobuf {
             return self.protobuf.sample(labels, value.to_f64());
         }
@@ -295,6 +314,9 @@ impl Writer {
 
     /// Ends the exposition.
     pub(crate) fn finish(&mut self) {
+        if let Some(new_series) = self.new_series.take() {
+            new_series.finish();
+        }
         match self.format {
             Format::Text => {}
             Format::OpenMetrics => self.out.push_str("# EOF\n"),
@@ -319,7 +341,7 @@ impl Writer {
                 match kind {
                     Kind::Counter => {
                         let value = Value::Number(metric.get_counter().get_value());
-                        self.sample(family.name(), &[&labels], value);
+                        self.lazy_counter(family.name(), &[&labels], value);
                     }
                     Kind::Gauge => {
                         let value = Value::Number(metric.get_gauge().get_value());
@@ -342,7 +364,11 @@ impl Writer {
             below = bucket.cumulative_count();
         }
         counts.push(histogram.get_sample_count() - below);
-        let sum = Value::Number(histogram.get_sample_sum());
+        let mut sum = Value::Number(histogram.get_sample_sum());
+        if self.is_new(name, &[labels]) {
+            counts.fill(0);
+            sum = Value::Count(0);
+        }
         self.histogram(name, labels, (&bounds, &counts), sum);
     }
 }

@@ -211,7 +211,7 @@ async fn metrics(asked: ApiRequest, headers: HeaderMap) -> Response {
         accept.contains("application/openmetrics-text") || accept.contains("text/plain; version=")
     };
     if asked.params.get("format") == Some("prometheus") || accept.is_some_and(wants_text) {
-        return exposition::answer(&asked.app.view, &headers);
+        return exposition::answer(&asked.app.view, asked.peer, &headers);
     }
     let gauge = |name: &str, value: usize, labels: Value| json!({ "Name": name, "Value": value, "Labels": labels });
     let tables = asked.app.view.store.read();
