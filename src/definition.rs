@@ -25,10 +25,10 @@ mod sidecar;
 #[cfg(test)]
 mod tests;
 mod unique;
+mod unknown;
 
 use std::borrow::Cow;
 
-pub(crate) use self::unique::UniqueIds;
 pub use self::{
     ask::CheckTls,
     assign::{Naming, Programs, add, numbered},
@@ -42,7 +42,10 @@ pub use self::{
 pub(crate) use self::{
     ask::Context,
     check::{CheckDefinition, consul_type},
+    json::Decoded,
     service::ServiceDefinition,
+    unique::UniqueIds,
+    unknown::UnknownKey,
 };
 
 /// A definition that cannot be used.

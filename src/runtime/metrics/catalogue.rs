@@ -336,7 +336,7 @@ families! {
     REGISTRATIONS = "rollcall_registrations_total" Counter Process ["action"]
         "Instances registered (register), deregistered (deregister), deregistered for being critical too long (expire), and restored after that (restore).";
     DEREGISTRATIONS_HELD = "rollcall_deregistrations_held" Gauge Process []
-        "Instances that have been critical long enough to be deregistered, but are kept because too much of their service is critical at once.";
+        "Instances that have been critical long enough to be deregistered, but are kept because their service has no healthy instance, the guard holds a failure, or the daemon doubts itself.";
     PUBLISHED_HELD = "rollcall_published_held" Gauge Process ["by"]
         "Checks whose published status differs from the observed one: critical checks that the guard holds at their previous status (guard), and healthy ones that are kept critical because they are flapping (damping).";
     GUARD_ACTIVE = "rollcall_guard_active" Gauge Process []
@@ -392,6 +392,10 @@ families! {
         "HTTP API requests, by route, method and status code.";
     HTTP_DURATION = "rollcall_http_request_duration_seconds" Histogram Process ["handler"]
         "Time until the response headers of an HTTP API request are sent, by route.";
+    GRPC_REQUESTS = "rollcall_grpc_requests_total" Counter Process ["method", "code"]
+        "gRPC API calls, by method and status code. A stream counts when it opens, as OK unless it is refused.";
+    GRPC_DURATION = "rollcall_grpc_request_duration_seconds" Histogram Process ["method"]
+        "Time until the response headers of a gRPC API call are sent, by method.";
 
     DNS_REQUESTS = "rollcall_dns_requests_total" Counter Process ["query_type", "rcode", "transport"]
         "DNS queries, by query type, response code and transport.";
@@ -465,6 +469,17 @@ pub fn markdown() -> String {
          [lists of targets](discovery.md) and [trace collector](traces.md).\n\n",
     );
     table(OUTBOUND, &mut out);
+    out.push_str(
+        "\n## Counters that appear with their first event\n\n\
+         Some series, such as that of a status code, exist only once they have counted something. \
+         `increase()` and `rate()` would miss those first events. So Prometheus first gets such a \
+         series as 0, and gets its value one scrape later. With several Prometheus servers, the value \
+         follows once each has seen the 0, or has not scraped for 150 s.\n\n\
+         rollcall knows a Prometheus by the header `X-Prometheus-Scrape-Timeout-Seconds`, and tells \
+         servers apart by their addresses. Other clients, such as `curl`, always get the values.\n\n\
+         Series that appear with their check or target are not delayed. `increase()` misses what \
+         they count before their first scrape.\n",
+    );
     out
 }
 
