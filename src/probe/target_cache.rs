@@ -115,7 +115,7 @@ impl Probe {
     /// Whether its connections are kept from one probe to the next.
     pub fn keeps_connections(&self) -> bool {
         matches!(&self.0, Kind::Http(probe) if probe.spec().keep_alive)
-            || matches!(&self.0, Kind::Grpc(probe) if probe.keeps_connection())
+            || matches!(&self.0, Kind::Grpc(probe) if probe.spec().keep_alive)
     }
 
     /// Whether each probe may leave a local port in `TIME_WAIT`.

@@ -157,7 +157,8 @@ fn a_check_in_consuls_form_runs_an_interval_after_the_end_of_its_last_run() {
     let daemon = Daemon::start(folder.path(), None);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let check = json!({
-        "HTTP": format!("http://{}/", listener.local_addr().unwrap()), "Interval": "1s" });
+        "HTTP": format!("http://{}/", listener.local_addr().unwrap()), "Interval": "1s",
+        "Jitter": "0%" });
     daemon.register(&json!({"ID": "slow", "Name": "slow", "Check": check}));
     let mut ended: Option<Instant> = None;
     for _ in 0..4 {

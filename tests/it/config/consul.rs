@@ -46,8 +46,8 @@ fn a_service_with_one_check() {
 }"#,
         &expect![[r#"
             redis redis 127.0.0.1:8000 ["primary"] Pairs([("meta", "for my service")])
-              exec "Service 'redis' check" exec as service:redis:1: every 10s ±0 within 30s after 0ns, 1/1/1, 0.99
-              tcp "Service 'redis' check" tcp at 127.0.0.1:8000 as service:redis:2: every 10s ±0 within 1s after 0ns, 1/1/1, 0.99
+              exec "Service 'redis' check" exec as service:redis:1: every 10s ±0.05 within 30s after 0ns, 1/1/1, 0.99
+              tcp "Service 'redis' check" tcp at 127.0.0.1:8000 as service:redis:2: every 10s ±0.05 within 1s after 0ns, 1/1/1, 0.99
         "#]],
     );
 }
@@ -71,11 +71,11 @@ fn many_services_in_camel_case_with_nulls() {
 }"#,
         &expect![[r#"
             redis red0 10.1.2.3:6000 [] Pairs([])
-              alive "is it there" grpc at 10.1.2.3:6000 as alive: every 5s ±0 within 10s after 0ns, 1/2/2, 0.99
-              extra "extra" tcp at 10.1.2.3:1 as extra: every 1s ±0 within 10s after 0ns, 1/1/1, 0.99
+              alive "is it there" grpc at 10.1.2.3:6000 as alive: every 5s ±0.05 within 10s after 0ns, 1/2/2, 0.99
+              extra "extra" tcp at 10.1.2.3:1 as extra: every 1s ±0.05 within 10s after 0ns, 1/1/1, 0.99
             redis red1 127.0.0.1:7000 [] Pairs([])
-              http "Service 'redis' check" http at 10.1.2.3:7000 as service:red1:1: every 30s ±0 within 5s after 0ns, 1/1/1, 0.99
-              http-2 "Service 'redis' check" http at 10.1.2.3:7000 as service:red1:2: every 30s ±0 within 10s after 0ns, 1/1/1, 0.99
+              http "Service 'redis' check" http at 10.1.2.3:7000 as service:red1:1: every 30s ±0.05 within 5s after 0ns, 1/1/1, 0.99
+              http-2 "Service 'redis' check" http at 10.1.2.3:7000 as service:red1:2: every 30s ±0.05 within 10s after 0ns, 1/1/1, 0.99
               ttl "Service 'redis' check" ttl as service:red1:3: every 30s ±0 within 10s after 0ns, 1/1/1, 0.99
             warning: services from files are not deregistered for being critical
              --> services.d/a.json:9:104
@@ -108,7 +108,7 @@ fn kinds_of_check_that_are_not_run_are_named() {
             a a 127.0.0.1:1 [] Pairs([])
               ttl "Service 'a' check" ttl as service:a:1: every 60s ±0 within 10s after 0ns, 1/1/1, 0.99
               alias "Service 'a' check" alias as service:a:3: every 60s ±0 within 10s after 0ns, 1/1/1, 0.99
-              exec "Service 'a' check" exec as service:a:4: every 1s ±0 within 30s after 0ns, 1/1/1, 0.99
+              exec "Service 'a' check" exec as service:a:4: every 1s ±0.05 within 30s after 0ns, 1/1/1, 0.99
             warning: Docker checks are not supported
              --> services.d/a.json:2:19
               |
@@ -153,7 +153,7 @@ fn checks_that_are_told_are_loaded_with_their_first_status() {
               ttl "Service 'a' check" ttl as service:a:1, first passing: every 30s ±0 within 10s after 0ns, 1/1/1, 0.99
               like b "like b" alias as service:a:2: every 60s ±0 within 10s after 0ns, 1/1/1, 0.99
               alias "Service 'a' check" alias as service:a:3: every 60s ±0 within 10s after 0ns, 1/1/1, 0.99
-              tcp "Service 'a' check" tcp at 10.0.0.1:1 as service:a:4, first warning: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              tcp "Service 'a' check" tcp at 10.0.0.1:1 as service:a:4, first warning: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
               ttl-2 "Service 'a' check" ttl as service:a:5: every 2592000s ±0 within 10s after 0ns, 1/1/1, 0.99
         "#]],
     );
@@ -356,8 +356,8 @@ fn what_an_http_check_says_is_asked_so() {
         .collect();
     expect![[r#"
         Http(Spec { method: Method(POST), path: Path("/a?b=c"), url: None, https: true, host: Some(Authority("web.example")), headers: {HeaderName("X-Token"): HeaderValues([HeaderValue(..), HeaderValue(..)])}, auth: None, body: "x", expected_status: StatusSet(200-299), expected_headers: {}, body_contains: None, body_matches: None, body_json: [], follow_redirects: 0, cookies: false, proxy: None, unix_socket: None, strict: false, tls: Some(Spec { ca_file: None, insecure_skip_verify: true, cert_file: None, key_file: None, server_name: Some(Name(DnsName("web.example"))), resume: true }), close: Reset, version: Http1, keep_alive: false, traceparent: Off, form: Consul { shown: 4096 } })
-        Grpc(Spec { service: "s", tls: Some(Spec { ca_file: None, insecure_skip_verify: false, cert_file: None, key_file: None, server_name: None, resume: true }), metadata: {}, auth: None, authority: None, keep_alive: true, watch: false, form: Consul { shown: 4096 } })
-        Tcp(Spec { tls: Some(Spec { ca_file: None, insecure_skip_verify: true, cert_file: None, key_file: None, server_name: None, resume: true }), starttls: None, send: None, expect: None, expect_matches: None, dialogue: [], close: Reset })
+        Grpc(Spec { service: "s", tls: Some(Spec { ca_file: None, insecure_skip_verify: false, cert_file: None, key_file: None, server_name: None, resume: true }), metadata: {}, auth: None, authority: None, keep_alive: false, watch: false, form: Consul { shown: 4096 } })
+        Tcp(Spec { tls: Some(Spec { ca_file: None, insecure_skip_verify: true, cert_file: None, key_file: None, server_name: None, resume: true }), starttls: None, send: None, expect: None, expect_matches: None, dialogue: [], close: Fin })
         Http(Spec { method: Method(GET), path: Path("/"), url: None, https: false, host: None, headers: {}, auth: None, body: "", expected_status: StatusSet(200-299), expected_headers: {}, body_contains: None, body_matches: None, body_json: [], follow_redirects: 10, cookies: false, proxy: None, unix_socket: None, strict: false, tls: None, close: Reset, version: Http1, keep_alive: false, traceparent: Off, form: Consul { shown: 4096 } })
         Udp(Spec { send: None, expect: None, expect_matches: None, require_answer: false })
         H2ping(Spec { tls: Some(Spec { ca_file: None, insecure_skip_verify: false, cert_file: None, key_file: None, server_name: Some(Name(DnsName("web.example"))), resume: true }), plaintext: false })
@@ -370,7 +370,7 @@ fn an_address_that_nothing_can_ask_is_shown_with_a_warning() {
         r#"{"service": {"name": "web", "address": "10.0.0.1:80", "check": {"tcp": ":80", "interval": "5s"}}}"#,
         &expect![[r#"
             web web 10.0.0.1:80:0 [] Pairs([])
-              tcp "Service 'web' check" tcp at localhost:80 as service:web: every 5s ±0 within 10s after 0ns, 1/1/1, 0.99
+              tcp "Service 'web' check" tcp at localhost:80 as service:web: every 5s ±0.05 within 10s after 0ns, 1/1/1, 0.99
             warning: this address cannot be probed: `10.0.0.1:80` is a host with a port; put the port in `port`
              --> services.d/a.json:1:22
               |
@@ -391,9 +391,9 @@ fn a_udp_check_has_consuls_default_timeout() {
 ]}}"#,
         &expect![[r#"
             dns dns 127.0.0.1:0 [] Pairs([])
-              udp "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:1: every 5s ±0 within 10s after 0ns, 1/1/1, 0.99
-              udp-2 "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:2: every 5s ±0 within 1s after 0ns, 1/1/1, 0.99
-              udp-3 "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:3: every 60s ±0 within 10s after 0ns, 1/1/1, 0.99
+              udp "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:1: every 5s ±0.05 within 10s after 0ns, 1/1/1, 0.99
+              udp-2 "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:2: every 5s ±0.05 within 1s after 0ns, 1/1/1, 0.99
+              udp-3 "Service 'dns' check" udp at 10.0.0.1:53 as service:dns:3: every 60s ±0.05 within 10s after 0ns, 1/1/1, 0.99
         "#]],
     );
 }

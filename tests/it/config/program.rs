@@ -62,10 +62,10 @@ fn a_program_of_a_consul_file_does_not_run_but_refuses_nothing_else() {
         &[("rollcall.yaml", config), ("a.json", CONSUL)],
         &expect![[r#"
             disk d 127.0.0.1:0 [] Pairs([])
-              exec "Service 'disk' check" exec as service:d:1: every 60s ±0 within 30s after 0ns, 1/1/1, 0.99
-              exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
-              exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
-              http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              exec "Service 'disk' check" exec as service:d:1: every 60s ±0.05 within 30s after 0ns, 1/1/1, 0.99
+              exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
+              exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
+              http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
             warning: this check runs a program, which `checks.exec` does not allow
              --> a.json:2:5
               |
@@ -139,10 +139,10 @@ fn programs_of_consul_files_come_after_the_kinds_that_consul_prefers() {
         &[("rollcall.yaml", config), ("a.json", CONSUL)],
         &expect![[r#"
             disk d 127.0.0.1:0 [] Pairs([])
-              exec "Service 'disk' check" exec as service:d:1: every 60s ±0 within 30s after 0ns, 1/1/1, 0.99
-              exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
-              exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
-              http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              exec "Service 'disk' check" exec as service:d:1: every 60s ±0.05 within 30s after 0ns, 1/1/1, 0.99
+              exec-2 "Service 'disk' check" exec as service:d:2: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
+              exec-3 "Service 'disk' check" exec as service:d:3: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
+              http "Service 'disk' check" http at 10.0.0.1:80 as service:d:4: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
             warning: `h2ping` has no effect
              --> a.json:4:5
               |
@@ -173,7 +173,7 @@ fn a_text_for_a_shell_is_not_run() {
         &[("rollcall.yaml", config), ("a.json", json)],
         &expect![[r#"
             a a 127.0.0.1:0 [] Pairs([])
-              tcp "Service 'a' check" tcp at 10.0.0.1:1 as service:a:2: every 60s ±0 within 5s after 0ns, 1/1/1, 0.99
+              tcp "Service 'a' check" tcp at 10.0.0.1:1 as service:a:2: every 60s ±0.05 within 5s after 0ns, 1/1/1, 0.99
             warning: script checks are not supported
              --> a.json:1:42
               |

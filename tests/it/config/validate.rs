@@ -34,7 +34,7 @@ fn a_good_file_shows_what_would_run() {
         web      port   tcp           2       10s       2s         3        9s300ms   14s500ms
         cart     grpc   grpc          1       10s       2s         3        9s300ms        15s
         cart     own    tcp           1        1m       1s         3       32s300ms  1m3s300ms
-        2 services, 3 instances, 6 checks: 0.7 probes and 0.6 new connections per second
+        2 services, 3 instances, 6 checks: 0.7 probes and 0.7 new connections per second
     "#]]
     .assert_eq(&out);
 }

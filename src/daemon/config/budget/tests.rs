@@ -38,10 +38,10 @@ fn assert_found(budget: &Budget, scheduler: &scheduler::Config, expected: &[(Sev
 #[test]
 fn rates_are_summed_and_the_worst_is_that_all_hang() {
     let checks = "{ id: a, tcp: {}, interval: 10s, timeout: 2s }, \
-                  { id: b, grpc: {}, interval: 5s, timeout: 20s }";
+                  { id: b, grpc: { keep_alive: true }, interval: 5s, timeout: 20s }";
     let budget = budget(100, checks, &MEANS);
     assert!((budget.probes_per_second - 30.0).abs() < 1e-9);
-    assert!((budget.connections_per_second - 10.0).abs() < 1e-9, "gRPC keeps its connections");
+    assert!((budget.connections_per_second - 10.0).abs() < 1e-9, "b keeps its connections");
     assert!((budget.hung - 120.0).abs() < 1e-9, "{}", budget.hung);
     assert_eq!((budget.time_wait, budget.busiest.clone()), (0.0, None));
     assert_found(&budget, &scheduler::Config::default(), &[]);
