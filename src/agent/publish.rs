@@ -78,6 +78,18 @@ pub(crate) struct Publisher {
     configured: watch::Receiver<bool>,
 }
 
+/// The checks that one turn of the publisher's loop takes up.
+#[derive(Debug, Default)]
+struct Round {
+    /// Those whose status may have changed.
+    changed: Vec<CheckKey>,
+    /// Those with a new output, which is published only if it must not wait.
+    examined: Vec<CheckKey>,
+    /// Those with a new output whose time has come.
+    due: Vec<CheckKey>,
+    is_last: bool,
+}
+
 impl Publisher {
     pub(super) fn new(local: &LocalNode, setup: &Setup, configured: watch::Receiver<bool>) -> Self {
         let holds = Holds::new(Scope::Node, local, setup.self_health.clone());
@@ -92,31 +104,24 @@ impl Publisher {
         reconsider.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let dirty = self.local.check_table.dirty();
         loop {
-            let (mut changed, mut outputs, mut is_over) = (Vec::new(), Vec::new(), false);
-            let mut output_when = Output::Now;
+            let mut round = Round::default();
             tokio::select! {
                 biased;
-                () = stop.cancelled() => (outputs, is_over) = (dirty.take_all_outputs(), true),
-                _ = say.tick() => outputs = dirty.take_all_outputs(),
-                _ = examine.tick() => (outputs, output_when) = (dirty.take_outputs(), Output::Later),
+                () = stop.cancelled() => (round.due, round.is_last) = (dirty.take_all_outputs(), true),
+                _ = say.tick() => round.due = dirty.take_all_outputs(),
+                _ = examine.tick() => round.examined = dirty.take_outputs(),
                 // Comes before new changes, which may arrive without pause, so that no hold exceeds
                 // its limit.
                 _ = reconsider.tick(), if !self.holds.is_idle() => {
                     self.probe_overdue().await;
-                    changed = self.pending();
+                    round.changed = self.pending();
                 }
                 () = dirty.wait() => {}
             }
-            changed.append(&mut dirty.take_changed());
-            self.tell_delegate(&changed);
-            let when = if is_over { Output::Now } else { Output::Later };
-            let is_written = self.publish_or_retry(changed, when).await
-                & self.publish_or_retry(outputs, output_when).await;
-            if is_written {
-                dirty.done();
-            } else {
-                dirty.failed();
-            }
+            round.changed.append(&mut dirty.take_changed());
+            self.tell_delegate(&round.changed);
+            let is_over = round.is_last;
+            let is_written = self.publish_round(round).await;
             if is_over {
                 return;
             }
@@ -126,6 +131,21 @@ impl Publisher {
                 drop(timeout(RETRY, stop.cancelled()).await);
             }
         }
+    }
+
+    /// Publishes changed statuses, and then changed outputs. Returns whether all is written.
+    async fn publish_round(&self, round: Round) -> bool {
+        let when = if round.is_last { Output::Now } else { Output::Later };
+        let is_written = self.publish_or_retry(round.changed, when).await
+            & self.publish_or_retry(round.examined, Output::Later).await
+            & self.publish_or_retry(round.due, Output::Now).await;
+        let dirty = self.local.check_table.dirty();
+        if is_written {
+            dirty.done();
+        } else {
+            dirty.failed();
+        }
+        is_written
     }
 
     /// Passes on the checks among these that the delegate publishes.

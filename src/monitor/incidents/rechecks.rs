@@ -62,9 +62,7 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
         let present = incidents.present();
         let services = Arc::clone(&present.standings);
         let mut due = of_recovered(&present.pages, &mut recovered, check_table);
-        for check in of_undecided(incidents, &mut undecided, check_table) {
-            check_table.follow_up(&check.key()).await;
-        }
+        let follow_ups = of_undecided(incidents, &mut undecided, check_table);
         for (name, failing) in services.iter() {
             if failing.awaits_failing > before.get(name).and_then(|it| it.awaits_failing) {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
@@ -92,9 +90,16 @@ pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
             }
         }
         before = services;
-        for check in due {
-            check_table.recheck(&check.key()).await;
-        }
+        probe_all(check_table, &follow_ups, &due).await;
+    }
+}
+
+async fn probe_all(check_table: &CheckTable, follow_ups: &[Arc<Check>], rechecks: &[Arc<Check>]) {
+    for check in follow_ups {
+        check_table.follow_up(&check.key()).await;
+    }
+    for check in rechecks {
+        check_table.recheck(&check.key()).await;
     }
 }
 

@@ -96,7 +96,7 @@ async fn jitter_spreads_the_pauses_and_keeps_their_mean() {
     sleep(TEN * 1000).await;
     let starts = rig.starts(1);
     let pauses: Vec<_> =
-        starts[1..].windows(2).map(|pair| (pair[1] - pair[0] - took).as_secs_f64()).collect();
+        starts[1..].windows(2).map(|pair| (pair[1] - (pair[0] + took)).as_secs_f64()).collect();
     assert!(pauses.iter().all(|pause| (8.99..=11.01).contains(pause)), "{pauses:?}");
     let shorter = pauses.iter().filter(|pause| **pause < 9.7).count();
     let longer = pauses.iter().filter(|pause| **pause > 10.3).count();
