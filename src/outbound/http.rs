@@ -271,6 +271,8 @@ pub(crate) struct Client {
     /// For where a redirect leads.
     proxies: Proxies,
     breaker: Arc<Breaker>,
+    /// How often a call is repeated at most.
+    retries: usize,
     fence: Fence,
 }
 
@@ -318,6 +320,7 @@ impl Client {
             replicas: Replicas::default(),
             resolver: Resolver::System,
             proxies: outbound.proxies.clone(),
+            retries: retry::RETRIES,
             fence: Fence::default(),
         }
     }
@@ -328,6 +331,11 @@ impl Client {
         let client = Self::new(destination, outbound);
         let breaker = Breaker::new(outbound.of(&client.name), Error::is_outage).into();
         Self { breaker, resolver: Resolver::Remembering(outbound.names.clone()), ..client }
+    }
+
+    /// The same with one attempt for each call.
+    pub(crate) fn without_retries(self) -> Self {
+        Self { retries: 0, ..self }
     }
 
     /// The same, whose calls wait while a fence is closed.
@@ -382,7 +390,7 @@ impl Client {
         F: Future<Output = Result<T, Error>>,
     {
         let limit = self.destination.timeout;
-        let attempts = retry::run(&self.breaker, || async {
+        let attempts = retry::run(&self.breaker, self.retries, || async {
             timeout(limit, attempt()).await.unwrap_or(Err(Error::Timeout(limit)))
         });
         self.fence.guard(Box::pin(attempts)).await.map_err(|error| {

@@ -16,15 +16,27 @@ use tracing::{info, warn};
 use super::observed::Observed;
 use crate::{
     monitor::incidents::Incidents,
-    outbound::http::{Client, Handle},
+    outbound::http::{Client, Error, Handle},
     scheduler::Pulse,
 };
 
 const EVERY: Duration = Duration::from_secs(60);
 
-/// How soon a request is made up for that was left out or has failed. The first waits as long, so that
-/// Alertmanagers have been contacted.
-const RETRY: Duration = Duration::from_secs(5);
+/// How soon a request that was withheld is considered again. The first waits as long, so that Alertmanagers have
+/// been contacted.
+const RECHECK: Duration = Duration::from_secs(5);
+
+/// How soon a request that has failed is repeated. Healthchecks.io limits a check to five requests a minute.
+const RETRY: Duration = Duration::from_secs(15);
+
+/// Why the switch has not been reset.
+#[derive(Debug, thiserror::Error)]
+enum Missed {
+    #[error("{0}")]
+    Withheld(String),
+    #[error("{0}")]
+    Failed(Error),
+}
 
 #[derive(Debug)]
 pub(crate) struct DeadMansSwitch {
@@ -39,11 +51,12 @@ pub(crate) struct DeadMansSwitch {
 impl DeadMansSwitch {
     /// Never returns.
     pub(crate) async fn run(self, client: Client) {
+        let client = client.without_retries();
         let request = || async {
             client.ready().await;
-            self.check()?;
+            self.check().map_err(Missed::Withheld)?;
             let answer = client.send(Method::GET, HeaderMap::new(), Bytes::new()).await;
-            answer.map(drop).map_err(|error| error.to_string())
+            answer.map(drop).map_err(Missed::Failed)
         };
         Box::pin(repeat(request)).await;
     }
@@ -65,18 +78,24 @@ impl DeadMansSwitch {
     }
 }
 
-async fn repeat<F: Future<Output = Result<(), String>>>(request: impl Fn() -> F) {
+async fn repeat<F: Future<Output = Result<(), Missed>>>(request: impl Fn() -> F) {
     let mut problem = None;
-    sleep(RETRY).await;
+    sleep(RECHECK).await;
     loop {
         let began = Instant::now();
         let before = std::mem::replace(&mut problem, request().await.err());
         match (&problem, before) {
-            (Some(reason), None) => warn!(reason, "The dead man's switch is not reset"),
+            (Some(reason), None) => warn!(%reason, "The dead man's switch is not reset"),
             (None, Some(_)) => info!("The dead man's switch is reset again"),
             _ => {}
         }
-        sleep_until(began + if problem.is_some() { RETRY } else { EVERY }).await;
+        let next = match problem {
+            None => (began + EVERY).max(Instant::now() + RETRY),
+            Some(Missed::Withheld(_)) => began + RECHECK,
+            // From its end, since the request may have waited for a `Retry-After`.
+            Some(Missed::Failed(_)) => Instant::now() + RETRY,
+        };
+        sleep_until(next).await;
     }
 }
 
@@ -92,12 +111,23 @@ mod tests {
         let request = || async {
             let second = start.elapsed().as_secs();
             if (100..302).contains(&second) {
-                return Err(String::new());
+                return Err(Missed::Withheld(String::new()));
             }
             resets.borrow_mut().push(second);
             Ok(())
         };
         tokio::time::timeout(Duration::from_secs(400), repeat(request)).await.unwrap_err();
         assert_eq!(resets.take(), [5, 65, 305, 365]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_that_refuses_gets_at_most_five_requests_a_minute() {
+        let (start, requests) = (Instant::now(), RefCell::new(Vec::new()));
+        let request = || async {
+            requests.borrow_mut().push(start.elapsed().as_secs());
+            Err(Missed::Failed(Error::Transport("reset".to_owned())))
+        };
+        tokio::time::timeout(Duration::from_secs(90), repeat(request)).await.unwrap_err();
+        assert_eq!(requests.take(), [5, 20, 35, 50, 65, 80]);
     }
 }

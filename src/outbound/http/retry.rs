@@ -11,21 +11,26 @@ use crate::model::clock;
 
 const RETRY_AFTER: &str = "retry-after";
 
-/// Two retries, after 0.2 to 0.4 s and after 0.8 to 1.6 s.
+pub(super) const RETRIES: usize = 2;
+
+/// The first retry comes after 0.2 to 0.4 s, and the second after 0.8 to 1.6 s.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(200))
     .with_factor(4.0)
-    .with_max_times(2)
     .with_jitter();
 
 /// A request fails rather than wait longer than this for its next attempt.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-pub(super) async fn run<T, F>(breaker: &Breaker, attempt: impl Fn() -> F) -> Result<T, Error>
+pub(super) async fn run<T, F>(
+    breaker: &Breaker,
+    retries: usize,
+    attempt: impl Fn() -> F,
+) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let mut delays = BACKOFF.build();
+    let mut delays = BACKOFF.with_max_times(retries).build();
     loop {
         breaker.admit()?;
         let result = attempt().await;

@@ -32,7 +32,7 @@ async fn request(
         times.push(start.elapsed().as_secs_f64());
         answers[(times.len() - 1).min(answers.len() - 1)].clone()
     };
-    (retry::run(breaker, attempt).await, times.take())
+    (retry::run(breaker, retry::RETRIES, attempt).await, times.take())
 }
 
 #[tokio::test(start_paused = true)]
