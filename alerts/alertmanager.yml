@@ -19,7 +19,8 @@ route:
   # What one person mends together: one check of one service. Never group by `target`,
   # or a failed rack is a hundred notifications; nor by `daemon`, or a rule that steps in
   # for a daemon opens a second incident.
-  group_by: [alertname, namespace, service_name, check]
+  # `rollcall_test` keeps the alerts of `rollcall notify test` apart, so that they delay no real one.
+  group_by: [alertname, namespace, service_name, check, rollcall_test]
   group_wait: 30s
   # Also the longest that the end of an outage goes untold.
   group_interval: 1m
@@ -58,7 +59,7 @@ route:
         - severity="critical"
         - service_name!="_node"
       receiver: page
-      group_by: [alertname, namespace, service_name]
+      group_by: [alertname, namespace, service_name, rollcall_test]
       group_wait: 2s
       routes: *teams
     # Nodes that are lost together are one page. Kubernetes notices each by its own heartbeat, up to
@@ -66,7 +67,7 @@ route:
     - matchers:
         - alertname="RollcallNodeLost"
       receiver: page
-      group_by: [alertname, severity]
+      group_by: [alertname, severity, rollcall_test]
       group_wait: 15s
       routes:
         - matchers:

@@ -231,7 +231,7 @@ impl Daemon {
         let address = http.local_addr().unwrap_or(config.listen.http);
         cluster::start(&mut core, address, &config.data_dir, &stops, &mut tasks)?;
         let (reload, requests) = api::reload_channel();
-        reloader.supply(&reload, &core.services, &config);
+        reloader.supply(&reload, &core, &config);
         let (view, limits) =
             (core.view(&config, reloader.streams(), reload, listeners), config.limits.clone());
         let end = || stops.listening.clone();

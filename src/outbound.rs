@@ -33,6 +33,11 @@ impl Outbound {
         })
     }
 
+    /// The same with metrics that nobody scrapes, for clients that must not show beside the daemon's own.
+    pub(crate) fn unmetered(&self) -> Self {
+        Self { metrics: Metrics::register(&Daemon::new()), ..self.clone() }
+    }
+
     /// One without a proxy.
     #[cfg(test)]
     pub(crate) fn direct(metrics: &Metrics) -> Self {

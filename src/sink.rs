@@ -15,8 +15,10 @@ pub(crate) mod observed;
 pub(crate) mod outboxes;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod readiness_gate;
+pub(crate) mod recipients;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod report;
+pub(crate) mod samples;
 pub(crate) mod selection;
 mod stall;
 #[cfg(test)]

@@ -261,7 +261,7 @@ stage_manual() {
     tests/manual/run.sh "$binary" "$@"
 }
 
-stage_manual-smoke() { stage_manual readme monitoring examples links; }
+stage_manual-smoke() { stage_manual readme monitoring routing examples links; }
 
 stage_browser() { tests/browser/run.sh "$binary" "$@"; }
 

@@ -38,6 +38,7 @@ mod explain;
 pub(crate) mod gate;
 pub(crate) mod incidents;
 pub(crate) mod maintenance;
+pub(crate) mod notify;
 mod probe;
 pub(crate) mod replay;
 mod self_health;
@@ -198,6 +199,7 @@ pub(super) fn routes() -> Routes {
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
         .merge(maintenance::routes())
+        .merge(notify::routes())
         .merge(status_messages::routes())
 }
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::{mpsc, oneshot};
 
 use super::blackbox::config::Config as Blackbox;
-use crate::sink::{links::Links, selection::Selection};
+use crate::sink::{links::Links, recipients::Recipients, samples::Samples};
 
 /// The result of a reload, for people: what has changed, or what is wrong.
 pub type ReloadReport = Result<String, String>;
@@ -22,8 +22,10 @@ pub struct ReloadHandle {
     /// The settings and modules of `/probe`, as of the last reload.
     pub(crate) blackbox: Arc<ArcSwap<Blackbox>>,
     pub(crate) links: Arc<ArcSwap<Links>>,
-    /// Those of the webhooks, also where these do not run.
-    pub(crate) selections: Arc<ArcSwap<Vec<Selection>>>,
+    /// The receivers, also at a hub that stands by and does not run them.
+    pub(crate) recipients: Arc<ArcSwap<Recipients>>,
+    /// Empty until the daemon has read the receivers' files.
+    pub(crate) samples: Arc<ArcSwapOption<Samples>>,
 }
 
 /// The daemon's end of the reload channel.
@@ -46,7 +48,8 @@ pub fn reload_channel() -> (ReloadHandle, ReloadRequests) {
             requests: sender,
             blackbox: Arc::default(),
             links: Arc::default(),
-            selections: Arc::default(),
+            recipients: Arc::default(),
+            samples: Arc::default(),
         },
         ReloadRequests { requests: receiver },
     )

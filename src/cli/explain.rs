@@ -52,7 +52,11 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
         writeln!(out, "{} has no checks, so it counts as passing", args.id)?;
     }
     if let Some(page) = explained.first().and_then(|it| it.page.as_ref()) {
-        writeln!(out, "{}\n", printable::line(&page.text))?;
+        writeln!(out, "{}", printable::line(&page.text))?;
+        if let Some(told) = &page.told {
+            writeln!(out, "{}", printable::line(&told.text))?;
+        }
+        writeln!(out)?;
     }
     for (at, Explained { check, workload, .. }) in explained.iter().enumerate() {
         let gap = if at == 0 { "" } else { "\n" };

@@ -13,6 +13,7 @@ use crate::{
         budget::{Budget, Busiest, Means},
         detection_time::{self, Manner, Overlap},
         diagnostic::{Location, Problem, Report, Severity},
+        is_guess,
     },
     judge::incident::list,
     model::duration::Period,
@@ -70,7 +71,7 @@ pub(super) fn run(args: &Args, out: &mut impl Write) -> anyhow::Result<Exit> {
         }
         Err(rejected) => (None, rejected.problems),
     };
-    let usable = config.filter(|_| !strict || problems.is_empty());
+    let usable = config.filter(|_| !strict || problems.problems().iter().all(is_guess));
     let plan = usable.as_ref().map(Plan::of);
     if args.json {
         print_json(out, &Answer::new(plan.as_ref(), &problems))?;

@@ -16,11 +16,13 @@ mod blackbox;
 pub mod budget;
 pub mod check;
 mod consul;
+mod coverage;
 mod crowd;
 mod dependencies;
 mod destination;
 pub mod detection_time;
 pub mod discovery;
+mod emptied;
 mod expand;
 mod exposure;
 pub(crate) mod files;
@@ -48,6 +50,7 @@ pub use self::remote::RemoteConfig;
 use self::{
     check::Common,
     diagnostic::{Problem, Report, Severity, Source},
+    emptied::FileContents,
     read::{Dialect, May, Reader},
     service::Roll,
     settings::node_address,
@@ -55,6 +58,7 @@ use self::{
 };
 pub(crate) use self::{
     consul::Requests,
+    coverage::is_guess,
     inputs::Inputs,
     settings::{ConfigFile, Settings},
 };
@@ -108,13 +112,17 @@ pub struct Rejected {
     pub problems: Report,
 }
 
+/// What is wrong is added to `problems`, and what may hide an outage to `advice`.
 fn assemble(
     source: &Arc<Source>,
     inputs: &Inputs,
     problems: &mut Vec<Problem>,
+    advice: &mut Vec<Problem>,
 ) -> Option<Settings> {
     let overrides = &inputs.overrides;
     let mut root = inputs.tree(source, problems)?;
+    let mut contents = FileContents::default();
+    contents.note(source);
     // Everything is allowed until the settings that restrict checks have been read.
     let open = Policy::unrestricted();
     let may = May { egress: &open, exec: exec::Allowed::Api, tls: CheckTls::NONE };
@@ -145,7 +153,7 @@ fn assemble(
     // The file's own services have been validated, since the next start may need them.
     roll = remote.map_or(roll, |services| services.read(&mut reader, common));
     let heartbeats = service::heartbeat::read_all(&mut reader, &mut roll, jobs);
-    let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder());
+    let discovery = discovery::read_all(&mut reader, lists, common, inputs.folder(), advice);
     urls::read(&mut reader, &mut roll, &inputs.urls, common);
     if let Some(file) = &file {
         validate::file(&mut reader, &root, file, overrides);
@@ -153,9 +161,9 @@ fn assemble(
         let node_address =
             node_address(overrides.http.unwrap_or(file.listen.http), file.cluster.as_ref());
         let context = consul::Context { expand_env: inputs.expand_env, node_address };
-        consul::read_all(&mut reader, &mut roll, &paths, context);
+        consul::read_all(&mut reader, &mut roll, &paths, context, &mut contents);
         limits::validate(&mut reader, &roll);
-        roll.validate_references(&mut reader, &root);
+        roll.validate_references(&mut reader);
         let means = budget::Means::read();
         crowd::warn(&mut reader, &roll, file.scheduler.per_host_limit_of(means.files));
         budget::judge(&mut reader, &root, &roll, (&file.scheduler, &means));
@@ -167,9 +175,20 @@ fn assemble(
     }
     let auth = file.as_ref().and_then(|file| auth::policy(&mut reader, &root, file));
     let blackbox = blackbox.unwrap_or_default();
-    let (registrations, file_definitions) = (roll.registrations, roll.definitions);
-    let settings = Settings { heartbeats, ..Settings::resolve(file?, overrides.clone()) };
-    Some(Settings { auth, blackbox, discovery, registrations, file_definitions, ..settings })
+    let filled_files = contents.compare(&inputs.filled_files, problems);
+    let settings = Settings {
+        auth,
+        blackbox,
+        discovery,
+        heartbeats,
+        registrations: roll.registrations,
+        file_definitions: roll.definitions,
+        filled_files,
+        ..Settings::resolve(file?, overrides.clone())
+    };
+    advice.append(&mut roll.advice);
+    advice.extend(coverage::warnings(source, &root, &settings));
+    Some(settings)
 }
 
 /// Whether a node is a mapping or null.

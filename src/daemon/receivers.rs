@@ -42,6 +42,7 @@ use crate::{
         messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
         observed::Observed,
         outboxes::{self, Address},
+        samples::Samples,
         selection::Selection,
         webhook::Poster,
     },
@@ -69,7 +70,7 @@ pub(super) struct Surroundings {
     selection: Selection,
     links: Links,
     site: Option<String>,
-    check_down: Option<bool>,
+    sees_all: bool,
 }
 
 /// The receivers of a configuration. Reads their files.
@@ -91,7 +92,7 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
                     selection: Selection::of(webhook, &config.webhooks),
                     links: alerting.links(),
                     site: alerting.site(&config.datacenter),
-                    check_down: alerting.check_down,
+                    sees_all: config.sees_all(),
                 };
                 Receiver::Messages(hook.clone().into(), address, format, around.into())
             }
@@ -112,6 +113,33 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     }
     all.push(Receiver::Lookups(all.iter().flat_map(Receiver::destinations).cloned().collect()));
     Ok(all)
+}
+
+/// The same receivers for `rollcall notify test`. Reads their files.
+pub(crate) fn samples(config: &Settings, outbound: Outbound) -> Result<Samples, String> {
+    let mut samples = Samples {
+        recipients: config.recipients(),
+        hooks: Vec::new(),
+        alertmanagers: Vec::new(),
+        dead_mans_switch: None,
+        alerting: config.alerting.clone(),
+        node_name: config.node_name.clone(),
+        site: config.alerting.site(&config.datacenter),
+        has_hub: config.kubernetes.has_hub,
+        outbound,
+        encode,
+    };
+    for receiver in of(config)? {
+        match receiver {
+            Receiver::Transitions(hook, _) | Receiver::Messages(hook, ..) => {
+                samples.hooks.push(*hook);
+            }
+            Receiver::Alertmanagers(all, _) => samples.alertmanagers = all,
+            Receiver::DeadMansSwitch(switch) => samples.dead_mans_switch = Some(*switch),
+            Receiver::Survey | Receiver::Lookups(_) => {}
+        }
+    }
+    Ok(samples)
 }
 
 impl Receiver {
@@ -358,11 +386,9 @@ impl Receivers {
     }
 
     fn announcer(&self, hook: &Hook, around: Surroundings) -> Announcer {
-        let Surroundings { nth, selection, links, check_down, .. } = around;
-        let sees_all = check_down.unwrap_or(self.sees_all);
+        let Surroundings { nth, selection, links, sees_all, .. } = around;
         let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
-        let usual = if is_pager && sees_all { Severity::Critical } else { Severity::Warning };
-        let min_severity = hook.config.min_severity.unwrap_or(usual);
+        let min_severity = hook.config.min_incident_severity(sees_all);
         let keeps_state = hook.format.as_ref().is_some_and(Format::keeps_state);
         let audience = Audience {
             selection,
@@ -415,7 +441,7 @@ impl Receivers {
 }
 
 /// An event as a webhook gets it.
-pub(crate) fn encode(event: &Event) -> serde_json::Value {
+fn encode(event: &Event) -> serde_json::Value {
     serde_json::to_value(native::Event::of(event)).expect("an event is JSON")
 }
 

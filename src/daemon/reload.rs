@@ -11,7 +11,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::{
     signal::unix::Signal,
     sync::watch,
@@ -40,8 +40,9 @@ use crate::{
     model::clock,
     monitor::checks::{Difference, Registration},
     monitor::services::Services,
+    outbound::Outbound,
     runtime::{housekeeping, log, metrics, tasks::Tasks},
-    sink::{links::Links, selection::Selection},
+    sink::{links::Links, recipients::Recipients, samples::Samples, selection::Selection},
     source::sharding::{self, Share},
 };
 
@@ -75,7 +76,10 @@ pub struct Reloader {
     receivers: watch::Sender<Vec<Receiver>>,
     services: Arc<Services>,
     links: Arc<ArcSwap<Links>>,
-    selections: Arc<ArcSwap<Vec<Selection>>>,
+    recipients: Arc<ArcSwap<Recipients>>,
+    samples: Arc<ArcSwapOption<Samples>>,
+    /// That of the running daemon, whose proxy a reload does not change.
+    outbound: Option<Outbound>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
 }
 
@@ -134,7 +138,9 @@ impl Reloader {
             sharded: None,
             services: Arc::default(),
             links: Arc::default(),
-            selections: Arc::default(),
+            recipients: Arc::default(),
+            samples: Arc::default(),
+            outbound: None,
             blackbox: Arc::default(),
             access: Access::default(),
             filters: watch::Sender::default(),
@@ -199,29 +205,31 @@ impl Reloader {
         }
     }
 
-    /// Passes on the settings of the status page and of `/probe`, now and with every reload.
-    pub(super) fn supply(
-        &mut self,
-        api: &ReloadHandle,
-        services: &Arc<Services>,
-        config: &Settings,
-    ) {
-        (self.blackbox, self.links) = (Arc::clone(&api.blackbox), Arc::clone(&api.links));
-        (self.selections, self.services) = (Arc::clone(&api.selections), Arc::clone(services));
+    /// Passes on the settings that the API and the judging of services need, now and with every reload.
+    pub(super) fn supply(&mut self, api: &ReloadHandle, core: &Core, config: &Settings) {
+        self.blackbox = Arc::clone(&api.blackbox);
+        self.links = Arc::clone(&api.links);
+        self.recipients = Arc::clone(&api.recipients);
+        self.samples = Arc::clone(&api.samples);
+        self.services = Arc::clone(&core.services);
+        self.outbound = Some(core.outbound.clone());
         self.pass_on(config);
     }
 
     fn pass_on(&self, config: &Settings) {
         self.blackbox.store(Arc::new(config.blackbox.clone()));
         self.links.store(Arc::new(config.alerting.links()));
-        let selections = config.webhooks.iter().map(|it| Selection::of(it, &config.webhooks));
-        let selections: Vec<_> = selections.collect();
-        self.services
-            .set_labels(config.alerting.service_labels.clone(), Selection::routing(&selections));
-        self.selections.store(Arc::new(selections));
+        let recipients = config.recipients();
+        let routing = Selection::routing(recipients.selections());
+        self.services.set_labels(config.alerting.service_labels.clone(), routing);
+        self.recipients.store(Arc::new(recipients));
+        // If a file cannot be read any more, the previous receivers stay, and so do their samples.
+        let samples = self.outbound.clone().map(|outbound| receivers::samples(config, outbound));
+        if let Some(Ok(samples)) = samples {
+            self.samples.store(Some(Arc::new(samples)));
+        }
         self.services.set_notify_after(config.alerting.notify_after.get());
-        let is_agent = config.kubernetes.enabled && !config.kubernetes.is_hub();
-        self.services.set_partial(!config.alerting.check_down.unwrap_or(!is_agent));
+        self.services.set_partial(!config.sees_all());
         self.services.configure(config.status_page.clone());
     }
 
@@ -312,6 +320,7 @@ impl Reloader {
             info!(services = check_table.services().len(), configured, checks, "Started");
         }
         self.filters.send_replace(super::filters::of(&config));
+        self.inputs.filled_files = std::mem::take(&mut config.filled_files);
         self.current = Some(config);
         succeeded(parts.metrics(), difference);
         self.note_outcome(parts);
@@ -405,6 +414,7 @@ impl Reloader {
         self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
         parts.jobs.configure(&config.heartbeats);
         warnings.log();
+        self.inputs.filled_files = std::mem::take(&mut config.filled_files);
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));
         parts.agent.admission.allow_programs(config.checks.exec.allows_api());

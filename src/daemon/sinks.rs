@@ -43,8 +43,7 @@ pub(super) async fn start(
         (Arc::clone(&core.check_table), recording::file::at(&config.data_dir));
     recording::file::load(check_table.recorder(), &file);
     tasks.spawn("recording", recording::file::keep(check_table, file, stop.clone()));
-    let parts = (Arc::clone(&core.catalog), Arc::clone(&core.check_table));
-    let watching = filters::watch(reloader.filters(), core.readiness.subscribe(), parts);
+    let watching = filters::Watcher::new(core).run(reloader.filters(), core.readiness.subscribe());
     tasks.spawn_until(stop, "filters", watching);
     let mut receivers = Receivers::new(core, config, observe(core, stop, tasks), stop.clone());
     receivers.apply(receivers::of(config).map_err(Fault::of("notifications"))?).await;

@@ -180,6 +180,7 @@ impl Services {
         let started = Instant::now();
         loop {
             let (began, windows) = (Instant::now(), self.windows(incidents));
+            let label_keys = self.label_keys.lock().clone();
             let is_starting = started.elapsed() < STARTUP;
             let (own, all) = (Arc::clone(self), Arc::clone(&population));
             let (found, metrics) = (incidents.clone(), metrics.clone());
@@ -202,6 +203,7 @@ impl Services {
                 && !incidents.awaits_sample()
                 && population.is_stale() == present.is_stale
                 && self.windows(incidents) == windows
+                && *self.label_keys.lock() == label_keys
                 && began.elapsed() < present.valid_for()
             {
                 if let Some(changes) = &mut changes {

@@ -33,6 +33,7 @@ mod peer;
 mod reachability;
 mod receipts;
 mod rules;
+pub(super) mod sample;
 mod template;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -223,6 +223,35 @@ impl WebhookConfig {
         self.format != FormatName::Transitions
     }
 
+    /// The least severity of the incidents that it is told of. A daemon that sees only some instances of its
+    /// services has nothing but warnings, so there a pager gets these.
+    pub(crate) fn min_incident_severity(&self, sees_all: bool) -> Severity {
+        let waits_for_pages = self.format == FormatName::Pagerduty && sees_all;
+        let usual = if waits_for_pages { Severity::Critical } else { Severity::Warning };
+        self.min_severity.unwrap_or(usual)
+    }
+
+    /// The format that the owner of its URL expects, if that is a well-known chat or pager.
+    pub(crate) fn expected_format(&self) -> Option<&'static str> {
+        const KNOWN: [(&str, &str); 11] = [
+            ("hooks.slack.com", "slack"),
+            ("hooks.slack-gov.com", "slack"),
+            ("discord.com", "discord"),
+            ("discordapp.com", "discord"),
+            ("webhook.office.com", "teams"),
+            ("logic.azure.com", "teams"),
+            ("api.powerplatform.com", "teams"),
+            ("ntfy.sh", "ntfy"),
+            ("pagerduty.com", "pagerduty"),
+            ("chat.googleapis.com", "template"),
+            ("api.telegram.org", "template"),
+        ];
+        let url = url::Url::parse(&read_url(&self.url, self.url_file.as_deref()).ok()?).ok()?;
+        let host = format!(".{}", url.domain()?);
+        let known = KNOWN.iter().find(|(domain, _)| host.ends_with(&format!(".{domain}")));
+        known.map(|(_, format)| *format)
+    }
+
     /// Adds its `labels`, `fallback` and `delay` to the list of settings by which it is recognised. Without them the
     /// list stays as earlier releases have made it.
     pub(crate) fn identity(&self, mut settings: serde_json::Value) -> String {

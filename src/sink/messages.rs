@@ -21,6 +21,7 @@ mod format;
 mod message;
 mod notices;
 mod plan;
+mod sample;
 mod standby;
 mod successors;
 mod template;

@@ -41,7 +41,7 @@ struct Filter {
 }
 
 impl Patterns {
-    pub(super) fn all(&self) -> &[String] {
+    pub(crate) fn all(&self) -> &[String] {
         match self {
             Self::One(only) => std::slice::from_ref(only),
             Self::Any(all) => all,
@@ -82,6 +82,11 @@ impl Selection {
             && !self.others.iter().flatten().any(|it| it.takes(service, labels))
     }
 
+    /// Whether it chooses some services by their names or labels, and is no fallback.
+    pub(crate) fn is_of_team(&self) -> bool {
+        !self.own.is_empty() && self.others.is_none()
+    }
+
     /// Those of an incident's services that it takes.
     pub(crate) fn services_in(&self, incident: &Incident) -> BTreeSet<ArcStr> {
         let own =
@@ -95,14 +100,17 @@ impl Selection {
     }
 
     /// The id of the incident in such an id, and which of `all` has made it. `None` if it is not the id of a part.
-    pub(crate) fn read_id<'a>(id: &'a str, all: &'a [Self]) -> Option<(&'a str, Option<&'a Self>)> {
+    pub(crate) fn read_id<'a>(
+        id: &'a str,
+        all: impl IntoIterator<Item = &'a Self>,
+    ) -> Option<(&'a str, Option<&'a Self>)> {
         let (incident, tag) = id.split_once(SEPARATOR)?;
-        Some((incident, all.iter().find(|it| it.tag().as_deref() == Some(tag))))
+        Some((incident, all.into_iter().find(|it| it.tag().as_deref() == Some(tag))))
     }
 
     /// The same for webhooks that choose by the same labels. `None` if none does.
-    pub(crate) fn routing(all: &[Self]) -> Option<u64> {
-        let labels = all.iter().map(|it| &it.own.labels).filter(|it| !it.is_empty());
+    pub(crate) fn routing<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<u64> {
+        let labels = all.into_iter().map(|it| &it.own.labels).filter(|it| !it.is_empty());
         let labels: BTreeSet<_> = labels.collect();
         (!labels.is_empty()).then(|| hash::check(&serde_json::json!(labels).to_string(), ""))
     }

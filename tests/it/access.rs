@@ -78,7 +78,7 @@ fn a_created_token_works_until_a_reload_revokes_it() {
     assert_eq!(daemon.get(&services).text(), "ACL not found");
     assert_eq!(dns().answers.len(), 1);
 
-    fs::write(&config, "").unwrap();
+    fs::write(&config, "{}").unwrap();
     let report = daemon.request("PUT", &format!("/-/reload?token={ops}")).text();
     assert!(report.contains("restart rollcall to apply changes to: auth"), "{report}");
     assert_eq!(daemon.get("/v1/catalog/services").status, 403);

@@ -5,6 +5,7 @@
 mod auth;
 mod bad;
 mod consul;
+mod coverage;
 mod dial;
 mod directory;
 mod egress;

@@ -17,13 +17,14 @@ use crate::support::{
     wait::wait_for,
 };
 
+mod coverage;
 mod parts;
 mod teams;
 
 /// The path, the header `X-Key` and the body of each post.
 type Posts = Arc<Mutex<Vec<(String, String, Value)>>>;
 
-/// Accepts all but posts to `/refusing`, and repeats the header in its answer.
+/// Accepts all but posts to `/refusing` and the ends of tests at `/never-ending`. Repeats the header in its answer.
 struct Inbox {
     address: SocketAddr,
     posts: Posts,
@@ -32,15 +33,19 @@ struct Inbox {
 
 impl Inbox {
     fn start() -> Self {
-        let take = |State(posts): State<Posts>, uri: Uri, headers: HeaderMap, Json(body)| async move {
+        let take = |State(posts): State<Posts>,
+                    uri: Uri,
+                    headers: HeaderMap,
+                    Json(body): Json<Value>| async move {
             let key = headers
                 .get("x-key")
                 .or(headers.get("authorization"))
                 .map_or("", |key| key.to_str().unwrap())
                 .to_owned();
+            let is_refused = uri.path() == "/refusing"
+                || (uri.path() == "/never-ending" && body.to_string().contains("has ended"));
             posts.lock().unwrap().push((uri.path().to_owned(), key.clone(), body));
-            let status =
-                if uri.path() == "/refusing" { StatusCode::FORBIDDEN } else { StatusCode::OK };
+            let status = if is_refused { StatusCode::FORBIDDEN } else { StatusCode::OK };
             (status, format!("thanks {key}"))
         };
         let (posts, runtime) = (Posts::default(), Runtime::new().unwrap());

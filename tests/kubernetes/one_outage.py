@@ -51,13 +51,18 @@ def received(receiver):
 
 
 def messages():
-    return [message for message, _ in received(targets.CHAT)]
+    return [message for message, _ in received(targets.CHAT) if not is_test(message)]
 
 
-def alerts():
+def is_test(message):
+    return message["key"].startswith("test-")
+
+
+def alerts(of_tests=False):
     """Each time that one was sent. An alert is repeated for as long as it fires."""
     batches = received(targets.ALERTS)
-    return [alert | {"at": at} for batch, at in batches for alert in batch]
+    each = [alert | {"at": at} for batch, at in batches for alert in batch]
+    return [alert for alert in each if ("rollcall_test" in alert["labels"]) == of_tests]
 
 
 def has_ended(alert):
@@ -106,7 +111,7 @@ class Scene(ExitStack):
 
     def steps(self):
         """Each needs those before it."""
-        return self.start, self.healthy, self.fails, self.recovers, self.ends
+        return self.start, self.healthy, self.fails, self.tests, self.recovers, self.ends
 
     def start(self):
         """helm install; the hub and the agent get ready with the chart's configuration and accounts"""
@@ -156,6 +161,18 @@ class Scene(ExitStack):
         }
         expect("its labels", {it: page["labels"].get(it) for it in wanted}, wanted)
         told.says("the page", " ".join(page["annotations"].values()), CAUSE)
+
+    def tests(self):
+        """the hub names the receivers of a workload, and its test page has the labels of the real one"""
+        address = f"--http-addr={HUB_LISTEN['http']}"
+        explained = lab.run(self.binary, "explain", "web.shop", address)
+        told.says("explain", explained, ["go to webhook 1 (template) and Alertmanager"])
+        lab.run(self.binary, "notify", "test", "web.shop", address)
+        events = [it["event"] for it, _ in received(targets.CHAT) if is_test(it)]
+        expect("the test in the chat", events, ["opened", "ended"])
+        (test,) = alerts(of_tests=True)
+        own = {"rollcall_test": test["labels"]["rollcall_test"]}
+        expect("its labels", test["labels"], alerts()[0]["labels"] | own)
 
     def recovers(self):
         """the pod recovers: the chat and Alertmanager are told of the end"""

@@ -47,9 +47,9 @@ def compose(folder, text):
 
 
 def checks(folder, text):
-    service = (
-        "services:\n  - name: a\n    instances: [{ address: 10.0.0.1, port: 8080 }]\n    checks:"
-    )
+    # The instance has a check of its own, since those of the example may all go to a URL.
+    instance = "{ address: 10.0.0.1, port: 8080, checks: [{ id: own, tcp: {} }] }"
+    service = f"services:\n  - name: a\n    instances: [{instance}]\n    checks:"
     rollcall(folder, nested(service, text))
 
 

@@ -162,9 +162,9 @@ impl<'a> Scope<'a> {
         present: &'a IncidentState,
         id: &str,
     ) -> Option<Self> {
-        let selections = view.reload.selections.load();
-        let (id, selection) =
-            Selection::read_id(id, &selections).map_or((id, None), |it| (it.0, Some(it.1)));
+        let recipients = view.reload.recipients.load();
+        let (id, selection) = Selection::read_id(id, recipients.selections())
+            .map_or((id, None), |it| (it.0, Some(it.1)));
         let incident = present.history.incidents().find(|it| it.is_known_as(id))?;
         // The links of a webhook that has been changed still lead to the incident, but acknowledge nothing.
         let only = selection.map(|it| it.map(|it| it.services_in(incident)).unwrap_or_default());

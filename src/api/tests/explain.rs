@@ -191,6 +191,11 @@ async fn a_service_comes_with_its_page_which_the_web_page_shows_too() {
     rig.sample();
     let text = "web pages: its only instance fails.";
     let answer = rig.get("/v1/rollcall/explain/web").await.json();
-    assert_eq!(answer[0]["page"], serde_json::json!({ "state": "open", "text": text }));
+    let nobody = "Its pages and tickets go to nobody. Only Prometheus' rules can tell of its outage, if you have loaded them.";
+    let told = serde_json::json!({ "pages": [], "tickets": [], "text": nobody });
+    assert_eq!(
+        answer[0]["page"],
+        serde_json::json!({ "state": "open", "text": text, "told": told })
+    );
     assert!(rig.get("/ui/service?name=web").await.body.contains(text));
 }

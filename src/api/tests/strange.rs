@@ -49,6 +49,7 @@ const PATHS: &[&str] = &[
     "/v1/rollcall/incidents",
     "/v1/rollcall/incidents/",
     "/v1/rollcall/recheck/",
+    "/v1/rollcall/notify/test/",
     "/v1/rollcall/maintenance",
     "/v1/rollcall/maintenance/",
 ];

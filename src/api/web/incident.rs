@@ -170,8 +170,8 @@ impl Form {
     ) -> Option<Self> {
         let part = scope.incident.restricted(|name| scope.has(name))?;
         let is_whole = part.services.len() == scope.incident.services.len();
-        let selections = directory.view().reload.selections.load();
-        let mut heard = selections.iter().map(|it| it.services_in(scope.incident).len());
+        let recipients = directory.view().reload.recipients.load();
+        let mut heard = recipients.selections().map(|it| it.services_in(scope.incident).len());
         let is_divided = heard.any(|it| (1..part.services.len()).contains(&it));
         let for_all = is_divided.then(|| "for all teams".to_owned());
         scope.is_offered(directory.view(), &directory.caller).then(|| Self {

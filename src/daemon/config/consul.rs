@@ -27,6 +27,7 @@ use super::{
     HashMap, HashSet,
     check::head,
     diagnostic::{Location, Problem, Source},
+    emptied::FileContents,
     expand,
     ids::Ids,
     read::{Dialect, Fidelity, Reader, Reading},
@@ -61,6 +62,7 @@ struct Assigned {
 /// The state of reading all service files.
 struct Files<'a> {
     roll: &'a mut Roll,
+    contents: &'a mut FileContents,
     context: Context,
     /// The checks outside the services, whose service may come from a file that is read later.
     loose: Vec<Assigned>,
@@ -78,10 +80,12 @@ pub(super) fn read_all(
     roll: &mut Roll,
     paths: &[PathBuf],
     context: Context,
+    contents: &mut FileContents,
 ) {
     let check_ids = HashMap::default();
     let mut files = Files {
         roll,
+        contents,
         context,
         loose: Vec::new(),
         requests: Vec::new(),
@@ -112,6 +116,7 @@ impl Reader<'_> {
 impl Files<'_> {
     fn read(&mut self, outer: &mut Reader<'_>, path: &Path) -> Option<()> {
         let source = text::open(path, outer.problems)?;
+        self.contents.note(&source);
         let reader = &mut outer.of_service_file(&source);
         let (root, faults) = tree::parse_service_file(&source);
         reader.problems.extend(faults);

@@ -72,13 +72,14 @@ pub(super) fn read_all(
     nodes: Vec<Node>,
     common: Common<'_>,
     folder: &Path,
+    advice: &mut Vec<Problem>,
 ) -> Vec<List> {
     let mut lists: Vec<List> = Vec::new();
     for mut node in nodes {
         let checks = reader.take_list(&mut node, "checks");
         let location = reader.place(&head(&node));
         let entry = reader.read::<DiscoveryEntry>(node);
-        let specs = service::check_specs(reader, &checks, common);
+        let specs = service::check_specs(reader, &checks, common, advice);
         let Some(entry) = entry.map(|reading| reading.value) else { continue };
         let name = entry.name.get().clone();
         let origin = if checks.is_empty() {

@@ -1,6 +1,7 @@
 //! What a configuration is loaded from: a file, and what the command line adds to it.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -31,11 +32,16 @@ pub(crate) struct Inputs {
     pub(crate) strict: bool,
     /// The remote configuration, whose keys replace those of the file.
     pub(crate) remote: Option<Arc<Document>>,
+    /// The files that have content in the configuration in force, and must not be empty now.
+    pub(crate) filled_files: BTreeSet<String>,
 }
 
 impl Inputs {
     /// Reads the file, if given, and everything it refers to. Blocks while reading files and the host
     /// name; opens no socket and writes nothing.
+    ///
+    /// `strict` does not count the advice on what may hide an outage. Release 0.4.0 starts with such a file, and a
+    /// daemon that does not start hides every outage.
     pub(crate) fn load(&self) -> Result<Accepted, Rejected> {
         let _patterns = PatternBudget::begin();
         let mut problems = Vec::new();
@@ -43,13 +49,18 @@ impl Inputs {
             Some(path) => text::open(path, &mut problems),
             None => Some(Source::new("", "")),
         };
-        let config = source.and_then(|source| assemble(&source, self, &mut problems));
-        if self.expand_env {
-            problems.iter_mut().for_each(expand::conceal);
-        }
+        let mut advice = Vec::new();
+        let config = source.and_then(|source| assemble(&source, self, &mut problems, &mut advice));
         let has_errors = problems.iter().any(|problem| problem.severity == Severity::Error);
         if self.strict && !has_errors && !problems.is_empty() {
             problems.push(Problem::error("with `--strict`, a configuration must have no warnings"));
+        }
+        // A part that could not be read may be the very check or service that seems to be missing.
+        if !has_errors {
+            problems.append(&mut advice);
+        }
+        if self.expand_env {
+            problems.iter_mut().for_each(expand::conceal);
         }
         let report = Report::new(problems);
         match config {

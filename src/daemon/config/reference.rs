@@ -67,6 +67,26 @@ replicas.
 A check also takes the URL of the second column as its value. An HTTP URL on the command line follows
 up to 10 redirects; in a file, set `follow_redirects`.
 
+### Two ways to hide an outage
+
+Two forms often do not mean what their author thinks, so `rollcall validate` and the log warn of them.
+
+**The hosts of a service without `instances` count as replicas.** If one check goes to the site and another to its API, the site can be dead
+without a page. Write which you mean:
+
+```yaml
+services:
+  - { name: site, checks: [http: 'https://shop.example.org/'] }   # users need both: a service for each
+  - { name: api, checks: [http: 'https://api.example.org/healthz'] }
+  - name: web                                                      # replicas: list them
+    checks: [http: /healthz]
+    instances: [{ address: 10.0.0.1, port: 80 }, { address: 10.0.0.2, port: 80 }]
+```
+
+**A whole URL beside `instances` is probed in place of each instance.** If it is that of a load balancer, a dead instance passes, and is
+given to clients. To probe the instances, add a check without a host, as `web` has above. To watch only the URL, remove `instances`. If a URL
+is to stand for an instance, put it into the `checks` of that instance.
+
 ## Environment variables
 
 With `--expand-env`, variables are replaced in the values of this file and of service files, at the

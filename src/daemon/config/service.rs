@@ -1,6 +1,7 @@
 //! Services in our own format, and their conversion to registrations.
 
 pub(super) mod heartbeat;
+mod hidden;
 mod implied;
 
 use std::{collections::BTreeMap, iter, num::NonZeroU16, sync::Arc};
@@ -17,7 +18,6 @@ use super::{
     diagnostic::{Location, Problem},
     read::{Fidelity, Reader, Reading},
     scalar::{Address, InstanceIdText, ServiceNameText},
-    slips,
     tree::Node,
 };
 pub use crate::compat::file::{Endpointed, Service};
@@ -163,6 +163,8 @@ pub(super) struct Roll {
     pub places: Vec<Location>,
     /// Services without instances.
     pub empty: Vec<(ServiceName, Location)>,
+    /// The warnings that must not keep a daemon from starting; see [`Inputs::load`](super::Inputs::load).
+    pub advice: Vec<Problem>,
     instances: HashMap<InstanceId, usize>,
     services: HashMap<ServiceName, Location>,
     dependencies: Dependencies,
@@ -216,10 +218,8 @@ impl Roll {
     }
 
     /// Call it once all services have been read.
-    pub(super) fn validate_references(&self, reader: &mut Reader<'_>, root: &Node) {
+    pub(super) fn validate_references(&self, reader: &mut Reader<'_>) {
         self.dependencies.validate(reader, &self.services);
-        let mentions = slips::in_windows(reader, root);
-        slips::warn(reader, &self.services, mentions.into_iter());
     }
 
     fn claim(&mut self, reader: &mut Reader<'_>, name: &ServiceName, location: Location) {
@@ -292,9 +292,7 @@ pub(super) fn service(
     if let Err(exceeded) = shared.and_then(|()| limits::map("metadata pairs", &*template.meta)) {
         return reader.report(Problem::error(exceeded.to_string()).at(name_place, "this service"));
     }
-    for node in instances {
-        template.instance(reader, roll, node);
-    }
+    template.instances(reader, roll, instances);
     implied::instances(reader, roll, &template, aimed);
 }
 
@@ -380,8 +378,12 @@ pub(super) fn check_specs(
     reader: &mut Reader<'_>,
     nodes: &[Node],
     common: Common<'_>,
+    advice: &mut Vec<Problem>,
 ) -> Vec<CheckSpec> {
     let all = read_checks(reader, nodes, common);
+    if all.iter().all(|check| check.definition.probe.url_endpoint().is_some()) {
+        advice.extend(all.first().map(|check| hidden::unprobed_targets(check.place.clone())));
+    }
     let mut specs = Vec::new();
     for Defined { definition, place, target, .. } in define(reader, &Checks::default(), all).all {
         let is_elsewhere = target.host.is_some() || target.port.is_some();
@@ -407,6 +409,26 @@ struct Template<'a> {
 }
 
 impl Template<'_> {
+    fn instances(&self, reader: &mut Reader<'_>, roll: &mut Roll, nodes: Vec<Node>) {
+        let (first, is_only) = (roll.registrations.len(), nodes.len() == 1);
+        for node in nodes {
+            self.instance(reader, roll, node);
+        }
+        let shared = &self.checks.all;
+        let (Some(service), Some(check)) = (&self.name, shared.first()) else { return };
+        // A check of the instance's own is meant for it, wherever it goes.
+        let is_unprobed = |Registration { instance, checks }: &&Registration| {
+            checks.len() == shared.len()
+                && shared.iter().all(|check| hidden::misses(check, &instance.endpoint, is_only))
+        };
+        let unprobed = roll.registrations[first..].iter().filter(is_unprobed);
+        let ids: Vec<_> =
+            unprobed.map(|added| arcstr::format!("`{}`", added.instance.id)).collect();
+        if !ids.is_empty() {
+            roll.advice.push(hidden::unprobed(service, &ids, check.place.clone()));
+        }
+    }
+
     fn instance(&self, reader: &mut Reader<'_>, roll: &mut Roll, mut node: Node) {
         node.remove_extensions();
         let checks = reader.take_list(&mut node, "checks");

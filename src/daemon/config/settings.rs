@@ -2,7 +2,7 @@
 //! parser, the schema, the reference, validation and reloads know it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
     time::Duration,
@@ -42,7 +42,7 @@ use crate::{
     },
     runtime::{log, metrics},
     scheduler::{self, canary},
-    sink,
+    sink::{self, recipients::Recipients},
     source::{self, kubernetes, sd},
 };
 
@@ -166,6 +166,16 @@ impl Settings {
     /// loopback if the API listens on all addresses.
     pub(crate) fn node_address(&self) -> IpAddr {
         node_address(self.listen.http, self.cluster.as_ref())
+    }
+
+    /// Whether the daemon knows all instances of its services, and so can tell that one is down.
+    pub(crate) fn sees_all(&self) -> bool {
+        let is_agent = self.kubernetes.enabled && !self.kubernetes.is_hub();
+        self.alerting.check_down.unwrap_or(!is_agent)
+    }
+
+    pub(crate) fn recipients(&self) -> Recipients {
+        Recipients::new(&self.webhooks, !self.alertmanagers.is_empty(), self.sees_all())
     }
 
     /// Where checks registered through the API may go.
@@ -315,5 +325,7 @@ settings! {
         registrations: Vec<Registration>,
         /// What service files define beyond that, such as weights and checks of the node.
         file_definitions: FileDefinitions,
+        /// The names of the configuration file and of the service files, unless they are empty.
+        filled_files: BTreeSet<String>,
     }
 }

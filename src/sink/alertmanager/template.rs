@@ -135,6 +135,29 @@ impl Template {
         self.alert(CERTIFICATE, check, description, now)
     }
 
+    /// The page or the ticket of a service of which this daemon probes no check.
+    pub(super) fn without_check(&self, service: &str, is_page: bool, now: Timestamp) -> Alert {
+        let own = [
+            ("alertname", if is_page { CHECK_DOWN } else { TARGET_DOWN }),
+            ("severity", SEVERITIES[usize::from(!is_page)]),
+            ("service_name", service),
+        ];
+        let mut labels = self.labels.clone();
+        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let (daemon, is_configured) = &self.daemon;
+        Alert {
+            labels: Arc::new(labels),
+            annotations: BTreeMap::new(),
+            link: self.links.service(service),
+            daemon: is_configured.then(|| daemon.clone()),
+            incident: None,
+            service_labels: Pairs::default(),
+            since_ms: now.millis(),
+            ended_ms: None,
+            is_shared: false,
+        }
+    }
+
     /// An alert about a workload, a node or a target. Pods and causes are annotations, since another label would page again.
     pub(super) fn of_report(
         &self,

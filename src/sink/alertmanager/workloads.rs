@@ -49,7 +49,7 @@ pub(super) fn evaluate(
 }
 
 /// The page and the ticket that a workload or a node can have.
-fn alerts(template: &Template, report: &Report, now: Timestamp) -> (Alert, Alert) {
+pub(super) fn alerts(template: &Template, report: &Report, now: Timestamp) -> (Alert, Alert) {
     let alert = |name, severity| template.of_report((name, severity), report, now);
     match report.node {
         Some(_) => (alert(NODE_LOST, "critical"), alert(NODE_LOST, "warning")),

@@ -324,6 +324,8 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         .collect::<Vec<_>>()
         .join("; ");
     let is_over = message.memory.is_late && message.memory.meanwhile == Some(Meanwhile::Resolved);
+    // A test page keeps its severity, since PagerDuty's rules may route by that.
+    let is_sample = message.is_test && message.severity == Severity::Warning;
     let link = |(text, href)| json!({ "href": href, "text": text });
     json!({
         "routing_key": routing_key,
@@ -334,7 +336,7 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
         "payload": {
             "summary": fit(&summary, MAX_SUMMARY, PLAIN),
             "source": fit(&message.node, MAX_TITLE, PLAIN),
-            "severity": if message.is_test || is_over { json!("info") } else { json!(message.severity) },
+            "severity": if is_sample || is_over { json!("info") } else { json!(message.severity) },
             "timestamp": message.began,
             "custom_details": { "incident": message.incident, "evidence": message.text(PLAIN) },
         },

@@ -17,10 +17,7 @@ use crate::{
         incident::{FailingServices, Incident, Member, Millis, why::Why},
         service::Verdict,
     },
-    model::{
-        clock::{self, Timestamp},
-        compact::Pairs,
-    },
+    model::{clock::Timestamp, compact::Pairs},
     monitor::{notices::Topic, profiles::Profile},
     sink::delivery::Notification,
 };
@@ -340,46 +337,6 @@ impl Message {
         end.memory.troubles.truncate(MAX_TROUBLES);
         (end.memory.alias, end.memory.extent, end.memory.rings_again) = (None, None, false);
         end
-    }
-
-    /// The first and the last message about an outage that did not happen.
-    pub(crate) fn samples(node: &str, link: Option<String>) -> [Self; 2] {
-        let (name, now) = (ArcStr::from("example"), clock::now().millis());
-        let opened = Self {
-            key: format!("test-{now}"),
-            incident: "test".to_owned(),
-            ack_id: "test".to_owned(),
-            kind: Kind::Incident,
-            event: Event::Opened,
-            severity: Severity::Warning,
-            title: "Test: this is how rollcall says that example is down".to_owned(),
-            lines: None,
-            cause: vec![
-                "the only instance of example reports \"db\": DOWN (only a test)".to_owned(),
-            ],
-            services: vec![Service {
-                name,
-                failing: 1,
-                total: 1,
-                instances: vec!["example-1".into()],
-                detail: "status 503".to_owned(),
-                ..Service::default()
-            }],
-            more_services: 0,
-            began: whole_seconds(now),
-            duration: "0s".to_owned(),
-            link,
-            about: About::default(),
-            acknowledged_by: None,
-            site: None,
-            node: node.to_owned(),
-            is_test: true,
-            is_unresolved: false,
-            memory: Memory::default(),
-        };
-        let title = "Test: resolved after 0s".to_owned();
-        let ended = Self { event: Event::Ended, title, ..opened.clone() };
-        [opened, ended]
     }
 
     /// What stands below the title.

@@ -2,11 +2,12 @@
 
 use super::report;
 
-/// The headlines of what is said of a configuration with these settings and this check.
+/// The headlines of what is said of a configuration with these settings and this check. A second check
+/// probes the instance, so the first may go elsewhere.
 pub(super) fn said(settings: &str, check: &str) -> Vec<String> {
     let text = format!(
         "{settings}\nservices:\n- name: web\n  instances: [{{ address: shop.example, port: 80 }}]\n  \
-         checks: [{{ {check} }}]\n"
+         checks: [{{ {check} }}, {{ id: port, tcp: {{}} }}]\n"
     );
     let report = report(&[("rollcall.yaml", &text)]);
     let is_headline = |line: &&str| line.starts_with("error: ") || line.starts_with("warning: ");

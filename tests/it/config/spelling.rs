@@ -10,8 +10,15 @@ use super::{Folder, load, report};
 /// The instances of a configuration without warnings, each with where its checks go.
 #[track_caller]
 fn targets(text: &str) -> String {
+    targets_despite(&[], text)
+}
+
+/// The same for a configuration with exactly these warnings.
+#[track_caller]
+fn targets_despite(warnings: &[&str], text: &str) -> String {
     let loaded = load(text).unwrap_or_else(|rejected| panic!("{rejected}"));
-    assert_eq!(loaded.warnings.to_string(), "");
+    let said: Vec<_> = loaded.warnings.problems().iter().map(|problem| &problem.message).collect();
+    assert_eq!(said, warnings);
     let mut out = String::new();
     for one in &loaded.config.registrations {
         write!(out, "{} at {}:", one.instance.id, one.instance.endpoint).unwrap();
@@ -46,7 +53,11 @@ fn checks_that_name_a_host_need_no_instances() {
         rest-c.example-443 at c.example:443: certificate c.example:443; h2ping c.example:443; grpc c.example:443;
         rest-10.0.0.53-53 at 10.0.0.53:53: dns 10.0.0.53:53;
     "#]]
-    .assert_eq(&targets(
+    .assert_eq(&targets_despite(
+        &[
+            "a.example and b.example count as replicas of the service `site`",
+            "10.0.0.53, [::1], c.example and 1 more count as replicas of the service `rest`",
+        ],
         "services:
 - name: site
   checks:

@@ -209,7 +209,17 @@ fn the_host_of_a_url_is_the_one_that_is_asked() {
           = help: if it hangs, 96 probes would wait for it at once; `scheduler.max_in_flight_per_host` allows 64, the rest are skipped
           = help: raise the limit, lengthen intervals or shorten timeouts
 
-        warning: 0 errors, 1 warning
+        warning: no probe of the service `web` goes to `web-10.0.0.1-80`, `web-10.0.0.2-80`, `web-10.0.0.3-80` and 37 more
+          --> rollcall.yaml:47:11
+           |
+        47 |   - { id: a, http: { url: "http://proxy.example/a" } }
+           |           ^ has an address of its own, so a dead instance passes and is given to clients
+           |
+           = help: to probe each instance, add a check without a host, such as `http: /healthz`
+           = help: to watch only this address, remove `instances`
+           = help: if it is to stand for an instance, move it into the `checks` of that instance
+
+        warning: 0 errors, 2 warnings
     "#]].assert_eq(&report(&[("rollcall.yaml", &by_url)]));
     assert_eq!(report(&[("rollcall.yaml", &text("{ path: /a }"))]), "");
 }
@@ -406,20 +416,4 @@ fn what_nothing_is_asked_of() {
         warning: 0 errors, 2 warnings
     "#]];
     expected.assert_eq(&report(&[("rollcall.yaml", text)]));
-}
-
-#[test]
-fn a_window_for_a_service_that_is_nearly_one_of_the_file() {
-    let text = "services: [{ name: shop, checks: [tcp: \"10.0.0.1:80\"] }]\nmaintenance_windows:\n- { name: n, start: \"02:00\", duration: 1h, time_zone: UTC, services: [shop, shpo, sho*, shop2, later] }\n";
-    expect![[r#"
-        warning: the file has no service `shpo`
-         --> rollcall.yaml:3:77
-          |
-        3 | - { name: n, start: "02:00", duration: 1h, time_zone: UTC, services: [shop, shpo, sho*, shop2, later] }
-          |                                                                             ^^^^ named here
-          |
-          = help: did you mean `shop`?
-
-        warning: 0 errors, 1 warning
-    "#]].assert_eq(&report(&[("rollcall.yaml", text)]));
 }

@@ -50,7 +50,7 @@ pub(crate) struct Window {
     /// The services that it covers, by name or by a pattern such as `shop-*`. Default: any, if `tags` is
     /// set.
     #[serde(default)]
-    services: Vec<String>,
+    pub(crate) services: Vec<String>,
     /// It covers only instances with one of these tags. Default: any, if `services` is set.
     #[serde(default)]
     tags: Vec<String>,

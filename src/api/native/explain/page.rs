@@ -1,16 +1,22 @@
-//! Says why a service pages, or why not, for `rollcall explain` and the web page.
+//! Says why a service pages or why not, and who is told, for `rollcall explain` and the web page.
 
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     api::view::DaemonView,
     judge::{
-        incident::ServicePage,
+        incident::{ServicePage, list},
         page::{Hold, Page, timing::STARTING},
         service::{Condition, Counts, State},
         workload::{self, Verdict},
     },
-    model::{Millis, clock::Timestamp},
+    model::{Millis, clock::Timestamp, duration::Period},
+    monitor::profiles::Profile,
+    sink::{
+        messages::Severity,
+        recipients::{Recipient, Recipients},
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +30,49 @@ pub(crate) struct PageExplanation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     until: Option<String>,
     pub(crate) text: String,
+    /// Absent at a daemon that sees only a part of the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) told: Option<Told>,
+}
+
+/// The receivers of a service, each by a name such as `webhook 2 (slack)`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Told {
+    pages: Vec<ArcStr>,
+    tickets: Vec<ArcStr>,
+    pub(crate) text: String,
+}
+
+impl Told {
+    fn new(recipients: &Recipients, service: &str, profile: &Profile) -> Self {
+        let name = |webhook: &Recipient| match webhook.delay {
+            delay if delay.is_zero() => ArcStr::from(webhook.to_string()),
+            delay => arcstr::format!("{webhook} after {}", Period::from(delay)),
+        };
+        let told_of = |severity| -> Vec<ArcStr> {
+            let webhooks = recipients.told_of(service, &profile.labels, severity).map(name);
+            webhooks.chain(recipients.has_alertmanager.then(|| "Alertmanager".into())).collect()
+        };
+        let pages = if profile.never_pages { Vec::new() } else { told_of(Severity::Critical) };
+        let tickets = told_of(Severity::Warning);
+        let words = |names: &[ArcStr]| match names {
+            [] => "nobody".to_owned(),
+            names => list(names, names.len()),
+        };
+        let mut text = if profile.never_pages {
+            format!("It never pages, and its tickets go to {}.", words(&tickets))
+        } else if pages == tickets {
+            format!("Its pages and tickets go to {}.", words(&pages))
+        } else {
+            format!("Its pages go to {}. Its tickets go to {}.", words(&pages), words(&tickets))
+        };
+        if pages.is_empty() && tickets.is_empty() {
+            text.push_str(
+                " Only Prometheus' rules can tell of its outage, if you have loaded them.",
+            );
+        }
+        Self { pages, tickets, text }
+    }
 }
 
 impl PageExplanation {
@@ -39,7 +88,13 @@ impl PageExplanation {
             let text = format!(
                 "This daemon sees only a part of {service}, so a hub or Prometheus' rules decide whether it pages."
             );
-            return Some(Self { state: "quiet".to_owned(), reason: None, until: None, text });
+            return Some(Self {
+                state: "quiet".to_owned(),
+                reason: None,
+                until: None,
+                text,
+                told: None,
+            });
         }
         let follows = present.standings.get(service).and_then(|it| it.follows.as_deref());
         let follows = follows.map(|it| if is_visible(it) { it } else { "a dependency" });
@@ -47,7 +102,9 @@ impl PageExplanation {
         let hub = view.check_table.hub().filter(|_| counts.in_service() > 0);
         let found = hub.as_ref().and_then(|it| it.of(service).first());
         let evidence = found.map_or_else(|| evidence(counts), |it| of_verdict(&it.verdict));
-        Some(Self::new(service, &evidence, &page, follows))
+        let profile = present.profiles.get(service).cloned().unwrap_or_default();
+        let told = Told::new(&view.reload.recipients.load(), service, &profile);
+        Some(Self { told: Some(told), ..Self::new(service, &evidence, &page, follows) })
     }
 
     fn new(service: &str, evidence: &str, known: &ServicePage, follows: Option<&str>) -> Self {
@@ -83,7 +140,13 @@ impl PageExplanation {
             }
         };
         let until = until.map(|it| Timestamp::from_millis(it).to_string());
-        Self { state: state.to_owned(), reason, until, text: format!("{service} {text}") }
+        Self {
+            state: state.to_owned(),
+            reason,
+            until,
+            text: format!("{service} {text}"),
+            told: None,
+        }
     }
 }
 
@@ -134,8 +197,35 @@ fn time(at: Millis) -> String {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
+    use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_receivers_of_pages_and_of_tickets_are_named() {
+        let (chat, pager) = (json!({ "format": "slack" }), json!({ "format": "pagerduty" }));
+        let late = json!({ "format": "ntfy", "delay": "5m" });
+        let of_others = json!({ "format": "slack", "services": ["db"] });
+        let all = [
+            (json!([of_others, {}]), false, false),
+            (json!([pager]), false, false),
+            (json!([of_others, chat, late]), false, false),
+            (json!([chat, pager]), true, false),
+            (json!([chat, pager]), false, true),
+        ];
+        let texts = all.map(|(webhooks, has_alertmanager, never_pages)| {
+            let profile = Profile { never_pages, ..Profile::default() };
+            Told::new(&Recipients::among(webhooks, has_alertmanager), "web", &profile).text + "\n"
+        });
+        expect![[r"
+            Its pages and tickets go to nobody. Only Prometheus' rules can tell of its outage, if you have loaded them.
+            Its pages go to webhook 1 (pagerduty). Its tickets go to nobody.
+            Its pages and tickets go to webhook 2 (slack) and webhook 3 (ntfy) after 5m.
+            Its pages go to webhook 1 (slack), webhook 2 (pagerduty) and Alertmanager. Its tickets go to webhook 1 (slack) and Alertmanager.
+            It never pages, and its tickets go to webhook 1 (slack).
+        "]]
+        .assert_eq(&texts.concat());
+    }
 
     #[test]
     fn each_state_says_why_and_until_when() {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Meta, Roll, Template, aim, define, derived_id};
+use arcstr::ArcStr;
+
+use super::{Meta, Roll, Template, aim, define, derived_id, hidden};
 use crate::{
     daemon::config::{HashMap, check::Defined, ids::Ids, read::Reader},
     monitor::checks::{Instance, Part, Registration},
@@ -23,6 +25,12 @@ pub(super) fn instances(
     let (destinations, mut ports) = (by_destination(aimed), HashMap::<_, usize>::default());
     for (endpoint, _) in &destinations {
         *ports.entry(endpoint.host.clone()).or_default() += 1;
+    }
+    let first_host = destinations.first().map(|(endpoint, _)| &endpoint.host);
+    if let Some((_, checks)) = destinations.iter().find(|(at, _)| Some(&at.host) != first_host) {
+        let mut hosts: Vec<ArcStr> = ports.keys().map(|host| host.to_string().into()).collect();
+        hosts.sort_unstable();
+        roll.advice.push(hidden::replicas(service, &hosts, checks[0].place.clone()));
     }
     for (endpoint, mut own) in destinations {
         let mut ids = Ids::default();
