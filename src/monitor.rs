@@ -31,6 +31,7 @@ use crate::{
 };
 
 pub(crate) mod availability;
+pub(crate) mod blind_spots;
 pub mod checks;
 pub(crate) mod cluster;
 pub(crate) mod election;

@@ -79,7 +79,10 @@ pub use self::{
 };
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
 pub(crate) use self::{
-    hold::Holding, latency::LatencyBounds, pattern::PatternBudget, resolve::ephemeral_ports,
+    hold::Holding,
+    latency::LatencyBounds,
+    pattern::PatternBudget,
+    resolve::{ResolverOutage, TestZone, ephemeral_ports},
 };
 pub use crate::compat::probe::{Protocol, Spec, parse_url};
 use crate::model::Observation;

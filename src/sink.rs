@@ -9,6 +9,7 @@ mod config;
 pub(crate) mod consul;
 pub(crate) mod dead_mans_switch;
 mod delivery;
+mod farewell;
 pub(crate) mod links;
 pub(crate) mod messages;
 pub(crate) mod observed;

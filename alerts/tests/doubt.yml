@@ -77,3 +77,44 @@ tests:
               summary: Many probes of a check are inconclusive.
               description: "20% of the http probes of check http of service web are inconclusive because of problems on the side of the daemon. The targets are monitored less than they should be."
               runbook_url: docs/runbooks/RollcallProbesInconclusive.md
+
+  - name: a dead resolver is a ticket, and a page once the daemon says so
+    interval: 1m
+    input_series:
+      - series: rollcall_blind_spot{job="rollcall", instance="a:8500", pod="a", blind_spot="resolver"}
+        values: 0 0 1 stale 1x10 2x4 0x10
+      - series: rollcall_blind_spot{job="rollcall", instance="b:8500", blind_spot="reload"}
+        values: 1x30
+      - series: rollcall_blind_spot{job="rollcall", instance="b:8500", blind_spot="abstaining"}
+        values: 2x30
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RollcallResolverFailing
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RollcallResolverFailing
+        exp_alerts:
+          - exp_labels:
+              job: rollcall
+              instance: a:8500
+              blind_spot: resolver
+              severity: warning
+            exp_annotations:
+              summary: A rollcall daemon cannot resolve names.
+              description: "The name servers of the rollcall daemon a:8500 have been failing for a minute. Its checks use the last known addresses for ten minutes, and then have no result."
+              runbook_url: docs/runbooks/RollcallResolverFailing.md
+      - eval_time: 18m
+        alertname: RollcallResolverFailing
+        exp_alerts:
+          - exp_labels:
+              job: rollcall
+              instance: a:8500
+              blind_spot: resolver
+              severity: critical
+            exp_annotations:
+              summary: A rollcall daemon cannot resolve names, and cannot notice outages.
+              description: "The name servers of the rollcall daemon a:8500 fail, and its checks have had no addresses for five minutes."
+              runbook_url: docs/runbooks/RollcallResolverFailing.md
+      - eval_time: 23m
+        alertname: RollcallResolverFailing
+        exp_alerts: []

@@ -67,6 +67,7 @@ spec:
         app.kubernetes.io/name: rollcall-hub
         job: rollcall
       annotations:
+        checksum/config: 14a5f7ca0b6240fcee399cb1139a65a780ff4b8259e5c9d9db5d420070acc112
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         prometheus.io/port: "9850"
         prometheus.io/scrape: "true"

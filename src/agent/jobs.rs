@@ -251,7 +251,8 @@ impl Jobs {
         loop {
             let is_reloaded = changes.has_changed().unwrap_or(false);
             let (table, reading) = (Arc::clone(&changes.borrow_and_update()), Reading::now());
-            let (now, mut gap, is_cut) = (reading.wall, reading.gap_since(last), uplink.is_cut());
+            let (now, mut gap, is_cut) =
+                (reading.wall, reading.gap_since(last), uplink.is_unreachable());
             if let Some(cut) = uplink.absence().filter(|it| gap.is_none() && excused_until < it.end)
             {
                 gap = Some(Gap::Absence(awaited::before(now, cut.start.elapsed())));

@@ -328,7 +328,7 @@ impl Engine {
         let entry = self.entries.get_mut(key).filter(|it| it.check.definition.is_job())?;
         let Some(Passive::Ttl(ttl)) = entry.check.definition.probe.pushed() else { return None };
         let uplink = self.monitor.uplink();
-        let until = if uplink.is_cut() {
+        let until = if uplink.is_unreachable() {
             now + GRACE
         } else {
             uplink.absence()?.end + ttl.min(ttl_clock::SHORT)

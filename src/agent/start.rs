@@ -25,7 +25,8 @@ impl Agent {
         let node = self.node();
         self.restore_maintenance();
         let maintenance = self.local.check_table.node_maintenance();
-        self.local
+        let written = self
+            .local
             .store
             .write(|tx| {
                 let id = tx.note(rows::NODE_ID).map(|note| note.text.clone());
@@ -47,7 +48,18 @@ impl Agent {
                 self.ttl_clock.recall(tx, node);
                 Ok::<_, WriteError>(())
             })
-            .await?;
+            .await;
+        match written {
+            // Its rows from the last run will do, and people need the probes more than these changes.
+            Err(error) if self.local.store.read().node(node).is_some() => {
+                let error = &error as &dyn std::error::Error;
+                tracing::warn!(
+                    error,
+                    "Cannot update this node in the registry; it stays as it was"
+                );
+            }
+            written => written?,
+        }
         self.publisher.holds.recall(&self.local.store.read(), node);
         Ok(())
     }

@@ -41,7 +41,7 @@ pub(crate) mod maintenance;
 pub(crate) mod notify;
 mod probe;
 pub(crate) mod replay;
-mod self_health;
+pub(crate) mod self_health;
 mod snapshot;
 pub(crate) mod status_messages;
 pub(crate) mod tag_expiry;

@@ -133,6 +133,14 @@ impl Answer {
 }
 
 impl Client {
+    /// One for the daemon that listens there. Its credentials come from the environment.
+    pub(super) fn of_listener(address: std::net::SocketAddr, has_tls: bool) -> Self {
+        let (mut options, scheme) =
+            (Box::<Options>::default(), if has_tls { "https" } else { "http" });
+        options.address = format!("{scheme}://{address}").parse().ok();
+        Self { options }
+    }
+
     /// Sends a GET request and parses the response as JSON.
     pub(super) async fn json<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         let (response, _connection) = self.get(path, &[]).await?;

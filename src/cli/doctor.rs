@@ -8,6 +8,7 @@ use crate::{daemon::config::Accepted, runtime::printable};
 mod cluster;
 mod host;
 mod network;
+mod running;
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -88,7 +89,8 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
         out.flush()?;
         let (general, etcd) =
             tokio::join!(Box::pin(network::examine(&config)), Box::pin(cluster::members(&config)));
-        for finding in general.into_iter().chain(etcd) {
+        let blind_spots = Box::pin(running::blind_spots(&config)).await;
+        for finding in general.into_iter().chain(etcd).chain(blind_spots) {
             finding.print(out)?;
             findings.push(finding);
         }

@@ -52,7 +52,9 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
         writeln!(out, "{} has no checks, so it counts as passing", args.id)?;
     }
     if let Some(page) = explained.first().and_then(|it| it.page.as_ref()) {
-        writeln!(out, "{}", printable::line(&page.text))?;
+        for text in page.blind_spots.iter().chain([&page.text]) {
+            writeln!(out, "{}", printable::line(text))?;
+        }
         if let Some(told) = &page.told {
             writeln!(out, "{}", printable::line(&told.text))?;
         }

@@ -131,10 +131,6 @@ impl Core {
         let datacenters = Datacenters::new(&config.datacenter, &config.datacenters, &outbound);
         let catalog = Arc::clone(connection.as_ref().map_or(&store, |(to, _)| &to.catalog));
         let (leases, sessions) = expiry::leases(Arc::clone(&catalog), metrics.clone());
-        let network = Network::new(Policy::new(&config.egress))
-            .with_api_egress(config.api_egress())
-            .with_kubernetes_egress(&config.egress)
-            .reusing_sockets(config.scheduler.reuse_sockets);
         let (windows, has_pods) = (config.maintenance_windows.clone(), config.kubernetes.enabled);
         let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
         let agent = Arc::new(agent);
@@ -172,7 +168,7 @@ impl Core {
             attempts: config.explain_attempts,
             tracer: None,
             native_histograms: config.metrics.native_histograms,
-            network,
+            network: network(config),
         };
         Ok((core, Receivers { probed: commands, pushed: passive, heartbeats, sessions }))
     }
@@ -342,6 +338,13 @@ impl Core {
             started: clock::now(),
         }
     }
+}
+
+fn network(config: &Settings) -> Network {
+    Network::testing_resolvers(Policy::new(&config.egress), config.resolver_test_zone.clone())
+        .with_api_egress(config.api_egress())
+        .with_kubernetes_egress(&config.egress)
+        .reusing_sockets(config.scheduler.reuse_sockets)
 }
 
 fn agent_setup(config: &Settings) -> Setup {

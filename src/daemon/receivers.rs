@@ -68,6 +68,7 @@ pub(super) struct Surroundings {
     /// The number of earlier ones like it.
     nth: usize,
     selection: Selection,
+    leaves_blind_spots: bool,
     links: Links,
     site: Option<String>,
     sees_all: bool,
@@ -90,6 +91,7 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
                 let around = Surroundings {
                     nth: hooks.iter().filter(is_alike).count(),
                     selection: Selection::of(webhook, &config.webhooks),
+                    leaves_blind_spots: Selection::has_general_peer(webhook, &config.webhooks),
                     links: alerting.links(),
                     site: alerting.site(&config.datacenter),
                     sees_all: config.sees_all(),
@@ -386,7 +388,7 @@ impl Receivers {
     }
 
     fn announcer(&self, hook: &Hook, around: Surroundings) -> Announcer {
-        let Surroundings { nth, selection, links, sees_all, .. } = around;
+        let Surroundings { nth, selection, leaves_blind_spots, links, sees_all, .. } = around;
         let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
         let min_severity = hook.config.min_incident_severity(sees_all);
         let keeps_state = hook.format.as_ref().is_some_and(Format::keeps_state);
@@ -395,16 +397,13 @@ impl Receivers {
             delay: hook.config.delay(),
             exempt: kubernetes::PEERS,
             min_severity,
-            min_notice_severity: hook.config.min_severity.unwrap_or(if is_pager {
-                Severity::Critical
-            } else {
-                Severity::Warning
-            }),
+            min_notice_severity: hook.config.min_notice_severity(),
             remind_every: hook.config.reminders(),
             is_pager: is_pager || (keeps_state && min_severity == Severity::Critical),
             links,
             node: self.node_name.clone(),
             is_partial: !sees_all,
+            leaves_blind_spots,
         };
         // Daemons stand in for each other only if they would tell the same people the same.
         let same = serde_json::json!([
@@ -432,6 +431,7 @@ impl Receivers {
             rules: Rules::new(config, place),
             observed: Arc::clone(&self.observed),
             incidents: self.incidents.clone(),
+            reports_to_hub: self.reports_to_hub,
             resend_interval: config.resend_interval.get(),
             lease: self.elections.as_ref().map_or(Duration::ZERO, |(_, lease)| *lease),
             folder: self.data_dir.clone(),

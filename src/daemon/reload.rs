@@ -1,7 +1,8 @@
 //! Applies a configuration, at startup and on reload.
 //!
 //! An invalid configuration changes nothing: the previous one stays in force, the problems are
-//! logged and returned to the client, and a gauge reports the failure. Of a valid one, some keys take
+//! logged and returned to the client, and a gauge and a blind spot report the failure.
+//! Of a valid one, some keys take
 //! effect immediately, and unchanged checks continue undisturbed; `config/settings.rs` says which.
 //! Changes of the others are logged with the advice to restart. An agent in Kubernetes that
 //! finds such a change by itself stops in order instead, and kubelet starts it again.
@@ -15,7 +16,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::{
     signal::unix::Signal,
     sync::watch,
-    task::spawn_blocking,
+    task::{JoinSet, spawn_blocking},
     time::{Instant, sleep_until, timeout},
 };
 use tokio_util::{
@@ -38,8 +39,9 @@ use crate::{
     api::{ReloadHandle, ReloadRequests, auth::Access},
     daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files},
     model::clock,
+    monitor::blind_spots::{BlindSpots, Cause, State},
     monitor::checks::{Difference, Registration},
-    monitor::services::Services,
+    monitor::{hub::Role, services::Services},
     outbound::Outbound,
     runtime::{housekeeping, log, metrics, tasks::Tasks},
     sink::{links::Links, recipients::Recipients, samples::Samples, selection::Selection},
@@ -78,6 +80,8 @@ pub struct Reloader {
     links: Arc<ArcSwap<Links>>,
     recipients: Arc<ArcSwap<Recipients>>,
     samples: Arc<ArcSwapOption<Samples>>,
+    /// Holds the last farewell, so that a receiver which hangs does not delay the reload.
+    farewell: JoinSet<()>,
     /// That of the running daemon, whose proxy a reload does not change.
     outbound: Option<Outbound>,
     blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
@@ -96,6 +100,10 @@ pub(super) struct Reloaded {
 impl Reloaded {
     fn metrics(&self) -> &metrics::Daemon {
         &self.agent.local.metrics
+    }
+
+    fn blind_spots(&self) -> &BlindSpots {
+        self.agent.local.check_table.blind_spots()
     }
 
     fn reconciler(&self) -> &Reconciler {
@@ -140,6 +148,7 @@ impl Reloader {
             links: Arc::default(),
             recipients: Arc::default(),
             samples: Arc::default(),
+            farewell: JoinSet::new(),
             outbound: None,
             blackbox: Arc::default(),
             access: Access::default(),
@@ -233,6 +242,18 @@ impl Reloader {
         self.services.configure(config.status_page.clone());
     }
 
+    /// Tells the `former` receivers if a reload has left nobody to tell. A hub's leader speaks for its agents.
+    fn say_farewell(&mut self, former: Option<Arc<Samples>>, config: &Settings, parts: &Reloaded) {
+        let is_left = self.samples.load().as_ref().is_none_or(|it| it.reaches_people());
+        let hub = parts.agent.local.check_table.hub();
+        let speaks = hub.map_or(!config.kubernetes.has_hub, |hub| hub.role != Role::Standby);
+        if let Some(former) = former.filter(|it| it.reaches_people() && !is_left && speaks) {
+            warn!("The configuration has no receivers any more; nobody is told of an outage");
+            self.farewell = JoinSet::new();
+            self.farewell.spawn(async move { Box::pin(former.say_farewell()).await });
+        }
+    }
+
     /// The configuration with the last good copy of the remote one, if there is one.
     pub(super) async fn resume_remote(&mut self, config: Settings) -> Settings {
         let Some(settings) = config.remote_config.clone() else { return config };
@@ -261,7 +282,7 @@ impl Reloader {
     async fn follow_remote(&mut self, parts: &Reloaded) {
         match self.load_offered().await {
             Some(Ok(loaded)) => drop(Box::pin(self.take_over(parts, loaded)).await),
-            Some(Err(_)) => failed(parts.metrics()),
+            Some(Err(problems)) => failed(parts, &problems),
             None => {}
         }
     }
@@ -401,7 +422,7 @@ impl Reloader {
         };
         match load(self.inputs.clone()).await {
             Ok(loaded) => Ok(Box::pin(self.take_over(parts, loaded)).await + refusal.as_str()),
-            Err(rejected) => Err(refused(parts.metrics(), &rejected)),
+            Err(rejected) => Err(refused(parts, &rejected)),
         }
     }
 
@@ -418,7 +439,9 @@ impl Reloader {
         let registrations = self.own(&mut config);
         parts.reconciler().define(std::mem::take(&mut config.file_definitions));
         parts.agent.admission.allow_programs(config.checks.exec.allows_api());
+        let former = self.samples.load_full();
         self.pass_on(&config);
+        self.say_farewell(former, &config, parts);
         parts.agent.publisher.configure_holds(&config.guard, &config.damping);
         parts.agent.local.check_table.record(&config.recording);
         match receivers::of(&config) {
@@ -447,6 +470,9 @@ impl Reloader {
         }
         succeeded(parts.metrics(), difference);
         self.note_outcome(parts);
+        if self.remote.as_ref().is_none_or(|remote| !remote.is_refused) {
+            parts.blind_spots().set(Cause::Reload, None);
+        }
         let Difference { registered, deregistered, changed } = difference;
         info!(registered, deregistered, changed, ?needs_restart, "Configuration reloaded");
         let restart = if needs_restart.is_empty() {
@@ -522,14 +548,19 @@ fn succeeded(metrics: &metrics::Daemon, difference: Difference) {
     metrics.reload_time.set(now);
 }
 
-fn failed(metrics: &metrics::Daemon) {
+fn failed(parts: &Reloaded, problems: &str) {
+    let (metrics, blind_spots) = (parts.metrics(), parts.blind_spots());
+    let first = problems.lines().find(|it| !it.trim().is_empty()).unwrap_or_default();
+    let detail = format!("Its log has all problems, of which the first is: {}", first.trim());
+    let since = blind_spots.since(Cause::Reload);
+    blind_spots.set(Cause::Reload, Some(State { since, hides_since: None, detail }));
     metrics.discovery_refreshes.with_label_values(&[SOURCE, "failure"]).inc();
     metrics.reload_successful.set(0);
 }
 
-fn refused(metrics: &metrics::Daemon, rejected: &Rejected) -> String {
-    failed(metrics);
+fn refused(parts: &Reloaded, rejected: &Rejected) -> String {
     let problems = rejected.problems.redacted();
+    failed(parts, &problems);
     error!(%problems, "Configuration not reloaded; keeping the previous one");
     problems
 }

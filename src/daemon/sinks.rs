@@ -14,6 +14,7 @@ use super::{
 use crate::{
     api::Readiness,
     daemon::config::Settings,
+    monitor::blind_spots,
     monitor::{cluster::ClusterChecks, recording},
     outbound::traces,
     runtime::tasks::Tasks,
@@ -54,6 +55,14 @@ pub(super) async fn start(
 /// The present state for all receivers, which is complete once the daemon is ready and knows what
 /// its sources have.
 fn observe(core: &Core, stop: &CancellationToken, tasks: &mut Tasks) -> Arc<Observed> {
+    let network = core.network.clone();
+    let watch = blind_spots::Watch {
+        check_table: Arc::clone(&core.check_table),
+        self_health: core.self_health.clone(),
+        resolver: move || network.resolver_outage(),
+        gauges: core.metrics.blind_spots.clone(),
+    };
+    tasks.spawn_until(stop, "blind spots", watch.run());
     let cluster = core.shared.clone().map(|shared| shared as Arc<dyn ClusterChecks>);
     let observed = Observed::new(Arc::clone(&core.check_table), cluster);
     let observed = Arc::new(observed.publishing(core.notices.clone()));

@@ -89,6 +89,22 @@ closed_set! {
     }
 }
 
+impl Symptom {
+    /// As a clause about the daemon.
+    pub(crate) const fn in_words(self) -> &'static str {
+        match self {
+            Self::LateWakes => "its threads wake up late",
+            Self::LateStarts => "probes start late",
+            Self::Inconclusive => "probes fail for local faults",
+            Self::Descriptors => "few file descriptors are left",
+            Self::Ports => "few ports are left",
+            Self::Canary => "it cannot connect to itself",
+            Self::MostAnchors => "most anchors do not answer",
+            Self::AllAnchors => "no anchor answers",
+        }
+    }
+}
+
 closed_set! {
     /// The result of probing the canary or an anchor.
     #[derive(Default)]

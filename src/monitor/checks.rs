@@ -38,8 +38,8 @@ use crate::{
         sync::{Mutex, RwLock},
     },
     monitor::{
-        checks::checkpoint::log::Recent, hub::Hub, latency::Latencies, recording::Recorder,
-        state::ClassState, uplink::Uplink,
+        blind_spots::BlindSpots, checks::checkpoint::log::Recent, hub::Hub, latency::Latencies,
+        recording::Recorder, state::ClassState, uplink::Uplink,
     },
     probe::{Endpoint, Probe, ProbeSpec},
 };
@@ -247,6 +247,7 @@ pub struct CheckTable {
     /// The checks for which a [`Command::Recheck`] is under way that is a follow-up.
     follow_ups: Mutex<HashSet<CheckKey>>,
     uplink: Uplink,
+    blind_spots: BlindSpots,
     hub: Mutex<Option<Arc<Hub>>>,
     outbox: Outbox,
     latencies: Latencies,
@@ -268,6 +269,7 @@ impl CheckTable {
             graces: Graces::default(),
             follow_ups: Mutex::default(),
             uplink: Uplink::default(),
+            blind_spots: BlindSpots::default(),
             hub: Mutex::default(),
             outbox: Outbox::new(commands),
             latencies: Latencies::default(),
@@ -444,6 +446,10 @@ impl CheckTable {
     /// Whether the daemon is cut off from its remote targets.
     pub(crate) const fn uplink(&self) -> &Uplink {
         &self.uplink
+    }
+
+    pub(crate) const fn blind_spots(&self) -> &BlindSpots {
+        &self.blind_spots
     }
 
     /// The verdicts on workloads and nodes, if this daemon is a hub.

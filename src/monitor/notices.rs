@@ -1,5 +1,5 @@
-//! What people should hear of although it is no outage: certificates that are about to expire, and checks that
-//! stay without a result.
+//! What people should hear of although it is no outage: certificates that are about to expire, checks that stay
+//! without a result, and the daemon's `blind_spots`.
 //!
 //! All checks that see the same certificate share a notice, and so do those that lack a result for the same reason.
 
@@ -11,6 +11,7 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use super::blind_spots::Cause;
 use crate::{judge::incident::Millis, model::compact::Pairs};
 
 /// Where an agent lists its notices for the hub, among the annotations of its node's Lease.
@@ -22,12 +23,12 @@ pub(crate) const ANNOTATION: &str = "rollcall.dev/notices";
 pub(crate) const MAX_SIZE: usize = 6 << 10;
 
 /// The reason in [`Topic::NoResult`] if the daemon is cut off.
-pub(crate) const CUT_OFF: &str = "cut_off";
+pub(crate) const CUT_OFF: &str = Cause::CutOff.as_str();
 
 /// The same if the targets answer nothing but 429.
 pub(crate) const THROTTLED: &str = "throttled";
 
-/// `None` until all checks are known.
+/// `None` until all checks are known, or there is a blind spot.
 pub(crate) type Latest = Option<Arc<Notices>>;
 
 /// What a notice is about. It is stored in outboxes, etcd and Leases.
@@ -36,7 +37,7 @@ pub(crate) type Latest = Option<Arc<Notices>>;
 pub(crate) enum Topic {
     /// The one that expires then.
     Certificate(Millis),
-    /// With the name of the `Reason` of their probes, or with none if there are no probes.
+    /// With the name of the `Reason` of their probes or of a blind spot's [`Cause`], or with none if there are no probes.
     NoResult(ArcStr),
 }
 
@@ -51,8 +52,14 @@ impl Topic {
 pub(crate) struct Notice {
     pub(crate) topic: Topic,
     pub(crate) services: BTreeSet<ArcStr>,
-    /// Whether the certificate is in its last days.
+    /// Whether the certificate is in its last days, or the blind spot is a page.
     pub(crate) is_urgent: bool,
+    /// Whether it is one of the `blind_spots`. It then concerns all services, and names those that lack a result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_blind_spot: bool,
+    /// At a hub, the nodes of the agents that have that blind spot.
+    #[serde(skip)]
+    pub(crate) agents: BTreeSet<ArcStr>,
     /// Whether it is that of an authority, and not the target's own.
     pub(crate) is_of_issuer: bool,
     /// An address that presents it, or what a probe without a result has said.
@@ -73,6 +80,10 @@ pub(crate) struct Notices {
     pub(crate) certified: BTreeSet<ArcStr>,
     /// The services with a check that has no present result.
     pub(crate) unheard: BTreeSet<ArcStr>,
+    /// The blind spots that may go on, also if they are too young to be due.
+    pub(crate) lasting: BTreeSet<Cause>,
+    /// Whether checks are still unknown, so that it has nothing but blind spots.
+    pub(crate) is_incomplete: bool,
 }
 
 impl Notice {
@@ -82,6 +93,8 @@ impl Notice {
             topic,
             services,
             is_urgent: false,
+            is_blind_spot: false,
+            agents: BTreeSet::new(),
             is_of_issuer: false,
             example,
             labels: BTreeMap::new(),
@@ -94,7 +107,9 @@ impl Notices {
         let known = self.due.entry(notice.topic.clone()).or_insert_with(|| notice.clone());
         known.services.extend(notice.services.iter().cloned());
         known.labels.extend(notice.labels.clone());
+        known.agents.extend(notice.agents.iter().cloned());
         known.is_urgent |= notice.is_urgent;
+        known.is_blind_spot |= notice.is_blind_spot;
     }
 
     /// Whether there is no evidence yet that an earlier notice about these services is over.
@@ -103,7 +118,14 @@ impl Notices {
         topic: &Topic,
         mut services: impl Iterator<Item = &'a ArcStr>,
     ) -> bool {
+        let cause = Cause::of(topic);
+        if cause.is_some_and(|it| self.lasting.contains(&it)) {
+            return true;
+        }
         match topic {
+            // After a cut, the checks have yet to show that they are reached again.
+            _ if cause.is_some_and(|it| it != Cause::CutOff) => self.due.contains_key(topic),
+            _ if self.is_incomplete => true,
             Topic::Certificate(expiry) => {
                 self.due.contains_key(topic)
                     || self.expiries.contains(expiry)

@@ -91,6 +91,10 @@ struct State {
     returned: Option<Instant>,
     /// The last cut that was not brief.
     absence: Option<Range<Instant>>,
+    /// Since when no anchor has answered. Reports of jobs may then not arrive either, whatever the uplink does.
+    anchors_lost: Option<Instant>,
+    /// The last such time that was not brief.
+    without_anchors: Option<Range<Instant>>,
     /// The services that could not be checked.
     unchecked: BTreeSet<ArcStr>,
 }
@@ -266,6 +270,29 @@ impl Uplink {
         self.state.lock().cut.is_some()
     }
 
+    /// Since when the present cut has been more than brief. The lookout gives a cut up after five minutes if
+    /// failures can be told, and so before this is as old.
+    pub(super) fn cut_since(&self) -> Option<Instant> {
+        self.state.lock().cut.map(|noticed| noticed + BRIEF)
+    }
+
+    /// Records whether there are anchors, of which none answers.
+    pub(crate) fn set_anchors_lost(&self, are_lost: bool) {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        if are_lost {
+            state.anchors_lost.get_or_insert(now);
+        } else if let Some(noticed) = state.anchors_lost.take().filter(|it| now - *it >= BRIEF) {
+            state.without_anchors =
+                Some(noticed.checked_sub(MAX_UNNOTICED).unwrap_or(noticed)..now);
+        }
+    }
+
+    /// Whether reports of jobs may be unable to arrive.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        let state = self.state.lock();
+        state.cut.is_some() || state.anchors_lost.is_some()
+    }
+
     /// Whether checks may still be getting their first results after a cut.
     pub(super) fn has_just_returned(&self) -> bool {
         self.state.lock().returned.is_some_and(|at| at.elapsed() < NOTICE_LASTS)
@@ -273,7 +300,8 @@ impl Uplink {
 
     /// The last time in which reports of jobs could not arrive, once it is over.
     pub(crate) fn absence(&self) -> Option<Range<Instant>> {
-        self.state.lock().absence.clone()
+        let state = self.state.lock();
+        state.absence.iter().chain(&state.without_anchors).max_by_key(|it| it.end).cloned()
     }
 
     /// Records that a check has no result because of a cut.

@@ -52,7 +52,16 @@ impl Network {
     /// A prober that keeps at most `max_kept` connections open between probes, over all targets.
     /// Further targets get a new connection for each probe.
     pub(super) fn keeping(max_kept: usize, egress: egress::Policy) -> Self {
-        let gate = Gate { egress, ..Gate::default() };
+        Self::behind(Gate { egress, ..Gate::default() }, max_kept)
+    }
+
+    /// Like [`Self::new`], with the zone that tests a resolver.
+    pub(crate) fn testing_resolvers(egress: egress::Policy, zone: super::TestZone) -> Self {
+        let names = super::resolve::Names::new(zone);
+        Self::behind(Gate { egress, names, ..Gate::default() }, quarter_of_files())
+    }
+
+    fn behind(gate: Gate, max_kept: usize) -> Self {
         let api = Arc::new(gate.for_api(gate.egress.clone()));
         Self {
             permits: Permits::new(max_kept),
@@ -96,6 +105,12 @@ impl Network {
         let [configured, _, kubernetes] = &mut self.gates;
         *kubernetes = Arc::new(configured.for_api(egress::Policy::for_api(&config)));
         self
+    }
+
+    /// `None` while the name servers of its checks answer.
+    pub(crate) fn resolver_outage(&self) -> Option<super::ResolverOutage> {
+        // The gates share what is known of names.
+        self.gates[0].names.outage()
     }
 
     /// The trace of a new probe, with the settings of the target's check.

@@ -12,9 +12,11 @@
 
 mod late;
 mod names;
+mod outage;
 mod race;
 mod stub;
 mod system;
+mod test_zone;
 #[cfg(test)]
 mod tests;
 mod witnesses;
@@ -35,6 +37,7 @@ use tokio::net::TcpStream;
 pub(super) use self::names::Names;
 #[cfg(any(test, fuzzing))]
 pub(super) use self::stub::read_response;
+pub(crate) use self::{outage::ResolverOutage, test_zone::TestZone};
 use super::{
     bodies::Budget,
     dial,

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 mod alert;
+mod blind_spots;
 mod doubts;
 mod findings;
 mod incident;
@@ -44,6 +45,7 @@ mod workloads;
 pub(crate) use self::rules::{Place, Rules};
 use self::{
     alert::{Alert, Labels, Timing, label},
+    blind_spots::DAEMON_ITSELF,
     doubts::Doubts,
     incident::Context,
     ledger::Ledger,
@@ -88,6 +90,8 @@ pub(crate) struct Alerter {
     pub(crate) rules: Rules,
     pub(crate) observed: Arc<Observed>,
     pub(crate) incidents: Incidents,
+    /// Whether a hub tells of its blind spots.
+    pub(crate) reports_to_hub: bool,
     pub(crate) resend_interval: Duration,
     /// After how long a failed daemon of the cluster loses its checks.
     pub(crate) lease: Duration,
@@ -346,6 +350,7 @@ impl Alerter {
         if notices.as_ref().map(Arc::as_ptr) != reviewed.notices.as_ref().map(Arc::as_ptr) {
             let due = notices.iter().flat_map(|it| it.due.values()).flat_map(|it| &it.services);
             services.extend(due.filter_map(|name| name.parse().ok()));
+            services.insert(DAEMON_ITSELF.clone());
             (reviewed.notices, has_changed) = (notices, true);
         }
         if has_changed || !before.is_complete {
@@ -415,6 +420,18 @@ impl Alerter {
                     !(present.has_all_pages() || (is_alone && present.is_sampled));
                 let context = Context { name: &service, service: seen, ledger, rules: &self.rules };
                 context.apply(&mut findings, !recovered.is_empty());
+                if service == *DAEMON_ITSELF && !self.reports_to_hub {
+                    let notices = self.observed.notices.borrow().clone();
+                    let own = blind_spots::evaluate(
+                        &self.rules.template,
+                        notices.as_deref(),
+                        ledger,
+                        now,
+                    );
+                    findings.firing.extend(own.firing);
+                    findings.undecided.extend(own.undecided);
+                    findings.exists |= own.exists;
+                }
                 ledger.update(&service, findings, snapshot.is_complete, now)
             };
             // A check that recovers as soon as it has arrived has alerts that only its former owner

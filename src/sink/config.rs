@@ -223,6 +223,11 @@ impl WebhookConfig {
         self.format != FormatName::Transitions
     }
 
+    /// The least severity of what it is told of besides incidents.
+    pub(crate) fn min_notice_severity(&self) -> Severity {
+        self.min_incident_severity(true)
+    }
+
     /// The least severity of the incidents that it is told of. A daemon that sees only some instances of its
     /// services has nothing but warnings, so there a pager gets these.
     pub(crate) fn min_incident_severity(&self, sees_all: bool) -> Severity {

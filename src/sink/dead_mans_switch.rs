@@ -63,12 +63,12 @@ impl DeadMansSwitch {
 
     /// Fails with the reason for which an outage might not reach people.
     fn check(&self) -> Result<(), String> {
+        if let Some(cause) = self.observed.check_table.blind_spots().hiding_outages() {
+            return Err(format!("the blind spot `{}` hides outages", cause.as_str()));
+        }
         let is_sampled = self.incidents.present().is_sampled && !self.incidents.is_outdated();
         if !(is_sampled && self.pulse.get().is_some_and(Pulse::is_felt)) {
             return Err("checks are not being probed and judged".to_owned());
-        }
-        if self.observed.check_table.hub().is_some_and(|it| it.is_outdated) {
-            return Err("the hub cannot judge the cluster".to_owned());
         }
         let receivers = self.receivers.borrow();
         let failing = receivers.iter().filter(|all| all.iter().all(Handle::is_failing));
@@ -104,6 +104,10 @@ mod tests {
     use std::cell::RefCell;
 
     use super::*;
+    use crate::{
+        monitor::blind_spots::{Cause, State},
+        sink::testing::World,
+    };
 
     #[tokio::test(start_paused = true)]
     async fn it_is_reset_every_minute_and_soon_after_a_problem_has_ended() {
@@ -118,6 +122,23 @@ mod tests {
         };
         tokio::time::timeout(Duration::from_secs(400), repeat(request)).await.unwrap_err();
         assert_eq!(resets.take(), [5, 65, 305, 365]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_is_withheld_once_outages_have_been_hidden_for_a_minute() {
+        let switch = DeadMansSwitch {
+            pulse: Arc::default(),
+            observed: World::new(&[], None).observed,
+            incidents: Incidents::default(),
+            receivers: watch::channel(Vec::new()).1,
+        };
+        let state = State::hiding(Instant::now(), String::new());
+        switch.observed.check_table.blind_spots().set(Cause::Abstaining, Some(state));
+        let is_blind = || switch.check().is_err_and(|it| it.contains("`abstaining`"));
+        sleep(Duration::from_secs(59)).await;
+        assert!(!is_blind());
+        sleep(Duration::from_secs(1)).await;
+        assert!(is_blind());
     }
 
     #[tokio::test(start_paused = true)]

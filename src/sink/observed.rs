@@ -17,8 +17,10 @@ pub(super) mod notices;
 use crate::{
     model::{CheckKey, Outcome, Reason, ServiceName, Status, clock},
     monitor::{
+        blind_spots::Cause,
         checks::{Check, CheckTable},
         cluster::ClusterChecks,
+        hub::Hub,
         notices::{Latest, Notices},
         services::STARTUP,
         state::Stats,
@@ -160,13 +162,27 @@ impl Observed {
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));
             }
-            let found = is_complete.then(|| Arc::new(found));
-            let found = self.check_table.hub().map_or(found, |hub| hub.notices.clone());
+            let of_hub = |hub: &Hub| hub.notices.as_deref().cloned();
+            let found =
+                self.check_table.hub().map_or(is_complete.then_some(found), |it| of_hub(&it));
+            let found = self.with_blind_spots(found).map(Arc::new);
             if *self.notices.borrow() != found {
                 self.notices.send_replace(found);
             }
             housekeeping::tick(SURVEY_EVERY).await;
         }
+    }
+
+    /// A blind spot does not wait until all checks are known: it may be the reason why they are not.
+    fn with_blind_spots(&self, found: Option<Notices>) -> Option<Notices> {
+        let is_known = found.is_some();
+        let mut notices = found.unwrap_or(Notices { is_incomplete: true, ..Notices::default() });
+        self.check_table.blind_spots().add_to(&mut notices);
+        // One that was told before a restart takes a moment to show again. A hub has none of these.
+        if self.started.elapsed() < STARTUP && self.check_table.hub().is_none() {
+            notices.lasting.extend([Cause::Abstaining, Cause::Resolver]);
+        }
+        (is_known || !notices.due.is_empty() || self.notices.borrow().is_some()).then_some(notices)
     }
 
     /// How long a check may go on without a result; `None` if it has one, or none can be expected.

@@ -165,7 +165,7 @@ impl Samples {
     }
 
     /// `None` for a webhook of transitions.
-    fn messenger(&self, hook: &Hook, outbound: &Outbound) -> Option<Messenger> {
+    pub(super) fn messenger(&self, hook: &Hook, outbound: &Outbound) -> Option<Messenger> {
         Some(Messenger {
             format: hook.format.clone()?,
             client: Client::for_notifications(hook.destination.clone(), outbound),

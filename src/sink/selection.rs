@@ -87,6 +87,17 @@ impl Selection {
         !self.own.is_empty() && self.others.is_none()
     }
 
+    /// Whether a webhook is a team's, and another that is nobody's gets pages, or else tickets, as it does.
+    pub(crate) fn has_general_peer(webhook: &WebhookConfig, all: &[WebhookConfig]) -> bool {
+        let is_of_team = |it| Self::of(it, all).is_of_team();
+        let mut general = all.iter().filter(|it| it.is_for_people() && !is_of_team(it));
+        is_of_team(webhook)
+            && general.any(|it| {
+                it.min_notice_severity() == webhook.min_notice_severity()
+                    && it.delay() <= webhook.delay()
+            })
+    }
+
     /// Those of an incident's services that it takes.
     pub(crate) fn services_in(&self, incident: &Incident) -> BTreeSet<ArcStr> {
         let own =

@@ -1,13 +1,14 @@
 //! Worlds of pages: a daemon with default settings, or a cluster of three, watches a fleet on paused time. A seed makes a `script` of
 //! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
 //! pages were due, as `reminders` does for the reminders of a chat, and `teams` for receivers that have services of
-//! their own.
+//! their own. In the worlds of `blind_spots`, it is the daemon that fails.
 //!
 //! ```text
 //! WORLD_SEEDS=1000 cargo test --lib sink::tests
 //! WORLD_SEED=123   cargo test --lib sink::tests::no_world
 //! ```
 
+mod blind_spots;
 mod jobs;
 mod lookout;
 mod oracle;

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::support::{
-    daemon::{Daemon, program, temporary_folder, unused_address},
+    daemon::{Daemon, Launcher, program, temporary_folder, unused_address},
     wait::wait_for,
 };
 
@@ -128,7 +128,33 @@ fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
     reload("");
     let delivered = format!("rollcall_notifications_sent_total{{alertmanager=\"http://{to}\"}}");
     wait_for("they are gone", || daemon.metric(&delivered).is_none());
-    assert_eq!(inbox.titles("/a").len(), 1);
+    let is_farewell = |text: &str| text.contains("a reload has removed all receivers of rollcall");
+    wait_for("they are told of that", || {
+        let alerts = inbox.at("/api/v2/alerts");
+        inbox.titles("/a").iter().any(|it| is_farewell(it))
+            && alerts.iter().any(|(_, body)| is_farewell(&body.to_string()))
+    });
+    assert_eq!(inbox.titles("/a").len(), 2);
+}
+
+#[test]
+fn a_daemon_starts_on_a_full_disk_and_pages() {
+    let (folder, inbox) = (temporary_folder().unwrap(), Inbox::start());
+    let (file, target) = (folder.path().join("c.yml"), TcpListener::bind("127.0.0.1:0").unwrap());
+    let check = format!("{{ tcp: '{}', interval: 1s }}", target.local_addr().unwrap());
+    let chat = format!("{{ url: 'http://{}/chat', format: slack }}", inbox.address);
+    fs::write(&file, format!("services: [{{ name: db, checks: [{check}] }}]\nwebhooks: [{chat}]"))
+        .unwrap();
+    let before = Daemon::start(folder.path(), Some(&file));
+    wait_for("it passes", || before.json("/v1/health/checks/db")[0]["Status"] == "passing");
+    before.stop();
+    // A limit on the size of files stands in for the disk. Without the trap it would be killed for trying.
+    fs::write(folder.path().join("rollcall-data/results"), "\n".repeat(100_000)).unwrap();
+    let mut limited = std::process::Command::new("sh");
+    limited.args(["-c", r#"trap "" XFSZ; ulimit -f 64; exec "$0" "$@""#]);
+    let _daemon = Daemon::start_by(Launcher::through(limited), folder.path(), Some(&file));
+    drop(target);
+    wait_for("it is told", || inbox.titles("/chat") == ["db is down: connection refused"]);
 }
 
 #[test]

@@ -371,3 +371,15 @@ async fn a_time_to_live_lasts_five_minutes_beyond_a_cut() {
     let said = watch.at(1, 15.1).await;
     assert!(said.starts_with("critical") && said.contains(MAY_BE_LOST), "{said}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn lost_anchors_excuse_a_job_as_a_cut_does() {
+    let (watch, _clock) = Watch::of(within_an_hour()).await;
+    until(0, 58.0).await;
+    watch.rig.check_table.uplink().set_anchors_lost(true);
+    assert_eq!(watch.at(1, 10.0).await, WELL);
+    watch.rig.check_table.uplink().set_anchors_lost(false);
+    assert_eq!(watch.at(1, 14.9).await, WELL);
+    let said = watch.at(1, 15.1).await;
+    assert!(said.starts_with("critical") && said.contains(MAY_BE_LOST), "{said}");
+}

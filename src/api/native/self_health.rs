@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::{
     api::state::App,
     judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken},
+    monitor::blind_spots::{self, Statement},
 };
 
 /// The daemon's assessment of itself, updated every second.
@@ -36,6 +37,26 @@ pub(super) struct Own {
     canary: Reached,
     /// Probes of targets that are configured as always available.
     anchors: Vec<Reached>,
+    /// The states in which an outage could go unnoticed or untold, once they have lasted a minute.
+    blind_spots: Vec<BlindSpot>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct BlindSpot {
+    cause: String,
+    /// `warning` for a ticket, `critical` for a page.
+    severity: String,
+    /// What rollcall cannot see, and what it does meanwhile.
+    pub(crate) text: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) detail: String,
+}
+
+impl From<Statement> for BlindSpot {
+    fn from(it: Statement) -> Self {
+        let (cause, severity) = (it.cause.as_str().to_owned(), it.severity().to_owned());
+        Self { cause, severity, text: it.summary(), detail: it.detail }
+    }
 }
 
 /// How much of a resource is in use.
@@ -59,11 +80,12 @@ struct Reached {
 }
 
 pub(super) async fn show(State(app): State<Arc<App>>) -> Json<Own> {
-    Json(Own::of(&app.view.self_health.report(Instant::now())))
+    let blind_spots = blind_spots::statements(&app.view.check_table);
+    Json(Own::of(&app.view.self_health.report(Instant::now()), blind_spots))
 }
 
 impl Own {
-    fn of(report: &Report) -> Self {
+    fn of(report: &Report, blind_spots: Vec<Statement>) -> Self {
         Self {
             score: report.score,
             max_score: MAX_SCORE,
@@ -76,6 +98,7 @@ impl Own {
             ports: Use::of(report.room.ports),
             canary: Reached::of(&report.canary),
             anchors: report.anchors.iter().map(Reached::of).collect(),
+            blind_spots: blind_spots.into_iter().map(BlindSpot::from).collect(),
         }
     }
 }

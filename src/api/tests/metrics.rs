@@ -79,6 +79,7 @@ fn lines<'a>(text: &'a str, family: &str) -> Vec<&'a str> {
 
 async fn busy() -> Rig {
     let rig = Rig::new(ALL).await;
+    rig.view.metrics.blind_spots.with_label_values(&["reload"]).set(1);
     rig.pass("web-1");
     rig.fail("web-2");
     rig.observe("cart-1", Outcome::Success, Answer::Grpc(Serving::Serving));

@@ -29,6 +29,7 @@ use crate::{
         InstanceId, ServiceName, Status,
         clock::{self, Timestamp},
     },
+    monitor::blind_spots::{self, Cause, Statement},
     monitor::{availability::Window, checks::discovered},
 };
 
@@ -268,7 +269,7 @@ fn headline(
 /// What affects all statuses on the page.
 fn warnings(view: &DaemonView) -> Vec<String> {
     let report = view.self_health.report(Instant::now());
-    let symptoms: Vec<_> = report.symptoms.iter().map(in_words).collect();
+    let symptoms: Vec<_> = report.symptoms.iter().map(Symptom::in_words).collect();
     let symptoms =
         if symptoms.is_empty() { String::new() } else { format!(" ({})", symptoms.join(", ")) };
     let effect = if report.abstaining.is_some() {
@@ -277,21 +278,12 @@ fn warnings(view: &DaemonView) -> Vec<String> {
         (report.confidence == Confidence::Doubtful)
             .then_some("targets that do not respond are not published as critical")
     };
+    let blind_spots = blind_spots::statements(&view.check_table);
+    let is_said =
+        blind_spots.iter().any(|it| matches!(it.cause, Cause::Abstaining | Cause::CutOff));
+    let effect = effect.filter(|_| !is_said);
     let self_health = effect.map(|effect| format!("The daemon doubts itself{symptoms}: {effect}."));
     let reason = view.check_table.node_maintenance();
     let maintenance = reason.map(|reason| format!("The whole node is in maintenance: {reason}"));
-    self_health.into_iter().chain(maintenance).collect()
-}
-
-const fn in_words(symptom: Symptom) -> &'static str {
-    match symptom {
-        Symptom::LateWakes => "its threads wake up late",
-        Symptom::LateStarts => "probes start late",
-        Symptom::Inconclusive => "probes fail for local faults",
-        Symptom::Descriptors => "few file descriptors are left",
-        Symptom::Ports => "few ports are left",
-        Symptom::Canary => "it cannot connect to itself",
-        Symptom::MostAnchors => "most anchors do not answer",
-        Symptom::AllAnchors => "no anchor answers",
-    }
+    blind_spots.iter().map(Statement::summary).chain(self_health).chain(maintenance).collect()
 }

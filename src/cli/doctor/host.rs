@@ -84,6 +84,12 @@ fn unusable(setting: &'static str, address: SocketAddr, error: &io::Error) -> Fi
     Finding::error(setting, format!("{address} {what}"), help)
 }
 
+/// Whether a daemon has locked this data directory.
+pub(super) fn is_in_use(path: &Path) -> bool {
+    let lock = File::open(path.join("lock"));
+    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(fs::TryLockError::WouldBlock)))
+}
+
 /// Looks at the directory, or at the one in which it would be created. Changes nothing.
 fn data_dir(path: &Path) -> Finding {
     let shown = path.display();
@@ -96,8 +102,7 @@ fn data_dir(path: &Path) -> Finding {
         let help = "give it to the user that the daemon runs as (`chown -R`), or change `data_dir`";
         return Finding::error(DATA, error, help);
     }
-    let lock = File::open(path.join("lock"));
-    if lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(fs::TryLockError::WouldBlock))) {
+    if is_in_use(path) {
         let help = "stop that one, or change `data_dir`; `rollcall reload` applies changes to it";
         return Finding::error(DATA, format!("a running daemon is using {shown}"), help);
     }

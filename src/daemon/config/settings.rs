@@ -37,6 +37,7 @@ use crate::{
         proxy, traces,
     },
     probe::{
+        TestZone,
         egress::{self, Policy},
         exec,
     },
@@ -241,6 +242,10 @@ settings! {
         scheduler: scheduler::Config, Restart, problems;
         /// How the daemon monitors itself.
         self_health: canary::Config, Restart, problems;
+        /// The zone that tests a resolver which fails for all known names, `example.com` by default. If it answers for a
+        /// random name there, the targets' zones are broken, and that is their outage. In a closed network, name an
+        /// internal zone that holds no target, or `off`.
+        resolver_test_zone: TestZone, Restart;
         /// The networks and addresses that probes may connect to.
         egress: egress::Config, Restart;
         /// What checks may do besides probing over the network.

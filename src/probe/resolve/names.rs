@@ -4,7 +4,7 @@
 //! or removed the name. So is a name that the resolver fails for while it resolves others
 //! ([`super::witnesses`]). A resolver that is down, slow or failing (SERVFAIL) for all says nothing
 //! about the target. In that case the last known addresses are used for up
-//! to ten more minutes; after that, probes are inconclusive.
+//! to ten more minutes; after that, probes are inconclusive. People are told meanwhile ([`super::outage`]).
 //!
 //! An answer that arrives after its probe has stopped waiting is kept for the next probe
 //! ([`super::late`]), however long the check's interval is.
@@ -26,7 +26,14 @@ use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
-use super::{late::Late, stub, system::System, witnesses::Witnesses};
+use super::{
+    late::Late,
+    outage::{Failing, ResolverOutage},
+    stub,
+    system::System,
+    test_zone::TestZone,
+    witnesses::Witnesses,
+};
 use crate::{
     model::{Reason, sync::Mutex},
     probe::{
@@ -122,6 +129,7 @@ pub(in crate::probe) struct Names {
 struct Good {
     kept: HashMap<Question, LastAnswer>,
     swept: Option<Instant>,
+    failing: Failing,
 }
 
 /// The last answer to a question.
@@ -163,6 +171,10 @@ impl Drop for Lookup<'_> {
 }
 
 impl Names {
+    pub(in crate::probe) fn new(zone: TestZone) -> Self {
+        Self { witnesses: Witnesses::new(zone), ..Self::default() }
+    }
+
     /// The counterpart for checks registered through the API: shares the known addresses, but does
     /// its own lookups.
     pub(in crate::probe) fn for_api(&self) -> Self {
@@ -176,9 +188,27 @@ impl Names {
         if self.is_forgetful {
             return Box::pin(look_up(system, question));
         }
-        let witnesses = self.witnesses.clone();
+        let (witnesses, good) = (self.witnesses.clone(), Arc::clone(&self.good));
         let ask = move |question| look_up(system.clone(), question);
-        Box::pin(async move { witnesses.resolve(&question, &ask).await })
+        Box::pin(async move {
+            let began = Instant::now();
+            let answer = witnesses.resolve(&question, &ask).await;
+            match &answer {
+                Ok(_) | Err(Miss::Absent(_)) => good.lock().failing.answered(&question),
+                Err(Miss::Unknown(text)) => good.lock().failing.failed(&question, began, text),
+                Err(Miss::Ours(_)) => {}
+            }
+            answer
+        })
+    }
+
+    /// `None` while the resolvers answer.
+    pub(in crate::probe) fn outage(&self) -> Option<ResolverOutage> {
+        let good = self.good.lock();
+        good.failing.outage(|question| {
+            let kept = good.kept.get(question).filter(|it| it.answer.is_ok())?;
+            Some(kept.since + GOOD_FOR)
+        })
     }
 
     /// The addresses of a name that a check may use, in the order to try them. Falls back to the

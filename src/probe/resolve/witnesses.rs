@@ -7,7 +7,7 @@
 //! its local zone.
 //!
 //! All witnesses may be in the zones that are broken. For a domain that has resolved before, the last
-//! resort is therefore a control: a random name in `example.com`. No cache has it, so even the answer
+//! resort is therefore a control: a random name in the [`TestZone`]. No cache has it, so even the answer
 //! that it does not exist shows that the resolver reaches other servers.
 //!
 //! If the resolver stays silent about a name, this takes two of its timeouts: 20 s with glibc's
@@ -25,7 +25,10 @@ use std::{
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
-use super::names::{Found, Miss, Question};
+use super::{
+    names::{Found, Miss, Question},
+    test_zone::TestZone,
+};
 use crate::{model::sync::Mutex, net::watched::Watched};
 
 /// Maximum number of witnesses that are asked at once.
@@ -47,7 +50,10 @@ const LOCAL_FILES: [&str; 2] = ["/etc/hosts", "/etc/hostname"];
 
 /// Names that each resolver has resolved, the latest last. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Witnesses(Arc<Mutex<ByResolver>>);
+pub(super) struct Witnesses {
+    known: Arc<Mutex<ByResolver>>,
+    zone: TestZone,
+}
 
 type ByResolver = HashMap<Option<SocketAddr>, Known>;
 
@@ -74,6 +80,10 @@ struct Witness {
 }
 
 impl Witnesses {
+    pub(super) fn new(zone: TestZone) -> Self {
+        Self { zone, ..Self::default() }
+    }
+
     /// Looks up a name with `ask`. A failure of this name alone is [`Miss::Absent`].
     pub(super) async fn resolve<F>(
         &self,
@@ -128,14 +138,16 @@ impl Witnesses {
     where
         F: Future<Output = Result<Found, Miss>>,
     {
-        let Some(control) = self.control(question) else { return false };
+        let Some((zone, control)) = self.zone.name().zip(self.control(question)) else {
+            return false;
+        };
         let arrived = Instant::now();
         let mut control = control.lock().await;
         if control.answered.is_none_or(|at| at <= arrived)
             && control.failed.is_none_or(|at| at.elapsed() >= FAILED_FOR)
         {
             let mut other = question.for_any();
-            other.name = format!("rollcall-{:016x}.example.com.", rand::random::<u64>()).into();
+            other.name = format!("rollcall-{:016x}.{zone}.", rand::random::<u64>()).into();
             match ask(other).await {
                 Ok(_) | Err(Miss::Absent(_)) => control.answered = Some(Instant::now()),
                 Err(Miss::Unknown(_) | Miss::Ours(_)) => control.failed = Some(Instant::now()),
@@ -145,7 +157,7 @@ impl Witnesses {
     }
 
     fn control(&self, question: &Question) -> Option<Arc<tokio::sync::Mutex<Control>>> {
-        let all = self.0.lock();
+        let all = self.known.lock();
         let known = all.get(&question.resolver)?;
         known
             .names
@@ -157,7 +169,7 @@ impl Witnesses {
     /// The witnesses for a name: one of each of some other domains, and some of its own domain. They
     /// are heard apart, because the names of a domain tend to fail together.
     fn panels(&self, question: &Question) -> (Vec<Witness>, Vec<Witness>) {
-        let all = self.0.lock();
+        let all = self.known.lock();
         let known = all.get(&question.resolver).into_iter().flat_map(|it| &it.names).rev();
         let (mut strangers, mut siblings) = (Vec::<Witness>::new(), Vec::new());
         for witness in known.filter(|it| !it.is_named_as(question)) {
@@ -189,7 +201,7 @@ impl Witnesses {
     }
 
     fn note(&self, question: &Question, answer: &Result<Found, Miss>) {
-        let mut all = self.0.lock();
+        let mut all = self.known.lock();
         if all.len() >= MAX_RESOLVERS && !all.contains_key(&question.resolver) {
             all.clear();
         }

@@ -349,6 +349,8 @@ families! {
         "Checks whose last result is stale: older than three intervals, unless configured otherwise, plus the timeout.";
     REGISTRATION_CONFLICTS = "rollcall_registration_conflicts_total" Counter Process []
         "Registrations that reused the id of another owner's instance, whether accepted or rejected.";
+    BLIND_SPOT = "rollcall_blind_spot" Gauge Process ["blind_spot"]
+        "For each state in which an outage could go unnoticed or untold: 1 once it has lasted a minute, 2 once it has hidden outages for five, otherwise 0.";
     CONFIG_RELOAD_SUCCESSFUL = "rollcall_config_last_reload_successful" Gauge Process []
         "1 if the last configuration reload succeeded and its changes are on disk, otherwise 0.";
     CONFIG_RELOAD_TIME = "rollcall_config_last_reload_success_timestamp_seconds" Gauge Process []

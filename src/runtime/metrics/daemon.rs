@@ -111,6 +111,7 @@ pub struct Daemon {
     pub connections_refused: IntCounter,
     /// Requests beyond a limit of their client, by kind and limit.
     pub(crate) requests_refused: IntCounterVec,
+    pub(crate) blind_spots: IntGaugeVec,
     /// 1 if the last reload of the configuration succeeded, otherwise 0.
     pub reload_successful: IntGauge,
     /// When the configuration was last reloaded successfully, in seconds since the Unix epoch.
@@ -185,6 +186,7 @@ impl Daemon {
             discovery_refreshes: r.counters(&catalogue::DISCOVERY_REFRESHES),
             discovery_last_success: r.float_gauges(&catalogue::DISCOVERY_LAST_SUCCESS),
             registrations: r.counters(&catalogue::REGISTRATIONS),
+            blind_spots: r.gauges(&catalogue::BLIND_SPOT),
             reload_successful: r.gauge(&catalogue::CONFIG_RELOAD_SUCCESSFUL),
             reload_time: r.float_gauge(&catalogue::CONFIG_RELOAD_TIME),
             state_saves: r.counters(&catalogue::STATE_SAVES),

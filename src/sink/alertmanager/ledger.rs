@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     alert::{Alert, CLOSED_BY, DAEMON, Labels, label},
+    blind_spots::DAEMON_ITSELF,
     findings::{Elsewhere, Findings, Outcome},
 };
 use crate::{
@@ -72,7 +73,8 @@ impl Ledger {
         let mut ledger = Self::default();
         for Saved { alert, delivered_ms } in saved {
             let mut alert = Arc::unwrap_or_clone(alert);
-            let Ok(service) = label(&alert.labels, "service_name").parse() else { continue };
+            let service = label(&alert.labels, "service_name").parse();
+            let service = service.unwrap_or_else(|_| DAEMON_ITSELF.clone());
             // Earlier releases kept it among the others, if `alerting.labels` had it.
             if let Some(daemon) = Arc::make_mut(&mut alert.labels).remove(DAEMON) {
                 alert.daemon = Some(daemon.into());

@@ -46,7 +46,9 @@ impl Receipts {
         // Alerts that differ only in severity share a series.
         let missing: BTreeSet<_> = missing.iter().map(|alert| values(&alert.labels)).collect();
         let delivered = arrived.iter().filter(|it| {
-            !it.labels.contains_key(NOW_DOWN) && !missing.contains(&values(&it.labels))
+            it.labels.contains_key("service_name")
+                && !it.labels.contains_key(NOW_DOWN)
+                && !missing.contains(&values(&it.labels))
         });
         let (of_targets, of_checks): (Vec<&&Arc<Alert>>, Vec<_>) =
             delivered.partition(|alert| alert.labels.contains_key("target"));

@@ -1,4 +1,4 @@
-//! The alerts of `rollcall notify test`, and what Alertmanager has done with them.
+//! The alerts of `rollcall notify test`, and what Alertmanager has done with them. Also the farewell.
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -11,11 +11,14 @@ use crate::{
     judge::{incident::list, service::Counts},
     model::{clock, duration::Period},
     outbound::http::Client,
-    sink::{AlertingConfig, messages::Severity, samples::TestPage},
+    sink::{AlertingConfig, farewell, messages::Severity, samples::TestPage},
 };
 
 /// How long a test alert fires. Alertmanager notifies nobody of one that ends within its route's `group_wait`.
 const LASTS: Duration = Duration::from_secs(120);
+
+/// Longer than a ticket waits for its group on any route.
+const FAREWELL_LASTS: Duration = Duration::from_secs(3600);
 
 /// The label that marks a test page, with the test's id. The shipped routes group by it, since a real page would
 /// wait for `group_interval` in the group of a test.
@@ -37,6 +40,19 @@ pub(in crate::sink) fn without_service(config: &AlertingConfig) -> Vec<u8> {
         "endsAt": clock::now().after(LASTS).to_string(),
     });
     json!([alert]).to_string().into_bytes()
+}
+
+/// The body with the alert that says that all receivers have been removed. Nobody is left to end it.
+pub(in crate::sink) fn farewell(config: &AlertingConfig, node_name: &str) -> Vec<u8> {
+    let mut alert = Template::new(config, node_name, false).of_daemon(
+        ("RollcallReceiversRemoved", "warning"),
+        &farewell::headline(node_name),
+        farewell::EFFECT,
+        clock::now(),
+    );
+    // Its description says all that there is to do.
+    alert.annotations.remove("runbook_url");
+    json!([alert.postable(clock::now(), FAREWELL_LASTS, 0)]).to_string().into_bytes()
 }
 
 /// The body with an alert that has all labels of the service's real one, so that it takes the same routes.

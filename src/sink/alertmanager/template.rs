@@ -8,10 +8,12 @@ use super::alert::{
     Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, NOW_DOWN,
     OF_PROBE, SEVERITIES, TARGET_DOWN,
 };
+use super::blind_spots;
 use crate::{
     judge::{incident::why, service::Counts},
     model::{Outcome, clock::Timestamp, compact::Pairs},
     monitor::{
+        blind_spots::Statement,
         checks::{Check, NODE_INSTANCE, discovered},
         hub::{self, Report, Subject},
         profiles::LabelKeys,
@@ -216,6 +218,46 @@ impl Template {
                 .collect(),
             link,
             daemon: self.daemon.1.then(|| self.daemon.0.clone()),
+            incident: None,
+            service_labels: Pairs::default(),
+            since_ms: now.millis(),
+            ended_ms: None,
+            is_shared: false,
+        }
+    }
+
+    /// Its ticket and its page are two alerts.
+    pub(super) fn blind_spot(&self, statement: &Statement, now: Timestamp) -> Alert {
+        let Statement { cause, headline, detail, .. } = statement;
+        let sentences = [cause.meanwhile(), detail].into_iter().filter(|it| !it.is_empty());
+        let description = sentences.collect::<Vec<_>>().join(". ");
+        let kind = (blind_spots::alert_name(*cause), statement.severity());
+        let mut alert = self.of_daemon(kind, headline, &description, now);
+        Arc::make_mut(&mut alert.labels).insert(blind_spots::LABEL.into(), cause.as_str().into());
+        alert
+    }
+
+    /// An alert about no service. The texts lack their last full stop.
+    pub(super) fn of_daemon(
+        &self,
+        (name, severity): (&str, &str),
+        summary: &str,
+        description: &str,
+        now: Timestamp,
+    ) -> Alert {
+        let mut labels = self.labels.clone();
+        let own = [("alertname", name), ("severity", severity)];
+        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let annotations = [
+            ("summary", format!("{summary}.")),
+            ("description", format!("{description}.")),
+            ("runbook_url", format!("{}/{name}.md", self.runbook_base)),
+        ];
+        Alert {
+            labels: Arc::new(labels),
+            annotations: annotations.map(|(name, it)| (name.to_owned(), it)).into(),
+            link: self.links.overview(),
+            daemon: Some(self.daemon.0.clone()),
             incident: None,
             service_labels: Pairs::default(),
             since_ms: now.millis(),

@@ -54,6 +54,7 @@ fn alerter(observed: Observed, (incidents, folder): (Incidents, PathBuf)) -> Ale
         rules: Rules::new(&config, place),
         observed: observed.into(),
         incidents,
+        reports_to_hub: false,
         resend_interval: config.resend_interval.get(),
         lease: Duration::from_secs(5),
         folder,

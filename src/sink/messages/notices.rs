@@ -24,6 +24,7 @@ use crate::{
     },
     model::{Reason, compact::Pairs, hash},
     monitor::{
+        blind_spots::{Cause, Statement},
         notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
         profiles::Profiles,
     },
@@ -95,8 +96,7 @@ impl NoticePlan {
             let notice = present.remove(topic);
             let is_over = notice.is_none() && !outlook.may_last(topic, last);
             *over = is_over.then(|| over.unwrap_or(now));
-            let wait = if last.memory.is_relapse { LONG_END_WAIT } else { END_WAIT };
-            if over.is_some_and(|since| has_passed(since, wait, now)) {
+            if over.is_some_and(|since| has_passed(since, end_wait(topic, last), now)) {
                 due.push(outlook.end(topic, last));
             }
             due.extend(notice.and_then(|it| outlook.update(&it, last)));
@@ -104,9 +104,11 @@ impl NoticePlan {
         for (topic, notice) in present {
             let is_told = outlook.leaders.is_some_and(|it| it.contains(&topic));
             let since = waiting.get(&topic).copied().filter(|_| !is_told).unwrap_or(now);
-            if has_passed(since, outlook.leaders.map_or(SCHEDULED_PROBE, |_| DEFERENCE), now) {
+            if has_passed(since, outlook.first_wait(&notice), now) {
                 let mut message = outlook.message(&notice, Event::Opened);
-                message.memory.is_relapse = self.ended.contains_key(&topic);
+                // A blind spot must not stay open for long, or the next one would go untold.
+                message.memory.is_relapse =
+                    self.ended.contains_key(&topic) && !notice.is_blind_spot;
                 due.push(message);
             } else {
                 self.waiting.insert(topic, since);
@@ -125,6 +127,16 @@ impl NoticePlan {
     }
 }
 
+/// How long a notice must have been over before that is told.
+fn end_wait(topic: &Topic, last: &Message) -> Millis {
+    match Cause::of(topic) {
+        // The next leader will not know that it was told.
+        Some(Cause::ApiServer | Cause::Watches) => 0,
+        Some(_) | None if last.memory.is_relapse => LONG_END_WAIT,
+        Some(_) | None => END_WAIT,
+    }
+}
+
 const fn severity(notice: &Notice) -> Severity {
     if notice.is_urgent { Severity::Critical } else { Severity::Warning }
 }
@@ -139,12 +151,29 @@ impl Outlook<'_> {
                 self.audience.hears_of(it, &self.labels(notice, it)) && !(self.is_muted)(it)
             });
             let may_page = |name| self.profiles.get(name).is_none_or(|it| !it.never_pages);
-            part.is_urgent &= part.services.iter().any(may_page);
+            part.is_urgent &= if part.is_blind_spot {
+                !self.audience.leaves_blind_spots
+            } else {
+                part.services.iter().any(may_page)
+            };
             part
         });
-        parts.filter(|it| {
-            !it.services.is_empty() && severity(it) >= self.audience.min_notice_severity
-        })
+        let is_concerned = |it: &Notice| {
+            !it.services.is_empty() || (it.is_blind_spot && !self.audience.leaves_blind_spots)
+        };
+        parts
+            .filter(move |it| is_concerned(it) && severity(it) >= self.audience.min_notice_severity)
+    }
+
+    /// How long a notice must have been due before it is told. A blind spot has had its wait.
+    fn first_wait(&self, notice: &Notice) -> Millis {
+        let delay = Millis::try_from(self.audience.delay.as_millis()).unwrap_or(Millis::MAX);
+        match (notice.is_blind_spot, self.leaders) {
+            (true, None) => delay,
+            (true, Some(_)) => delay + SCHEDULED_PROBE,
+            (false, None) => SCHEDULED_PROBE,
+            (false, Some(_)) => DEFERENCE,
+        }
     }
 
     fn labels(&self, notice: &Notice, service: &str) -> Pairs {
@@ -170,11 +199,14 @@ impl Outlook<'_> {
     fn update(&self, notice: &Notice, last: &Message) -> Option<Message> {
         let is_new = |it: &ArcStr| !last.memory.troubles.contains(&FailureKey::of(it, false));
         let has_grown = || {
-            !notice.topic.is_cut_off()
+            Cause::of(&notice.topic).is_none()
                 && has_passed(last.memory.at, GROWTH_PAUSE, self.now)
                 && notice.services.iter().any(is_new)
         };
-        let is_news = last.memory.is_untold || severity(notice) > last.severity || has_grown();
+        // One of many short cuts has lasted.
+        let has_lasted = notice.is_blind_spot && last.memory.is_relapse;
+        let is_news =
+            last.memory.is_untold || has_lasted || severity(notice) > last.severity || has_grown();
         let event = is_news.then_some(if last.memory.is_untold {
             Event::Opened
         } else {
@@ -182,7 +214,7 @@ impl Outlook<'_> {
         })?;
         let mut message = self.message(notice, event);
         (message.key, message.began) = (last.key.clone(), last.began.clone());
-        message.memory.is_relapse = last.memory.is_relapse;
+        message.memory.is_relapse = last.memory.is_relapse && !has_lasted;
         Some(message)
     }
 
@@ -205,11 +237,9 @@ impl Outlook<'_> {
                 (Kind::Certificate, format!("certificate-{}", expiry / 1000), title, lines)
             }
             Topic::NoResult(reason) => {
-                let title = without_result(reason, &names(&services), &audience.place());
-                let lines = ["An outage there would go unnoticed", &notice.example];
-                let lines = lines.into_iter().filter(|it| !it.is_empty()).map(str::to_owned);
+                let (title, lines) = of_no_result(notice, reason, &audience.place());
                 let key = format!("no-result-{:010x}", hash::check(&audience.node, reason) >> 24);
-                (Kind::NoResult, key, title, lines.collect())
+                (Kind::NoResult, key, title, lines)
             }
         };
         let mut lines: Vec<_> = lines.iter().map(|it| inert(it)).collect();
@@ -269,7 +299,12 @@ impl Outlook<'_> {
             Topic::Certificate(_) => {
                 format!("Resolved: no check sees the old certificate of {who} any more")
             }
-            Topic::NoResult(_) => format!("Resolved: no check of {who} lacks a result any more"),
+            Topic::NoResult(_) => {
+                match Cause::of(topic).filter(|it| *it != Cause::CutOff || services.is_empty()) {
+                    Some(cause) => format!("Resolved: {}", cause.end(&self.audience.place())),
+                    None => format!("Resolved: no check of {who} lacks a result any more"),
+                }
+            }
         };
         let (title, cause, lines) = (inert(&title), Vec::new(), Some(Vec::new()));
         let end =
@@ -281,6 +316,25 @@ impl Outlook<'_> {
         let title = inert(&format!("Followed by another daemon: the certificate of {who}"));
         Message { event: Event::Merged, title, is_unresolved: true, ..end }
     }
+}
+
+/// The title and the lines about checks without a result, or about a blind spot.
+fn of_no_result(notice: &Notice, reason: &str, place: &str) -> (String, Vec<String>) {
+    let who = names(&notice.services.iter().cloned().collect::<Vec<_>>());
+    let has_services = !notice.services.is_empty();
+    // The news of a cut is what has been missed.
+    let statement =
+        Statement::of(notice, place).filter(|_| !(notice.topic.is_cut_off() && has_services));
+    let (title, effect, unchecked) = match statement {
+        Some(it) => (
+            it.headline,
+            it.cause.meanwhile(),
+            has_services.then(|| format!("Without a result: {who}")),
+        ),
+        None => (without_result(reason, &who, place), "An outage there would go unnoticed", None),
+    };
+    let lines = [effect, &notice.example].into_iter().filter(|it| !it.is_empty());
+    (title, lines.map(str::to_owned).chain(unchecked).collect())
 }
 
 /// The title for services that lack a result. One about a cut mostly arrives when that is over.

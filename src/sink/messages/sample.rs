@@ -1,4 +1,4 @@
-//! The messages of `rollcall notify test`.
+//! The messages that no plan follows up: those of `rollcall notify test`, and the farewell.
 
 use arcstr::ArcStr;
 
@@ -6,7 +6,10 @@ use super::{
     message::{About, Event, Kind, Memory, Message, Service, Severity, whole_seconds},
     wording::inert,
 };
-use crate::{model::clock, sink::samples::TestPage};
+use crate::{
+    model::clock,
+    sink::{farewell, samples::TestPage},
+};
 
 impl Message {
     /// The first and the last message about an outage that did not happen.
@@ -47,6 +50,26 @@ impl Message {
         let title = "Test: resolved after 0s".to_owned();
         let ended = Self { event: Event::Ended, title, ..opened.clone() };
         [opened, ended]
+    }
+
+    /// The one that says that all receivers have been removed.
+    pub(in crate::sink) fn farewell(node: &str) -> Self {
+        let [sample, _] = Self::samples(node, None);
+        let (key, cause) =
+            (format!("farewell-{}", sample.began), vec![farewell::EFFECT.to_owned()]);
+        Self {
+            incident: key.clone(),
+            key,
+            ack_id: String::new(),
+            kind: Kind::NoResult,
+            title: inert(&farewell::headline(node)),
+            lines: Some(cause.clone()),
+            cause,
+            services: Vec::new(),
+            is_test: false,
+            memory: Memory { at: clock::now().millis(), ..Memory::default() },
+            ..sample
+        }
     }
 
     /// The first and the last message of a test for a real service, under the key `id`.

@@ -10,6 +10,22 @@ pub(crate) async fn run_messages(
     stop: &CancellationToken,
     post: impl Fn(serde_json::Value) + Sync,
 ) {
+    run_announcer(
+        Announcer { incidents, observed: None, audience, standby: None },
+        file,
+        stop,
+        post,
+    )
+    .await;
+}
+
+/// The same for any announcer.
+pub(crate) async fn run_announcer(
+    mut announcer: Announcer,
+    file: PathBuf,
+    stop: &CancellationToken,
+    post: impl Fn(serde_json::Value) + Sync,
+) {
     let metrics = Metrics::register(&Daemon::new()).notifications("test");
     let delivery = Delivery::open("test", file, metrics).await;
     let receiver = Fake::new(|batch: &[Arc<Message>]| {
@@ -18,6 +34,5 @@ pub(crate) async fn run_messages(
         }
         200
     });
-    let mut announcer = Announcer { incidents, observed: None, audience, standby: None };
     announcer.deliver(&delivery, &receiver, stop).await;
 }

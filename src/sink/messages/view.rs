@@ -38,6 +38,9 @@ pub(crate) struct Audience {
     pub(crate) node: String,
     /// Whether the daemon knows only some instances of its services, and so never that one is down.
     pub(crate) is_partial: bool,
+    /// Whether it is a team's, and others are told of the daemon's blind spots. It then only gets a ticket for those
+    /// that leave its own services without a result.
+    pub(crate) leaves_blind_spots: bool,
 }
 
 /// The part of an incident that concerns an audience, at one moment.

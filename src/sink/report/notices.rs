@@ -115,7 +115,8 @@ async fn exchange(
     listed.retain(|topic, (notice, ended)| {
         let is_over = !notices.may_last(topic, notice.services.iter());
         *ended = is_over.then(|| ended.unwrap_or_else(Instant::now));
-        ended.is_none_or(|ended| ended.elapsed() < LINGER)
+        // A blind spot is this agent's own, and does not move.
+        ended.is_none_or(|ended| ended.elapsed() < LINGER && !notice.is_blind_spot)
     });
     listed.extend(notices.due.iter().map(|(topic, it)| (topic.clone(), (it.clone(), None))));
     let text = text(listed);

@@ -57,6 +57,7 @@ use crate::{
     judge::{incident::Millis, workload::warning::Warning},
     model::{clock, sync::Mutex},
     monitor::{
+        blind_spots::{Cause, State},
         checks::CheckTable,
         hub::{Reports, Subject},
         node_report::Flaw,
@@ -221,6 +222,8 @@ impl Hub {
                 self.register(reports, has_judged).await;
                 has_judged = true;
             }
+            let is_frozen = has_judged && freeze.since.is_some();
+            self.report_blind_spots(is_frozen, contact.is_recent(), refusal.as_deref());
             let notices = reports.is_some().then(|| Arc::new(caches.notices()));
             self.check_table.change_hub(|hub| {
                 hub.notices = notices.or(hub.notices.take());
@@ -229,6 +232,21 @@ impl Hub {
                 hub.reports = reports.clone().or(hub.reports.take());
             });
             sleep((took * SHARE).clamp(TICK, MAX_TICK)).await;
+        }
+    }
+
+    /// The return of the API server ends its blind spot at once, before the watches have caught up. The leader has
+    /// not been able to store that it has told of it, so it must tell the end before another can take its Lease.
+    fn report_blind_spots(&self, is_frozen: bool, is_reachable: bool, refusal: Option<&str>) {
+        let blind_spots = self.check_table.blind_spots();
+        // Watches that have been told of do not recover by losing the API server too.
+        let is_of_watches = is_reachable || blind_spots.hiding_outages() == Some(Cause::Watches);
+        for (cause, holds) in [(Cause::ApiServer, !is_of_watches), (Cause::Watches, is_of_watches)]
+        {
+            let detail =
+                || refusal.map(|it| format!("The API server says: {it}")).unwrap_or_default();
+            let state = || State::hiding(blind_spots.since(cause), detail());
+            blind_spots.set(cause, (is_frozen && holds).then(state));
         }
     }
 

@@ -44,6 +44,10 @@ const PAGE_SIZE: u32 = 50;
 const ABSENT_WAIT: Duration = Duration::from_secs(300);
 const FORBIDDEN_WAIT: Duration = Duration::from_secs(60);
 
+/// How soon a hub tries again to reach the API server. It judges nothing until all its watches are back, and the usual
+/// back-off, which spares the server the return of all agents at once, takes up to a minute.
+const HUB_RETRY: Duration = Duration::from_secs(5);
+
 /// What is known of one kind of object.
 #[derive(Debug)]
 pub(super) struct Cache<T> {
@@ -107,6 +111,11 @@ fn is_resumable(error: &watcher::Error) -> bool {
     }
 }
 
+/// Whether the request has not reached a server that answers.
+const fn is_unanswered(error: &watcher::Error) -> bool {
+    matches!(error, InitialListFailed(it) | WatchStartFailed(it) if !matches!(it, kube::Error::Api(_)))
+}
+
 /// What the server has said, if the error is a missing permission.
 fn refusal(error: &watcher::Error) -> Option<String> {
     let (InitialListFailed(kube::Error::Api(status))
@@ -142,6 +151,7 @@ pub(super) struct Watch<'a, T, F> {
     cache: watch::Sender<Cache<T>>,
     metrics: &'a Metrics,
     is_optional: bool,
+    is_of_hub: bool,
     page_size: u32,
     deleted: Option<mpsc::Sender<Arc<T>>>,
 }
@@ -162,6 +172,7 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
                 cache,
                 metrics,
                 is_optional: false,
+                is_of_hub: false,
                 page_size: PAGE_SIZE,
                 deleted: None,
             },
@@ -175,7 +186,7 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
         metrics: &'a Metrics,
     ) -> (watch::Receiver<Cache<T>>, Self) {
         let (reader, watch) = Self::new(source, summarise, metrics);
-        (reader, Self { page_size: 10 * PAGE_SIZE, ..watch })
+        (reader, Self { is_of_hub: true, page_size: 10 * PAGE_SIZE, ..watch })
     }
 
     /// Makes it no failure if the cluster lacks this kind, or has never allowed it to be listed. The
@@ -244,7 +255,12 @@ impl<'a, T: PartialEq + Send + Sync + 'static, F> Watch<'a, T, F> {
             if !error.as_ref().is_some_and(is_resumable) {
                 events = restart();
             }
-            sleep(backoff.next().unwrap_or(RENEWAL)).await;
+            if self.is_of_hub && error.as_ref().is_some_and(is_unanswered) {
+                backoff.reset();
+                sleep(HUB_RETRY).await;
+            } else {
+                sleep(backoff.next().unwrap_or(RENEWAL)).await;
+            }
         }
     }
 

@@ -43,6 +43,8 @@ fn a_data_directory_that_cannot_be_used_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(folder.path(), None);
     run(folder.path(), DOCTOR).says(1, "a running daemon is using ./rollcall-data");
+    run(folder.path(), &format!("doctor --http {} --grpc 127.0.0.1:0 --dns off", daemon.http))
+        .says(1, "ok       blind spots     the running daemon has none");
     drop(daemon);
     run(folder.path(), DOCTOR).says(0, "./rollcall-data is writable");
     fs::write(folder.path().join("file"), "services: 1").unwrap();

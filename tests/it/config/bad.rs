@@ -21,7 +21,7 @@ fn an_unknown_key_is_named_with_the_key_meant() {
               | ^^^^^^^^ not a valid key here
               |
               = help: did you mean `data_dir`?
-              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
+              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `resolver_test_zone`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
 
             error: 1 error, 0 warnings
         "#]],
@@ -269,7 +269,7 @@ fn a_place_is_right_after_letters_of_many_bytes() {
             3 | über: 1
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
+              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `resolver_test_zone`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
 
             error: 2 errors, 0 warnings
         "#]],
@@ -365,7 +365,7 @@ fn the_traps_of_yaml_are_named() {
             1 | base: &b { x: 1 }
               | ^^^^ not a valid key here
               |
-              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
+              = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `resolver_test_zone`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
 
             error: unknown key `x`
              --> rollcall.yaml:1:12
@@ -1027,7 +1027,7 @@ fn a_long_line_is_not_quoted() {
             error: unknown key `zzz`
             --> rollcall.yaml:1:17
              = note: not a valid key here
-             = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
+             = help: valid keys: `node_name`, `datacenter`, `datacenters`, `consul`, `data_dir`, `listen`, `tls`, `insecure`, `auth`, `allowed_hosts`, `limits`, `dns`, `cluster`, `log`, `scheduler`, `self_health`, `resolver_test_zone`, `egress`, `checks`, `consul_check_tls`, `guard`, `damping`, `metrics`, `status_page`, `blackbox`, `grace_period`, `event_history`, `explain_attempts`, `recording`, `tag_expiry`, `maintenance_windows`, `kubernetes`, `watch_files`, `remote_config`, `service_files`, `check_defaults`, `services`, `heartbeats`, `heartbeat_listen`, `web_listen`, `discovery`, `alertmanagers`, `alerting`, `webhooks`, `traces`, `outbound`
 
             error: 1 error, 0 warnings
         "#]],

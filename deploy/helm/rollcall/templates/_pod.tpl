@@ -41,6 +41,8 @@
 {{- end -}}
 {{- if $isHub -}}
   {{- $_ := set $annotations "rollcall.dev/probe" "false" -}}
+  {{- /* A new hub has to start with changed values, so that a mistake fails `helm upgrade --wait` while the old one goes on. */ -}}
+  {{- $_ := set $annotations "checksum/config" (toJson $config | sha256sum) -}}
   {{- /* Its emptyDir would keep its node from being removed, although a successor needs nothing of it. */ -}}
   {{- $annotations = merge $annotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true") -}}
 {{- else if not .Values.cluster.enabled -}}

@@ -12,7 +12,10 @@ use crate::{
         workload::{self, Verdict},
     },
     model::{Millis, clock::Timestamp, duration::Period},
-    monitor::profiles::Profile,
+    monitor::{
+        blind_spots::{self, Statement},
+        profiles::Profile,
+    },
     sink::{
         messages::Severity,
         recipients::{Recipient, Recipients},
@@ -33,6 +36,9 @@ pub(crate) struct PageExplanation {
     /// Absent at a daemon that sees only a part of the service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) told: Option<Told>,
+    /// What the daemon cannot see at present, so that the rest may be out of date.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) blind_spots: Vec<String>,
 }
 
 /// The receivers of a service, each by a name such as `webhook 2 (slack)`.
@@ -84,6 +90,8 @@ impl PageExplanation {
     ) -> Option<Self> {
         let (counts, present) =
             (view.services.sampled().get(service)?.counts, view.incidents.present());
+        let blind_spots = blind_spots::statements(&view.check_table);
+        let blind_spots = blind_spots.iter().map(Statement::summary).collect();
         if view.incidents.is_partial || view.services.is_partial() {
             let text = format!(
                 "This daemon sees only a part of {service}, so a hub or Prometheus' rules decide whether it pages."
@@ -94,6 +102,7 @@ impl PageExplanation {
                 until: None,
                 text,
                 told: None,
+                blind_spots,
             });
         }
         let follows = present.standings.get(service).and_then(|it| it.follows.as_deref());
@@ -104,7 +113,11 @@ impl PageExplanation {
         let evidence = found.map_or_else(|| evidence(counts), |it| of_verdict(&it.verdict));
         let profile = present.profiles.get(service).cloned().unwrap_or_default();
         let told = Told::new(&view.reload.recipients.load(), service, &profile);
-        Some(Self { told: Some(told), ..Self::new(service, &evidence, &page, follows) })
+        Some(Self {
+            told: Some(told),
+            blind_spots,
+            ..Self::new(service, &evidence, &page, follows)
+        })
     }
 
     fn new(service: &str, evidence: &str, known: &ServicePage, follows: Option<&str>) -> Self {
@@ -146,6 +159,7 @@ impl PageExplanation {
             until,
             text: format!("{service} {text}"),
             told: None,
+            blind_spots: Vec::new(),
         }
     }
 }

@@ -225,6 +225,8 @@ impl Recent {
 pub struct Log {
     streaks: Tail,
     results: Tail,
+    /// What marks this start in the results, until it has been written. A full disk must not prevent the start.
+    mark: Option<String>,
 }
 
 /// Where the next entries of both logs begin.
@@ -238,11 +240,21 @@ impl Log {
     /// Opens the logs, to continue them.
     pub fn open(directory: &Path) -> Result<Self, Error> {
         let streaks = Tail::open(directory.join(STREAKS), RECORD as u64)?;
-        let mut results = Tail::open(directory.join(RESULTS), 1)?;
+        let results = Tail::open(directory.join(RESULTS), 1)?;
         // A kill may have cut off the last line.
-        let boot = super::boot().unwrap_or_default();
-        results.append(format!("\n{boot}").as_bytes())?;
-        Ok(Self { streaks, results })
+        let mark = Some(format!("\n{}", super::boot().unwrap_or_default()));
+        let mut log = Self { streaks, results, mark };
+        // The first append tries again, and reports the error.
+        drop(log.write_mark());
+        Ok(log)
+    }
+
+    fn write_mark(&mut self) -> Result<(), Error> {
+        if let Some(mark) = &self.mark {
+            self.results.append(mark.as_bytes())?;
+            self.mark = None;
+        }
+        Ok(())
     }
 
     /// Where the next entries begin.
@@ -253,7 +265,7 @@ impl Log {
     /// Appends results, with the current state of the checks in this check table.
     pub fn append(&mut self, batch: &Batch, check_table: &CheckTable) -> Result<(), Error> {
         let mut checks = batch.changed.iter().filter_map(|key| check_table.check(key)).peekable();
-        let mut results = Ok(());
+        let mut results = self.write_mark();
         while results.is_ok() && checks.peek().is_some() {
             results = self.results.append(&super::lines(checks.by_ref().take(LINES)));
         }

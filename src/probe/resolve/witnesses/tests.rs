@@ -94,11 +94,11 @@ async fn few_names_are_remembered_and_no_domain_crowds_out_the_others() {
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.shop.test"), |_| false).await;
     }
-    assert_eq!(witnesses.0.lock()[&None].names.len(), 5);
+    assert_eq!(witnesses.known.lock()[&None].names.len(), 5);
     for n in 0..100 {
         blame(&witnesses, &format!("{n}.test"), |_| false).await;
     }
-    assert_eq!(witnesses.0.lock()[&None].names.len(), 32);
+    assert_eq!(witnesses.known.lock()[&None].names.len(), 32);
 }
 
 #[tokio::test]
@@ -145,5 +145,22 @@ async fn a_resolver_that_was_down_gets_few_controls_and_time_to_forget_its_failu
     for expected in ["the resolver", "the name"] {
         tokio::time::advance(RECOVERY / 2).await;
         assert_eq!(blame(&witnesses, "shop.test", |name| name == "shop.test").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn the_control_is_in_the_configured_zone_or_is_not_made() {
+    let zone = |text: &str| TestZone::try_from(text.to_owned());
+    let is_unreachable = |name: &str| !name.ends_with(".infra.test.");
+    for (text, blamed) in
+        [("infra.test.", "the name"), ("example.com", "the resolver"), ("off", "the resolver")]
+    {
+        let witnesses = Witnesses { zone: zone(text).unwrap(), ..knowing("www.shop.test").await };
+        assert_eq!(blame(&witnesses, "www.shop.test", is_unreachable).await, blamed, "{text}");
+    }
+    let silent = Witnesses { zone: zone("off").unwrap(), ..knowing("www.shop.test").await };
+    assert_eq!(blame(&silent, "www.shop.test", |it| it.contains("shop")).await, "the resolver");
+    for text in ["", "10.0.0.1", "a b", "https://example.com", "x.localhost", "invalid"] {
+        assert!(zone(text).is_err(), "{text}");
     }
 }

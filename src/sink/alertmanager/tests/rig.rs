@@ -63,6 +63,7 @@ impl Rig {
             rules: Rules::new(&AlertingConfig::default(), ALONE),
             observed: Arc::clone(&world.observed),
             incidents: Incidents::default(),
+            reports_to_hub: false,
             resend_interval: Duration::from_secs(60),
             lease: Duration::ZERO,
             folder: folder.to_owned(),

@@ -224,3 +224,21 @@ fn a_hub_takes_the_labels_of_a_service_that_it_does_not_know_from_the_notice() {
     rig.notices.due.values_mut().next().unwrap().labels.insert("billing".into(), labels);
     assert_eq!(rig.within(60).len(), 1);
 }
+
+#[test]
+fn a_long_cut_is_told_although_short_ones_have_kept_its_notice_open() {
+    let (mut rig, topic) = (Rig::default(), Topic::NoResult("cut_off".into()));
+    for _ in 0..5 {
+        rig.find(topic.clone(), "web", false);
+        rig.within(40);
+        rig.notices = Notices::default();
+        rig.within(300);
+    }
+    assert_eq!(rig.all.len(), 3);
+    rig.find(topic.clone(), "web", false);
+    rig.notices.due.get_mut(&topic).unwrap().is_blind_spot = true;
+    let update = "Update: rollcall was cut off from the network, and could not check web";
+    assert_eq!(rig.within(200), [update]);
+    rig.notices = Notices::default();
+    assert_eq!(rig.within(70), ["Resolved: no check of web lacks a result any more"]);
+}

@@ -211,7 +211,17 @@ impl Caches {
         let agents = (!leases.is_empty()).then(|| agents.borrow().list()).flatten();
         let ready = agents.iter().flatten().filter(|it| it.is_ready);
         let nodes: HashSet<_> = ready.map(|it| &it.node).collect();
-        leases.iter().filter(|it| nodes.contains(&it.node)).flat_map(|it| &it.notices).collect()
+        let mut all = Notices::default();
+        for lease in leases.iter().filter(|it| nodes.contains(&it.node)) {
+            for notice in &lease.notices {
+                all.add(notice);
+                if let Some(known) = all.due.get_mut(&notice.topic).filter(|_| notice.is_blind_spot)
+                {
+                    known.agents.insert(lease.node.clone());
+                }
+            }
+        }
+        all
     }
 
     pub(super) fn objects(&self, config: &Config) -> Objects {

@@ -136,3 +136,13 @@ async fn a_server_that_stays_busy_or_away_is_reported_and_its_list_kept() {
         assert_eq!((seen.names.as_deref(), seen.is_up), (Some("a"), false));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_asks_a_server_that_is_away_every_five_seconds() {
+    let (client, log) = api::serve(|_| Answer::Error(ErrorKind::ConnectionRefused));
+    let metrics = Kubernetes::register(&Daemon::new());
+    let (_reader, watch) = Watch::of_hub(SourceId("test"), |_: &Pod| Some(()), &metrics);
+    let run = watch.run(&client, Api::<Pod>::all, kube::runtime::watcher::Config::default());
+    timeout(Duration::from_secs(302), Box::pin(run)).await.unwrap_err();
+    assert_eq!(log.lock().unwrap().len(), 61);
+}

@@ -1345,6 +1345,36 @@ groups:
             has been ignoring failed probes for more than 2 minutes and cannot detect outages.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallAbstaining.md'
 
+      # The daemon has done the waiting, and says by the value whether outages go unnoticed. The range
+      # bridges a failed scrape.
+      - alert: RollcallResolverFailing
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_blind_spot{blind_spot="resolver"}[2m])
+          ) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: A rollcall daemon cannot resolve names.
+          description: >-
+            The name servers of the rollcall daemon {{ $labels.instance }} have been failing for a minute. Its
+            checks use the last known addresses for ten minutes, and then have no result.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallResolverFailing.md'
+
+      - alert: RollcallResolverFailing
+        expr: |
+          max without (namespace, pod, container) (
+            max_over_time(rollcall_blind_spot{blind_spot="resolver"}[2m])
+          ) == 2
+        labels:
+          severity: critical
+        annotations:
+          summary: A rollcall daemon cannot resolve names, and cannot notice outages.
+          description: >-
+            The name servers of the rollcall daemon {{ $labels.instance }} fail, and its checks have had no
+            addresses for five minutes.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallResolverFailing.md'
+
       # Inconclusive probes are in no ratio of successes or failures, so nothing else tells of them.
       - alert: RollcallProbesInconclusive
         expr: |

@@ -1,0 +1,54 @@
+//! The alerts about the daemon's blind spots.
+//!
+//! They have the names of the rules that say the same in Prometheus. Alertmanager groups by name, so that both
+//! together are one page.
+
+use std::sync::LazyLock;
+
+use super::{alert::label, findings::Findings, ledger::Ledger, template::Template};
+use crate::{
+    model::{ServiceName, clock::Timestamp},
+    monitor::{
+        blind_spots::{Cause, Statement},
+        notices::Notices,
+    },
+};
+
+/// The name under which the ledger keeps the alerts that are about no service.
+pub(super) static DAEMON_ITSELF: LazyLock<ServiceName> =
+    LazyLock::new(|| "_daemon".parse().expect("a valid name"));
+
+/// The label with the name of the [`Cause`].
+pub(super) const LABEL: &str = "blind_spot";
+
+pub(super) const fn alert_name(cause: Cause) -> &'static str {
+    match cause {
+        Cause::CutOff | Cause::Abstaining => "RollcallAbstaining",
+        Cause::Resolver => "RollcallResolverFailing",
+        Cause::ApiServer | Cause::Watches => "RollcallKubernetesApiUnreachable",
+        Cause::Reload => "RollcallConfigReloadFailed",
+    }
+}
+
+/// What fires, and what stays as it is after a restart. `notices` is `None` before the first survey.
+pub(super) fn evaluate(
+    template: &Template,
+    notices: Option<&Notices>,
+    ledger: &Ledger,
+    now: Timestamp,
+) -> Findings {
+    let due = notices.iter().flat_map(|it| it.due.values());
+    let due: Vec<_> = due.filter_map(|it| Statement::of(it, "")).collect();
+    let may_last = |cause: Cause| {
+        due.iter().all(|it| it.cause != cause)
+            && notices.is_none_or(|it| it.lasting.contains(&cause))
+    };
+    let known = ledger.firing().map(|it| &it.labels);
+    let undecided = known.filter(|it| Cause::named(label(it, LABEL)).is_some_and(may_last));
+    Findings {
+        undecided: undecided.cloned().collect(),
+        firing: due.iter().map(|it| template.blind_spot(it, now)).collect(),
+        exists: true,
+        ..Findings::default()
+    }
+}
