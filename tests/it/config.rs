@@ -4,6 +4,7 @@
 
 mod auth;
 mod bad;
+mod chart;
 mod consul;
 mod coverage;
 mod dial;

@@ -250,6 +250,10 @@ def bad_values():
         "image.pullPolicy=Sometimes": "pullPolicy",
         "cluster.enabled=true": "config.cluster.etcd.endpoints",
         "hostnetwork=true": "hostnetwork",
+        "config.alertmanager={http://alertmanager:9093}": "alertmanager",
+        "config.kubernetes.namespace={shop}": "namespace",
+        "config.webhooks[0].label.team=shop": "label",
+        "config.services[0].checks[0].http.pth=/": "pth",
         "config.kubernetes.pods=false": "pods",
         "config.metrics.compact=third": "compact",
         "config.kubernetes.readiness_gate=true": "readinessGate.enabled",
@@ -301,6 +305,19 @@ def bad_values():
             f"--set {value}: {done.stderr}",
             done.returncode != 0 and named in done.stderr,
         )
+
+
+def other_spellings():
+    """Helm accepts the keys that the daemon does, also those that `rollcall schema` leaves out"""
+    check = {"http": {"path": "/", "port": 81}, "x-note": "a"}
+    config = {
+        "x-anchors": {"any": "thing"},
+        "services": [{"name": "api", "checks": [check, {"tcp": "db:5432"}]}],
+        "heartbeats": [{"name": "backup", "ttl": "1d", "x-note": "b"}],
+    }
+    text = named("ConfigMap", "rollcall", rendered(config=config))["data"]
+    given = yaml.safe_load(text["rollcall.yml"])
+    expect("the agents' settings", {key: given[key] for key in config}, config)
 
 
 def rules_and_dashboards():
@@ -479,6 +496,7 @@ SCENARIOS = (
     secure_values,
     cluster_values,
     bad_values,
+    other_spellings,
     rules_and_dashboards,
     without_links,
     small_objects,
