@@ -6,11 +6,25 @@ from contextlib import contextmanager
 import monitoring
 import told
 from hub_workloads import deploy, paged, remove, serving
-from lab import CLUSTER, api, await_rollout, call, expect, items, path, run, until
-from told import DIRECT, NODE, PAGE, TICKET
+from lab import (
+    CHART,
+    CLUSTER,
+    api,
+    attempt,
+    await_rollout,
+    call,
+    expect,
+    is_ready,
+    items,
+    path,
+    run,
+    until,
+)
+from told import DIRECT, NODE, PAGE, RULES, TICKET
 from workloads import fail, mend, name_of, ready_pods
 
 HUBS = "app.kubernetes.io/name=rollcall-hub"
+UNREACHABLE = "RollcallKubernetesApiUnreachable"
 
 
 def node_status(name):
@@ -157,6 +171,18 @@ def outage_goes_on(scene):
     expect("messages", [it["event"] for it in told.chat(scene)], ["opened"])
 
 
+def told_of_api_server():
+    """Both hubs together send one ticket, and then one page."""
+    for severity, receiver in ("warning", "ticket"), ("critical", "page"):
+        about = UNREACHABLE, f"api_server {severity}"
+        told.due_direct.add(about)
+        first, *_ = until(about, lambda it=about: told.history(DIRECT, it), seconds=330)
+        expect(f"the receiver of {about}", first["to"], receiver)
+    for name in map(told.about_api_server, told.chat_names):
+        told.message(name, "cannot reach", events=("opened", "updated", "ended"))
+        until(f"the page in {name}", lambda it=name: len(told.chat(it)), 2)
+
+
 def fail_over():
     """during an outage the leader is deleted, then both hubs; then the API server stops for five minutes"""
     pods = serving("fail-over", 2)
@@ -167,11 +193,10 @@ def fail_over():
     replace_hubs(all_hubs())
     outage_goes_on("fail-over")
 
-    began = time.time()
     run(CLUSTER, "api", "stop")
     try:
-        told.alert("RollcallKubernetesApiUnreachable", None)
-        time.sleep(began + 300 - time.time())
+        told.alert(UNREACHABLE, None)
+        told_of_api_server()
     finally:
         run(CLUSTER, "api", "start")
     time.sleep(70)
@@ -182,6 +207,28 @@ def fail_over():
     opened, ended = told.chat("fail-over")
     expect("the incident of its end", ended["key"], opened["key"])
     remove("fail-over")
+
+
+def invalid_value():
+    """an invalid value in a setting of the hub fails helm upgrade --wait, and the old hubs go on"""
+
+    def hubs():
+        return {name_of(it): is_ready(it) for it in items("pods", RULES, HUBS)}
+
+    before, release = hubs(), f"--namespace={RULES}"
+    value = "--set=config.alerting.dead_mans_switch.url=nowhere"
+    options = release, "--reuse-values", "--wait", "--timeout=40s", value
+    try:
+        done = attempt("helm", "upgrade", RULES, CHART, *options)
+        expect(f"helm fails: {done.stdout}", done.returncode != 0)
+        after = hubs()
+        (new,) = after.keys() - before.keys()
+        expect("the hubs that are ready", after, before | {new: False})
+        said = run("kubectl", release, "logs", new)
+        told.says("the new hub's log", said, ["dead man's switch", "expected a URL"])
+    finally:
+        run("helm", "rollback", RULES, release)
+    until("the hubs after the rollback", hubs, before)
 
 
 def maint(hub_pod, *arguments):
@@ -225,4 +272,12 @@ def lost_leader():
     lose(node, "lost-leader")
 
 
-SCENES = kubelet_restart, removed_node, lost_node, fail_over, maintenance, lost_leader
+SCENES = (
+    kubelet_restart,
+    removed_node,
+    lost_node,
+    invalid_value,
+    fail_over,
+    maintenance,
+    lost_leader,
+)

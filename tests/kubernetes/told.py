@@ -31,6 +31,8 @@ due_direct = set()
 # By chat, the services that fail with the first one. An update may name those that were found later.
 followers = {}
 chats = []
+# The names of all chats.
+chat_names = set()
 # When each alert has reached the Alertmanager of the direct release, by its fingerprint.
 arrivals = {}
 # Until when `keep_firing_for` holds an alert whose cause has gone.
@@ -40,7 +42,11 @@ held_until = 0
 class Chat(BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        chats.append(message | {"at": time.time(), "chat": self.path.strip("/")})
+        name = self.path.strip("/")
+        # Every chat hears of that, beside the outage of its own scene.
+        if "the Kubernetes API server" in message["title"]:
+            name = about_api_server(name)
+        chats.append(message | {"at": time.time(), "chat": name})
         self.send_response(200)
         self.end_headers()
 
@@ -70,7 +76,12 @@ def listening():
             (WORK / "told.jsonl").write_text("\n".join(map(json.dumps, lines)))
 
 
+def about_api_server(chat_name):
+    return f"{chat_name}: API server"
+
+
 def chat_url(name):
+    chat_names.add(name)
     return f"http://{ADDRESS}:{CHAT_PORT}/{name}"
 
 
@@ -78,14 +89,16 @@ def alerts(release):
     """What each message has to say, as ((name, service), alert).
 
     A page that several services share lists them all whenever one changes, and only those count. If none has
-    changed, the page has come twice, and all count.
+    changed, the page has come twice, and all count. The same holds where a blind spot shares its notification with a
+    rule's alert. In place of a service, a blind spot has its name and its severity.
     """
     last = {}
     for message in [it for it in messages if it["release"] == release]:
         before = last.get(message["groupKey"], {})
         listed = message["alerts"]
         last[message["groupKey"]] = {it["fingerprint"]: it["status"] for it in listed}
-        if "incident" in message["groupLabels"]:
+        has_blind_spot = any("blind_spot" in it["labels"] for it in listed)
+        if "incident" in message["groupLabels"] or has_blind_spot:
             news = [it for it in listed if before.get(it["fingerprint"]) != it["status"]]
             listed = news or listed
         delivery = {"at": message["at"], "to": message["receiver"]}
@@ -94,6 +107,8 @@ def alerts(release):
             labels = alert["labels"]
             if labels["alertname"] != "RollcallWatchdog":
                 about = labels["alertname"], labels.get("service_name")
+                if "blind_spot" in labels:
+                    about = labels["alertname"], "{blind_spot} {severity}".format(**labels)
                 yield about, alert | delivery
 
 
