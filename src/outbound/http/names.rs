@@ -14,6 +14,7 @@ use std::{
 use futures_util::future::{BoxFuture, FutureExt as _, Shared, join_all};
 use hyper_util::client::legacy::connect::dns;
 use tokio::time::{Instant, sleep, timeout_at};
+use tracing::warn;
 
 use crate::model::sync::Mutex;
 
@@ -56,8 +57,14 @@ impl Names {
     pub(crate) async fn learn(&self, hosts: &BTreeSet<String>) {
         self.0.lock().retain(|host, _| hosts.contains(host));
         let follow = async |host: &String| {
+            let mut is_known = true;
             loop {
-                let is_known = self.find(host, || look_up(host)).await.is_ok();
+                let answer = self.find(host, || look_up(host)).await;
+                // A misspelt name would otherwise show only when there is an outage to tell of.
+                if is_known && let Err(error) = &answer {
+                    warn!(host, error, "Cannot resolve the host of a receiver; will retry");
+                }
+                is_known = answer.is_ok();
                 sleep(if is_known { LEARN_EVERY } else { RETRY_EVERY }).await;
             }
         };

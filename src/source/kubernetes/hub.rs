@@ -19,6 +19,7 @@ pub(crate) mod acknowledgements;
 mod caches;
 mod configured;
 mod defaults;
+mod filters;
 mod inbox;
 mod instances;
 mod jobs;
@@ -219,6 +220,9 @@ impl Hub {
                 }
             }
             if let Some(reports) = &reports {
+                if !has_judged {
+                    filters::warn_of_unmatched(&self.config, &caches.objects(&self.config));
+                }
                 self.register(reports, has_judged).await;
                 has_judged = true;
             }

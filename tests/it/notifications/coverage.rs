@@ -133,6 +133,20 @@ fn the_log_names_a_registered_service_that_nobody_hears_of() {
 }
 
 #[test]
+fn the_log_names_a_receiver_whose_host_does_not_resolve() {
+    let folder = temporary_folder().unwrap();
+    let file = folder.path().join("rollcall.yml");
+    // The label is too long for DNS, so the lookup fails without asking a name server.
+    let host = format!("{}.invalid", "a".repeat(64));
+    let config = json!({ "webhooks": [{ "format": "slack", "url": format!("http://{host}/") }] });
+    fs::write(&file, config.to_string()).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&file));
+    let is_warning =
+        |line: &str| line.contains("Cannot resolve the host of a receiver") && line.contains(&host);
+    wait_for("the warning", || daemon.process.log().lines().any(is_warning));
+}
+
+#[test]
 fn a_file_that_has_become_empty_is_a_failed_reload() {
     let folder = temporary_folder().unwrap();
     let [file, definition, unused] =

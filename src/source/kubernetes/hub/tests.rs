@@ -102,6 +102,22 @@ fn summary(patch: &Value) -> crate::judge::workload::pod::Pod {
 }
 
 #[test]
+fn filters_that_match_no_pod_are_named() {
+    let config = Config {
+        namespaces: vec!["sh*".into(), "bililng".into()],
+        label_selector: "team=shop".into(),
+        ..Config::default()
+    };
+    let unmatched = |pods: &[core::Pod]| {
+        let pods = pods.iter().filter_map(|pod| Owned::of(pod, &config)).map(Arc::new).collect();
+        let filters = filters::unmatched(&config, &Objects { pods, ..Objects::default() });
+        filters.iter().map(|filter| filter.pattern).collect::<Vec<_>>()
+    };
+    assert_eq!(unmatched(&[pod(&json!({}))]), ["bililng"]);
+    assert_eq!(unmatched(&[]), ["sh*", "bililng", "team=shop"]);
+}
+
+#[test]
 fn a_pod_was_ready_if_its_condition_has_changed_since_its_start() {
     assert_eq!(summary(&json!({})).readiness, Readiness::Lost { since: NOW - 60_000 });
     assert_eq!(summary(&json!({ "status": { "startTime": ago(61) } })).readiness, Readiness::Never);
