@@ -252,18 +252,24 @@ impl Election {
     /// Whether only this replica has lost the API server: another says that it leads, or none can be reached. What
     /// this one went on to queue would be out of date by the time that it arrived.
     async fn is_cut_off(&self, twins: &watch::Receiver<Cache<IpAddr>>) -> bool {
-        let leads = async |address: IpAddr| {
-            let url = format!("http://{}", SocketAddr::new(address, self.port?));
-            let client = Client::try_from(kube::Config::new(url.parse().ok()?)).ok()?;
-            let request = http::Request::get("/-/ready").body(Vec::new()).ok()?;
-            match timeout(RENEW_EVERY, client.request_text(request)).await.ok()? {
-                Ok(text) => Some(text.trim_end().ends_with(Hub::LEADS)),
-                Err(error) => matches!(error, kube::Error::Api(_)).then_some(false),
-            }
+        let answer = async |address: IpAddr| {
+            timeout(RENEW_EVERY, leads(SocketAddr::new(address, self.port?))).await.ok()?
         };
         let addresses = twins.borrow().list().filter(|_| self.port.is_some()).unwrap_or_default();
-        let answers = join_all(addresses.iter().map(|it| leads(**it))).await;
+        let answers = join_all(addresses.iter().map(|it| answer(**it))).await;
         answers.contains(&Some(true)) || !(answers.is_empty() || answers.contains(&Some(false)))
+    }
+}
+
+/// Whether the replica at this address says that it leads. `None` if it cannot be reached.
+pub(super) async fn leads(replica: SocketAddr) -> Option<bool> {
+    let mut config = kube::Config::new(format!("http://{replica}").parse().ok()?);
+    // A 503 is an answer. Replicas give it while an API server that has just started refuses all requests.
+    config.default_retry = false;
+    let request = http::Request::get("/-/ready").body(Vec::new()).ok()?;
+    match Client::try_from(config).ok()?.request_text(request).await {
+        Ok(text) => Some(text.trim_end().ends_with(Hub::LEADS)),
+        Err(error) => matches!(error, kube::Error::Api(_)).then_some(false),
     }
 }
 

@@ -9,13 +9,17 @@ use std::{
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
 use kube::client::Body;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    net::TcpListener,
+};
 
 use super::*;
 use crate::{
     monitor::hub::Role::{self, LastLeader, Leader, Standby},
     runtime::metrics::Daemon,
     source::kubernetes::hub::{
-        lease::Election,
+        lease::{Election, leads},
         state::{State, Store},
     },
 };
@@ -138,6 +142,27 @@ async fn an_outage_of_the_api_server_changes_no_leader() {
         assert_eq!(after(60, &both).await, [Leader, Standby]);
     }))
     .await;
+}
+
+/// A leader that reaches no other replica takes itself for cut off, and stands by.
+#[tokio::test]
+async fn a_replica_that_is_not_ready_has_been_reached() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let replica = listener.local_addr().unwrap();
+    let server = async {
+        let answers = [(503, "cannot get leases"), (200, "rollcall is ready, and leads")];
+        for (status, text) in answers {
+            let mut request = BufReader::new(listener.accept().await.unwrap().0).lines();
+            while request.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+            let response = format!("HTTP/1.1 {status} \r\nconnection: close\r\n\r\n{text}\n");
+            request.get_mut().write_all(response.as_bytes()).await.unwrap();
+        }
+    };
+    let leader = async {
+        assert_eq!(Box::pin(leads(replica)).await, Some(false));
+        assert_eq!(Box::pin(leads(replica)).await, Some(true));
+    };
+    tokio::join!(server, leader);
 }
 
 #[tokio::test(start_paused = true)]
