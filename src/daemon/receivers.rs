@@ -366,9 +366,7 @@ impl Receivers {
                 let clients = destinations.iter().map(client).collect();
                 Box::pin(self.alerter(&config).run(clients, events(), stop))
             }
-            Receiver::Survey => {
-                Box::pin(async move { _ = stop.run_until_cancelled(observed.survey()).await })
-            }
+            Receiver::Survey => Box::pin(async move { observed.survey_until(&stop).await }),
             Receiver::DeadMansSwitch(destination) => {
                 let switch = DeadMansSwitch {
                     pulse: Arc::clone(&self.pulse),

@@ -11,6 +11,7 @@ use std::{
 };
 
 use tokio::{sync::watch, time::Instant};
+use tokio_util::sync::CancellationToken;
 
 pub(super) mod notices;
 
@@ -124,8 +125,15 @@ impl Observed {
         }
     }
 
+    /// Surveys all checks until `stop`, and then withdraws the notices. Receivers that start later, as those of a hub
+    /// that leads again, would tell of them although they may be over.
+    pub(crate) async fn survey_until(&self, stop: &CancellationToken) {
+        stop.run_until_cancelled(self.survey()).await;
+        self.notices.send_replace(None);
+    }
+
     /// Surveys all checks again and again. Never returns.
-    pub(crate) async fn survey(&self) {
+    pub(super) async fn survey(&self) {
         // With the number of results before, since one may come and go stale between two surveys.
         let mut without_result = HashMap::<(CheckKey, Option<u64>), Instant>::new();
         loop {

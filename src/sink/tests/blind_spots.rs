@@ -209,7 +209,7 @@ async fn send(
     });
     tokio::join!(
         biased;
-        stop.run_until_cancelled(observed.survey()),
+        observed.survey_until(stop),
         announce(Party::Chat),
         announce(Party::Pager),
         announce(Party::Team),
@@ -291,4 +291,41 @@ fn lost_anchors_are_one_ticket_and_one_page_also_over_a_restart_of_the_senders()
     let is_end_of_page =
         |it: &&Heard| it.word == Word::End && it.text == "RollcallAbstaining critical";
     assert!(of(Party::Alertmanager).find(is_end_of_page).unwrap().at >= episode.span.end);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_that_starts_again_is_not_told_of_what_has_ended_meanwhile() {
+    let check_table = Arc::clone(&World::new(&[], None).observed.check_table);
+    let observed = Arc::new(Observed::new(Arc::clone(&check_table), None));
+    observed.complete();
+    // As at a hub that begins to lead, the outbox does not have what was told while the API server was away.
+    let events_of_term = async || {
+        let (folder, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
+        let events = Mutex::new(Vec::new());
+        let announcer = Announcer {
+            incidents: Incidents::default(),
+            observed: Some(Arc::clone(&observed)),
+            audience: Audience::default(),
+            standby: None,
+        };
+        let chat = run_announcer(announcer, folder.path().join("chat"), &stop, |message| {
+            events.lock().push(message["event"].clone());
+        });
+        // A real survey takes a moment, in which the receivers already run.
+        let survey = async {
+            sleep(Duration::from_secs(1)).await;
+            observed.survey_until(&stop).await;
+        };
+        let end_of_term = async {
+            sleep(Duration::from_secs(120)).await;
+            stop.cancel();
+        };
+        tokio::join!(Box::pin(chat), survey, end_of_term);
+        events.lock().clone()
+    };
+    let outage = State::hiding(Instant::now(), String::new());
+    check_table.blind_spots().set(Cause::ApiServer, Some(outage));
+    assert_eq!(events_of_term().await, ["opened"]);
+    check_table.blind_spots().set(Cause::ApiServer, None);
+    assert_eq!(events_of_term().await, [""; 0]);
 }
