@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 
 mod admission;
 mod alias;
+mod compat;
 mod delegate;
 mod files;
 mod history;

@@ -12,6 +12,7 @@ pub mod auth;
 pub mod blackbox;
 mod blocking;
 mod clients;
+mod compat;
 mod consul;
 pub mod dns;
 mod drain;

@@ -18,14 +18,8 @@
 
 #![allow(missing_docs, reason = "the items are documented where they are defined")]
 
-pub(crate) mod definition;
-pub(crate) mod exposition;
 pub(crate) mod file;
-mod forwarders;
-mod front;
-mod methods;
 pub(crate) mod moved;
-pub(crate) mod probe;
 pub(crate) mod view;
 
 pub use crate::{

@@ -53,7 +53,7 @@ use crate::{
     },
     runtime::{
         file_lock::FileLock,
-        files,
+        files, housekeeping,
         tasks::{Ended, How, Tasks},
     },
     store::{self, Store, WriteError, Writer},
@@ -171,6 +171,7 @@ pub struct Daemon {
 impl Daemon {
     /// Opens the data directory and the listeners, and installs signal handlers.
     pub(crate) async fn open(config: Settings, reloader: Reloader) -> Result<Self, BindError> {
+        housekeeping::align();
         Ok(Self {
             data: cluster::admit(&config, DataDir::open(&config.data_dir)?)?,
             stop: Stop::listen().map_err(BindError::Signals)?,

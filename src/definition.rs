@@ -13,6 +13,7 @@
 mod ask;
 mod assign;
 pub(crate) mod check;
+pub(crate) mod compat;
 pub(crate) mod external;
 mod json;
 pub mod mesh;

@@ -53,6 +53,8 @@ pub mod agent;
 pub mod sink;
 
 mod cluster;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 
 pub mod api;
 

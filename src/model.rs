@@ -9,8 +9,10 @@
 mod certificate;
 pub mod clock;
 pub mod compact;
+mod compat;
 pub mod duration;
 pub(crate) mod error;
+pub(crate) mod front;
 pub mod hash;
 pub(crate) mod limits;
 pub(crate) mod pattern;

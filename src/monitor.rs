@@ -34,6 +34,7 @@ pub(crate) mod availability;
 pub(crate) mod blind_spots;
 pub mod checks;
 pub(crate) mod cluster;
+mod compat;
 pub(crate) mod election;
 pub mod events;
 #[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]

@@ -12,6 +12,7 @@ pub mod blackbox;
 pub(crate) mod bodies;
 mod bytes;
 pub mod certificate;
+mod compat;
 pub mod dial;
 mod dialect;
 pub mod dns;
@@ -84,8 +85,8 @@ pub(crate) use self::{
     pattern::PatternBudget,
     resolve::{ResolverOutage, TestZone, ephemeral_ports},
 };
-pub use crate::compat::probe::{Protocol, Spec, parse_url};
 use crate::model::Observation;
+pub use crate::probe::compat::{Protocol, Spec, parse_url};
 
 #[doc(hidden)]
 pub use self::{Dialect as Form, Passive as Pushed, Poller as Plain};

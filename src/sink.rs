@@ -14,16 +14,12 @@ pub(crate) mod links;
 pub(crate) mod messages;
 pub(crate) mod observed;
 pub(crate) mod outboxes;
-#[cfg(feature = "kubernetes")]
-pub(crate) mod readiness_gate;
 pub(crate) mod recipients;
-#[cfg(feature = "kubernetes")]
-pub(crate) mod report;
 pub(crate) mod samples;
 pub(crate) mod selection;
 mod stall;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 pub(crate) mod webhook;

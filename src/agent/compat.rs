@@ -1,4 +1,7 @@
-//! Public methods of the agent, which pass the call on to one of its parts.
+//! Released methods of the agent that the daemon does not call. Each passes the call on, mostly to one of
+//! the agent's parts.
+
+#![allow(missing_docs, reason = "a deprecated method names its successor")]
 
 use std::{
     collections::HashMap,
@@ -14,9 +17,10 @@ use crate::{
     agent::{
         Agent, LocalNode, Setup, Standing,
         passive::Heartbeat,
-        register::Refused,
+        register::{Refused, Terms},
         upkeep::{Reaper, Sweeper},
     },
+    definition::compat::{CheckDefinition, ServiceDefinition},
     judge::{
         policy::{damping, guard},
         self_health::SelfHealth,
@@ -171,5 +175,53 @@ impl Agent {
 
     fn sweeper(&self) -> Sweeper {
         Sweeper { node: self.local.node.clone(), catalog: Arc::clone(&self.local.store) }
+    }
+}
+
+impl Agent {
+    /// Registers an instance with its checks, replacing any with the same id.
+    pub async fn register(
+        &self,
+        definition: &ServiceDefinition,
+        terms: Terms,
+    ) -> Result<(), Refused> {
+        self.register_instance(&definition.clone().into(), terms).await
+    }
+
+    /// Registers a check of an instance, or of the node if it names no instance.
+    pub async fn register_check(&self, definition: &CheckDefinition) -> Result<(), Refused> {
+        self.register_single_check(&definition.clone().into()).await
+    }
+}
+
+impl Agent {
+    #[deprecated = "use `heartbeat`"]
+    pub async fn hear(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
+        self.heartbeat(id, status, output).await
+    }
+
+    #[deprecated = "use `publish_now`"]
+    pub async fn tell(&self, keys: Vec<CheckKey>) -> Result<(), (WriteError, Vec<CheckKey>)> {
+        self.publish_now(keys).await
+    }
+
+    #[deprecated = "use `flushed`"]
+    pub async fn kept(&self) {
+        self.flushed().await;
+    }
+
+    #[deprecated = "use `end_instance_maintenance`"]
+    pub async fn relieve(&self, instance: &str) -> Result<(), Refused> {
+        self.end_instance_maintenance(instance).await
+    }
+
+    #[deprecated = "use `configure_holds`"]
+    pub fn brake_by(&self, guard: guard::Config, damping: damping::Config) {
+        self.configure_holds(guard, damping);
+    }
+
+    #[deprecated = "use `set_local_clients`"]
+    pub fn hears_locally(&self, is_so: bool) {
+        self.set_local_clients(is_so);
     }
 }

@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use super::{front::front, probe::http::Auth};
 use crate::{
     agent::{FileDefinitions, upkeep::tag_expiry},
     api::{self, dns},
@@ -26,9 +25,11 @@ use crate::{
     },
     definition::CheckTls,
     judge::policy,
+    model::front::front,
     model::{CheckId, duration::Period},
     monitor::{checks::Registration, recording, state},
     outbound::{datacenters, traces},
+    probe::http::Auth,
     probe::{
         self,
         egress::{self, Policy},

@@ -22,11 +22,11 @@ pub(crate) mod agent {
 
 pub(crate) mod consul {
     pub use crate::{
-        compat::{
-            definition::{CheckDefinition, ServiceDefinition},
-            probe::type_word,
+        definition::compat::type_word,
+        definition::{
+            compat::{CheckDefinition, ServiceDefinition},
+            *,
         },
-        definition::*,
     };
 
     pub mod catalog {

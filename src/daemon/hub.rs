@@ -12,16 +12,10 @@ use self::leadership::Leadership;
 use super::{config::Settings, sources::Sources, stops};
 use crate::{
     agent::workloads,
+    kubernetes::hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store},
     monitor::hub::SOURCE,
     runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    source::{
-        SourceId,
-        feed::Feed,
-        kubernetes::{
-            HubConfig,
-            hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store},
-        },
-    },
+    source::{SourceId, feed::Feed, kubernetes::HubConfig},
 };
 
 /// The other replicas answer at the same `port` as this one.

@@ -11,19 +11,15 @@ use super::{Fault, sources::Sources};
 use crate::{
     api::Readiness,
     daemon::config::Settings,
-    monitor::node_report::Coverage,
-    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    sink::{
+    kubernetes::{
+        deletions::Deletions,
+        discovery::{self, Discovery},
         readiness_gate::ReadinessGate,
         report::{self, Reporter},
     },
-    source::{
-        feed::Feed,
-        kubernetes::{
-            deletions::Deletions,
-            discovery::{self, Discovery},
-        },
-    },
+    monitor::node_report::Coverage,
+    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
+    source::feed::Feed,
 };
 
 /// Starts discovery once the configuration has been applied, and the readiness gate and reports if they are on.

@@ -1,22 +1,19 @@
 //! The released forms of Consul's definitions of checks and services.
 
+#![allow(missing_docs, reason = "the items are documented where they are defined")]
+
 use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::Value;
 
-use super::front::front;
 use crate::{
-    agent::{
-        Agent,
-        register::{Refused, Terms},
-    },
     definition::{
         CheckDefinition as OwnCheck, DecodeError, Invalid, InvalidCheck, Kind, Naming, Programs,
-        ServiceAddress, ServiceDefinition as OwnService, Status, Time, Weights,
+        ServiceAddress, ServiceDefinition as OwnService, Status, Time, Weights, consul_type,
     },
-    model::{CheckId, InstanceId, ServiceName},
+    model::{CheckId, InstanceId, ServiceName, front::front},
     monitor::checks::CheckSpec,
-    probe::{Endpoint, Host, egress::Origin},
+    probe::{Endpoint, Host, Protocol, egress::Origin},
 };
 
 front! {
@@ -161,18 +158,7 @@ impl ServiceDefinition {
     }
 }
 
-impl Agent {
-    /// Registers an instance with its checks, replacing any with the same id.
-    pub async fn register(
-        &self,
-        definition: &ServiceDefinition,
-        terms: Terms,
-    ) -> Result<(), Refused> {
-        self.register_instance(&definition.own(), terms).await
-    }
-
-    /// Registers a check of an instance, or of the node if it names no instance.
-    pub async fn register_check(&self, definition: &CheckDefinition) -> Result<(), Refused> {
-        self.register_single_check(&definition.own()).await
-    }
+/// Consul's check type for a protocol.
+pub const fn type_word(protocol: Protocol) -> &'static str {
+    consul_type(protocol.own())
 }

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::{
     annotations::Tuning,
     check::{self, Draft, Timing},
-    config::{AGENTS, PEERS, REPORT_LEASE},
     gate,
     service::Shared,
 };
@@ -22,7 +21,11 @@ use crate::{
         Host,
         kubernetes::{Action, Destination, HttpGet},
     },
-    source::{Discovered, sharding::Sharding},
+    source::{
+        Discovered,
+        kubernetes::{AGENTS, PEERS, REPORT_LEASE},
+        sharding::Sharding,
+    },
 };
 
 /// An agent probes at most this many times as many peers as it should, if some are not ready.

@@ -10,9 +10,7 @@ use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
 use super::{
-    Config,
     agents::{self, Agent, Peer, Ring},
-    config::AGENTS,
     events::Problems,
     namespaces::{Namespace, Namespaces},
     service::Shared,
@@ -22,7 +20,11 @@ use super::{
 };
 use crate::{
     runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    source::{Discovered, SourceId, sharding::Share},
+    source::{
+        Discovered, SourceId,
+        kubernetes::{AGENTS, Config},
+        sharding::Share,
+    },
 };
 
 /// The watch of an agent's Lease, which has metrics like a source.

@@ -25,10 +25,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use super::{
-    config::{AGENTS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, SERVICES},
-    gateway::{GrpcMethod, HttpMethod, Route},
-};
+use super::gateway::{GrpcMethod, HttpMethod, Route};
 use crate::{
     judge::incident::Millis,
     model::{Outcome, Status, clock, compact::Pairs},
@@ -36,6 +33,7 @@ use crate::{
         CheckTable,
         discovered::{self, NAMESPACE, PEER_NODE, UID, WORKLOAD},
     },
+    source::kubernetes::{AGENTS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, SERVICES},
 };
 
 /// How often failures are looked for while any check is critical. Only then may the agent be telling people itself,

@@ -9,10 +9,8 @@ use kube::{Api, Client, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
-    Config,
     assignment::{Assigner, Assignment},
     check,
-    config::{AGENTS, PODS},
     events::{self, Complaints, Problems},
     gate::Gated,
     identity::ClusterId,
@@ -27,6 +25,7 @@ use crate::{
     source::{
         Discovered, SourceId,
         feed::{Reading, Source},
+        kubernetes::{AGENTS, Config, PODS},
         sharding::Share,
     },
 };

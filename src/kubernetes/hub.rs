@@ -53,7 +53,6 @@ use self::{
     warnings::Warnings,
 };
 pub(crate) use self::{instances::Instances, verdicts::Verdicts};
-use super::{Config, HubConfig};
 use crate::{
     judge::{incident::Millis, workload::warning::Warning},
     model::{clock, sync::Mutex},
@@ -68,6 +67,7 @@ use crate::{
         metrics::{kubernetes::Kubernetes as Metrics, set_count},
         tasks::blocking,
     },
+    source::kubernetes::{Config, HubConfig},
 };
 
 /// The time between two looks for changes.

@@ -11,7 +11,6 @@ use kube::{Api, Client, ResourceExt as _, runtime::watcher};
 use tokio::sync::watch;
 
 use super::{
-    Config,
     annotations::{Annotations, Kind, Tuning},
     events::Problems,
     profile::PartialProfile,
@@ -20,7 +19,7 @@ use super::{
 use crate::{
     monitor::profiles::Profile,
     runtime::metrics::{Daemon, kubernetes::Kubernetes as Metrics},
-    source::SourceId,
+    source::{SourceId, kubernetes::Config},
 };
 
 /// A watch that has metrics like a source.

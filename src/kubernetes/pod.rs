@@ -28,10 +28,8 @@ use kube::ResourceExt as _;
 pub(super) use self::expected::Expected;
 use self::probes::Inherited;
 use super::{
-    Config, Pods,
     annotations::{Annotations, Kind, Tuning},
     check::{self, Tuned},
-    config::PODS,
     events::Problems,
     gate::{self, Checks, Gated},
     namespaces::Namespaces,
@@ -41,17 +39,22 @@ use super::{
 use crate::{
     judge::{incident::dependencies, workload::probe::Role},
     model::clock::Timestamp,
-    monitor::checks::{
-        CheckSpec,
-        discovered::{
-            KIND, LEFT_TO_HUB, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD,
-            WORKLOAD_KIND,
+    monitor::{
+        checks::{
+            CheckSpec,
+            discovered::{
+                KIND, LEFT_TO_HUB, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD,
+                WORKLOAD_KIND,
+            },
+            grace::Grace,
         },
-        grace::Grace,
+        node_report::Coverage,
     },
-    monitor::node_report::Coverage,
     probe::{Host, kubernetes::Destination},
-    source::Discovered,
+    source::{
+        Discovered,
+        kubernetes::{Config, PODS, Pods},
+    },
 };
 
 /// What is kept of a pod that has not ended.

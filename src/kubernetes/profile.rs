@@ -3,8 +3,8 @@
 use arcstr::ArcStr;
 use kube::api::ObjectMeta;
 
-use super::{Config, annotations::Annotations};
-use crate::{model::compact::Pairs, monitor::profiles::Profile};
+use super::annotations::Annotations;
+use crate::{model::compact::Pairs, monitor::profiles::Profile, source::kubernetes::Config};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PartialProfile {

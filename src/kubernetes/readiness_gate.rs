@@ -23,10 +23,10 @@ use tracing::{info, warn};
 
 use self::api::{Error, Pods};
 use crate::{
+    kubernetes::gate::{Checks, Condition, Gated},
     model::InstanceId,
     monitor::checks::{CheckTable, discovered::UID},
     runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    source::kubernetes::gate::{Checks, Condition, Gated},
     store::{Store, Topic, folded, row::Health},
 };
 

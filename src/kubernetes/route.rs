@@ -9,10 +9,8 @@ use regex::RegexBuilder;
 use serde::de::DeserializeOwned;
 
 use super::{
-    Config,
     annotations::{Annotations, Kind, MAX_CHECKS},
     check::{self, Draft, Prepared, Timing, Tuned},
-    config::{GRPC_ROUTES, HTTP_ROUTES},
     gateway::{
         AllowedKind, Backend, GROUP, Gateway, GrpcMethod, HttpMethod, Listener, Match, Parent,
         Route, RouteSpec, Spec, Term,
@@ -25,7 +23,10 @@ use crate::{
         Host,
         kubernetes::{Action, HttpGet, Transport},
     },
-    source::{Discovered, SourceId},
+    source::{
+        Discovered, SourceId,
+        kubernetes::{Config, GRPC_ROUTES, HTTP_ROUTES},
+    },
 };
 
 /// The largest compiled pattern of a gRPC method, in bytes.

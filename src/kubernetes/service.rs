@@ -17,10 +17,8 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt as _};
 
 use super::{
-    Config,
     annotations::{Annotations, Kind, MAX_CHECKS, Tuning},
     check::{self, Draft, Prepared, Timing, Tuned},
-    config::{INGRESSES, SERVICES},
     endpoints::{self, Slice},
     events::Problems,
     ingress,
@@ -35,7 +33,10 @@ use crate::{
         Host,
         kubernetes::{Action, Destination, HttpGet, Transport},
     },
-    source::{Discovered, SourceId},
+    source::{
+        Discovered, SourceId,
+        kubernetes::{Config, INGRESSES, SERVICES},
+    },
 };
 
 pub(super) const PROBE: &str = "rollcall.dev/probe";

@@ -16,8 +16,7 @@ use kube::{Api, Client, ResourceExt as _, api::ObjectMeta, runtime::watcher};
 use tokio::sync::watch;
 
 use super::{
-    Config, annotations,
-    config::{GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
+    annotations,
     endpoints::{SERVICE_NAME, Slice},
     gateway::{Gateway, GrpcMethod, HttpMethod, Route, RouteSpec, Spec},
     profile,
@@ -25,7 +24,13 @@ use super::{
     service::{self, Shared},
     watch::{Cache, Watch},
 };
-use crate::{runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
+use crate::{
+    runtime::metrics::kubernetes::Kubernetes as Metrics,
+    source::{
+        SourceId,
+        kubernetes::{Config, GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
+    },
+};
 
 /// The targets of each source that has listed.
 pub(super) type Lists = BTreeMap<&'static str, Vec<Arc<Shared>>>;

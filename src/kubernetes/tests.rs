@@ -3,8 +3,10 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::Config;
-use crate::{model::duration::Period, source::Discovered};
+use crate::{
+    model::duration::Period,
+    source::{Discovered, kubernetes::Config},
+};
 
 mod agents;
 pub(super) mod api;

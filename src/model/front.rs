@@ -17,20 +17,20 @@ macro_rules! front {
 
         impl From<$own> for $name {
             fn from(own: $own) -> Self {
-                Self { $($field: $($crate::compat::front::$convert)?(own.$field),)+ }
+                Self { $($field: $($crate::model::front::$convert)?(own.$field),)+ }
             }
         }
 
-        $crate::compat::front::front!(@each [$($trait)*] $name $own { $($field $($convert)?,)+ });
+        $crate::model::front::front!(@each [$($trait)*] $name $own { $($field $($convert)?,)+ });
     };
     (@each [$($trait:ident)*] $name:ident $own:ident $fields:tt) => {
-        $($crate::compat::front::front!(@$trait $name $own $fields);)*
+        $($crate::model::front::front!(@$trait $name $own $fields);)*
     };
     (@Into $name:ident $own:ident { $($field:ident $($convert:ident)?,)+ }) => {
         impl From<$name> for $own {
             #[allow(clippy::needless_update, reason = "it is for the fields to come")]
             fn from(front: $name) -> Self {
-                Self { $($field: $($crate::compat::front::$convert)?(front.$field),)+ ..Self::default() }
+                Self { $($field: $($crate::model::front::$convert)?(front.$field),)+ ..Self::default() }
             }
         }
     };
@@ -72,20 +72,20 @@ macro_rules! front {
         }
     };
 }
-pub(super) use front;
+pub(crate) use front;
 
-pub(super) fn one<A: Into<B>, B>(value: A) -> B {
+pub(crate) fn one<A: Into<B>, B>(value: A) -> B {
     value.into()
 }
 
-pub(super) fn option<A: Into<B>, B>(value: Option<A>) -> Option<B> {
+pub(crate) fn option<A: Into<B>, B>(value: Option<A>) -> Option<B> {
     value.map(A::into)
 }
 
-pub(super) fn boxed<A: Into<B>, B>(value: Option<Box<A>>) -> Option<Box<B>> {
+pub(crate) fn boxed<A: Into<B>, B>(value: Option<Box<A>>) -> Option<Box<B>> {
     value.map(|value| Box::new((*value).into()))
 }
 
-pub(super) fn list<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
+pub(crate) fn list<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
     values.into_iter().map(A::into).collect()
 }

@@ -1,24 +1,24 @@
 //! The released forms of probes and their settings.
 
-use std::time::Duration;
+#![allow(missing_docs, reason = "the items are documented where they are defined")]
 
-use prometheus::IntGauge;
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use crate::{
-    definition::consul_type,
     model::{Phase, closed_set},
     probe::{
         Alias, Dialect, Endpoint, Malformed, PrepareError, Probe, ProbeSpec, ProbeType, Target,
-        UrlError, certificate, dns, etcd, exec, h2ping, icmp, parse_short, tcp, tls, udp,
+        UrlError, certificate, dns,
+        egress::{self, Denied, Improper, RequestParts},
+        etcd, exec, h2ping, icmp, parse_short, tcp, tls, udp,
     },
-    runtime::metrics,
 };
 
 pub(crate) mod http {
     use std::path::PathBuf;
 
     use crate::{
-        compat::front::front,
+        model::front::front,
         probe::{
             Close, Dialect, HttpUrl, Pattern,
             http::{
@@ -78,7 +78,7 @@ pub(crate) mod grpc {
 
     use super::http::Auth;
     use crate::{
-        compat::front::front,
+        model::front::front,
         probe::{
             Dialect,
             grpc::{GrpcSpec, MetadataName},
@@ -123,7 +123,7 @@ closed_set! {
 }
 
 impl Protocol {
-    const fn own(self) -> ProbeType {
+    pub(crate) const fn own(self) -> ProbeType {
         match self {
             Self::Http => ProbeType::Http,
             Self::Tcp => ProbeType::Tcp,
@@ -325,25 +325,37 @@ impl Malformed {
     }
 }
 
-impl metrics::Daemon {
-    /// The number of probes in flight for a protocol.
-    pub fn in_flight(&self, protocol: Protocol) -> &IntGauge {
-        self.probes_in_flight(protocol.own())
-    }
-}
-
 /// Parses a check in short form, such as `https://host/path` or `tcp://host:port`.
 pub fn parse_url(text: &str) -> Result<(Spec, Endpoint), UrlError> {
     parse_short(text).map(|(spec, endpoint)| (Spec::of(spec), endpoint))
 }
 
-/// Consul's check type for a protocol.
-pub const fn type_word(protocol: Protocol) -> &'static str {
-    consul_type(protocol.own())
-}
-
 impl From<exec::Spec> for Spec {
     fn from(spec: exec::Spec) -> Self {
         Self::Exec(spec)
+    }
+}
+
+impl Probe {
+    #[deprecated = "use `detached`"]
+    #[must_use]
+    pub fn aside(self: &Arc<Self>) -> Arc<Self> {
+        self.detached()
+    }
+}
+
+impl egress::Policy {
+    #[deprecated = "use `validate`"]
+    pub fn vet(&self, address: IpAddr) -> Result<(), Denied> {
+        self.validate(address)
+    }
+
+    #[deprecated = "use `validate_request`"]
+    pub fn vet_request<'a>(
+        &self,
+        request: RequestParts<'_>,
+        headers: impl Iterator<Item = &'a str>,
+    ) -> Result<(), Improper> {
+        self.validate_request(request, headers)
     }
 }

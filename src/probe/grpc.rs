@@ -63,8 +63,8 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-pub use crate::compat::probe::grpc::Spec;
 use crate::model::{Answer, Outcome, Phase, Reason, Serving, schema::try_from_string};
+pub use crate::probe::compat::grpc::Spec;
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,

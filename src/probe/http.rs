@@ -108,8 +108,8 @@ use super::{
     trace::Trace,
     url::{HttpUrl, Scheme, UrlError},
 };
-pub use crate::compat::probe::http::{Auth, Spec};
 use crate::model::{Answer, Phase, Reason};
+pub use crate::probe::compat::http::{Auth, Spec};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,

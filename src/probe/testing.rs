@@ -237,7 +237,9 @@ pub(super) async fn ask_within(target: &Target, timeout: Duration) -> Observatio
 
 /// Whether a terminal would show a text as it is, on one line.
 pub(super) fn is_one_printable_line(text: &str) -> bool {
-    !text.contains(|it| crate::runtime::printable::is_control(it) || it == '\u{fffd}')
+    let changes_layout = |c| matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    !text
+        .contains(|c: char| c.is_control() || changes_layout(c) || c == char::REPLACEMENT_CHARACTER)
 }
 
 /// The result in a few words: `success 200`, `failure status 500`, `failure dns`.

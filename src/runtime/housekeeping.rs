@@ -4,12 +4,21 @@
 //! the same moment: the loops that run every second share one wake-up, and those that run every five
 //! or sixty seconds join it.
 
-use std::time::Duration;
+use std::{sync::OnceLock, time::Duration};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
 
 /// The period of loops that have nothing to look after.
 pub(crate) const IDLE: Duration = Duration::from_secs(5);
+
+/// The moment from which all periods are counted.
+static ORIGIN: OnceLock<Instant> = OnceLock::new();
+
+/// Counts all periods of this process from now on. Without this call, each loop counts from its own
+/// start. Unit tests need that, because each of them has a clock of its own.
+pub(crate) fn align() {
+    ORIGIN.get_or_init(Instant::now);
+}
 
 /// Sleeps until the next multiple of `period`, and so for at most that long.
 pub(crate) fn tick(period: Duration) -> Sleep {
@@ -41,11 +50,8 @@ fn ticks_from(start: Instant, period: Duration) -> Interval {
 }
 
 fn last_tick(period: Duration) -> Instant {
-    static ORIGIN: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-    // Each unit test has a clock of its own, on which a moment of another means nothing.
-    let origin = if cfg!(test) { None } else { Some(*ORIGIN) };
     let now = Instant::now();
-    last_multiple(origin.unwrap_or(now), period, now)
+    last_multiple(ORIGIN.get().copied().unwrap_or(now), period, now)
 }
 
 fn last_multiple(origin: Instant, period: Duration, now: Instant) -> Instant {

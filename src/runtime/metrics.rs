@@ -23,6 +23,7 @@ use crate::model::section::{Flaw, Section};
 pub mod catalogue;
 pub(crate) mod cluster;
 mod compact;
+mod compat;
 mod daemon;
 pub(crate) mod histogram;
 pub(crate) mod incidents;
@@ -40,7 +41,7 @@ pub(crate) mod tls;
 pub use daemon::{Daemon, Skip};
 pub use self_health::{SelfHealthMetrics, Void};
 
-pub use crate::compat::exposition::Config;
+pub use crate::runtime::metrics::compat::Config;
 
 /// What `/metrics` shows.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

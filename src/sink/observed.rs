@@ -47,7 +47,7 @@ pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
 /// What all receivers are told about.
 #[derive(Debug)]
 pub(crate) struct Observed {
-    pub(super) check_table: Arc<CheckTable>,
+    pub(crate) check_table: Arc<CheckTable>,
     pub(super) cluster: Option<Arc<dyn ClusterChecks>>,
     /// Whether every source has listed; until then an absent check is not known to be gone.
     is_complete: watch::Sender<bool>,

@@ -25,19 +25,19 @@ use crate::{
     source::{SourceId, testing::discovered},
 };
 
-pub(super) const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
+pub(crate) const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
 
 /// A daemon with instances of `web.shop`, each with the check `tcp`.
-pub(super) struct World {
-    pub(super) observed: Arc<Observed>,
-    pub(super) events: Log,
-    pub(super) metrics: Outbound,
+pub(crate) struct World {
+    pub(crate) observed: Arc<Observed>,
+    pub(crate) events: Log,
+    pub(crate) metrics: Outbound,
     monitor: Monitor,
 }
 
 impl World {
     /// None of the instances has a status, and no source has listed.
-    pub(super) fn new(ids: &[&str], cluster: Option<&Arc<Catalog>>) -> Self {
+    pub(crate) fn new(ids: &[&str], cluster: Option<&Arc<Catalog>>) -> Self {
         let senders = CommandSenders::probed(mpsc::channel(1).0);
         let check_table = Arc::new(CheckTable::new(Checkpoint::default(), senders));
         let (events, daemon) = (Log::new(10), Daemon::new());
@@ -54,11 +54,11 @@ impl World {
         world
     }
 
-    pub(super) fn register(&self, id: &str) {
+    pub(crate) fn register(&self, id: &str) {
         self.register_with(id, &["tcp"]);
     }
 
-    pub(super) fn register_with(&self, id: &str, checks: &[&str]) {
+    pub(crate) fn register_with(&self, id: &str, checks: &[&str]) {
         let new = || discovered(SourceId("test"), id, "").registration;
         let named = |name: &&str| {
             let mut check = new().checks.remove(0);
@@ -71,7 +71,7 @@ impl World {
     }
 
     /// Its check is still called `tcp`.
-    pub(super) fn register_with_http(&self, id: &str) {
+    pub(crate) fn register_with_http(&self, id: &str) {
         let mut registration = discovered(SourceId("test"), id, "").registration;
         let (spec, _) = parse_short("http://127.0.0.1:1/").unwrap();
         let definition = Arc::get_mut(&mut registration.checks[0].definition).unwrap();
@@ -80,34 +80,34 @@ impl World {
         self.observed.check_table.touch();
     }
 
-    pub(super) fn remove(&self, id: &str) {
+    pub(crate) fn remove(&self, id: &str) {
         self.observed.check_table.remove(&id.parse().unwrap());
         self.observed.check_table.touch();
     }
 
     /// Takes `INSTANCE` or `INSTANCE:CHECK`.
-    pub(super) fn check(&self, id: &str) -> Arc<Check> {
+    pub(crate) fn check(&self, id: &str) -> Arc<Check> {
         let (instance, check) = id.split_once(':').unwrap_or((id, "tcp"));
         let key = CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() };
         self.observed.check_table.check(&key).unwrap()
     }
 
     /// Gives a check the status that it had before a restart.
-    pub(super) fn restore(&self, id: &str, outcome: Outcome) {
+    pub(crate) fn restore(&self, id: &str, outcome: Outcome) {
         let check = self.check(id);
         let mut machine = Machine::default();
         machine.observe(&check.definition.thresholds, outcome);
         check.slot.judged(&machine);
     }
 
-    pub(super) fn begin_maintenance(&self, id: &str) {
+    pub(crate) fn begin_maintenance(&self, id: &str) {
         let check = self.check(id);
         let stats = check.slot.read();
         let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
         self.monitor.maintain(&check, &mut machine, Maintenance::On, "upgrade".into());
     }
 
-    pub(super) fn observe(&self, id: &str, outcome: Outcome) {
+    pub(crate) fn observe(&self, id: &str, outcome: Outcome) {
         let check = self.check(id);
         let stats = check.slot.read();
         let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
@@ -119,18 +119,18 @@ impl World {
 
 /// A cluster in which each of these targets has the status, and something has always changed.
 #[derive(Debug, Default)]
-pub(super) struct Catalog {
-    pub(super) statuses: Mutex<Vec<(&'static str, Status)>>,
-    pub(super) is_stale: Mutex<bool>,
-    pub(super) posts: Arc<Posts>,
+pub(crate) struct Catalog {
+    pub(crate) statuses: Mutex<Vec<(&'static str, Status)>>,
+    pub(crate) is_stale: Mutex<bool>,
+    pub(crate) posts: Arc<Posts>,
 }
 
 impl Catalog {
-    pub(super) fn of(statuses: &[(&'static str, Status)]) -> Arc<Self> {
+    pub(crate) fn of(statuses: &[(&'static str, Status)]) -> Arc<Self> {
         Arc::new(Self { statuses: statuses.to_vec().into(), ..Self::default() })
     }
 
-    pub(super) fn set(&self, at: usize, status: Status) {
+    pub(crate) fn set(&self, at: usize, status: Status) {
         self.statuses.lock().unwrap()[at].1 = status;
     }
 }
@@ -168,7 +168,7 @@ impl ClusterChecks for Catalog {
 }
 
 /// The answer with this status; 0 is a refused connection.
-pub(super) fn answer(code: u16) -> Result<(), Error> {
+pub(crate) fn answer(code: u16) -> Result<(), Error> {
     match code {
         0 => Err(Error::Connect("refused".into())),
         200 => Ok(()),
@@ -180,13 +180,13 @@ pub(super) fn answer(code: u16) -> Result<(), Error> {
 }
 
 /// Takes 10 ms for a request, and answers with the status that a function gives.
-pub(super) struct Fake<N, F> {
+pub(crate) struct Fake<N, F> {
     status: F,
-    pub(super) accepted: Mutex<Vec<Arc<N>>>,
+    pub(crate) accepted: Mutex<Vec<Arc<N>>>,
 }
 
 impl<N, F> Fake<N, F> {
-    pub(super) fn new(status: F) -> Self
+    pub(crate) fn new(status: F) -> Self
     where
         F: Fn(&[Arc<N>]) -> u16,
     {
@@ -194,7 +194,7 @@ impl<N, F> Fake<N, F> {
     }
 
     /// What is accepted within so many seconds.
-    pub(super) async fn within(&self, seconds: f64) -> Vec<Arc<N>> {
+    pub(crate) async fn within(&self, seconds: f64) -> Vec<Arc<N>> {
         sleep(Duration::from_secs_f64(seconds)).await;
         std::mem::take(&mut self.accepted.lock().unwrap())
     }

@@ -170,7 +170,7 @@ fn or_ok(failed: Vec<Finding>, subject: &'static str, tried: usize, what: &str) 
 #[cfg(feature = "kubernetes")]
 async fn kubernetes() -> Finding {
     const SUBJECT: &str = "kubernetes";
-    let client = match crate::source::kubernetes::discovery::client().await {
+    let client = match crate::kubernetes::discovery::client().await {
         Ok((client, _)) => client,
         Err(error) => {
             let help = "set KUBECONFIG, run in a pod with a service account, or turn off \

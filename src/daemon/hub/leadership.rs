@@ -21,14 +21,14 @@ use tracing::{info, warn};
 use crate::{
     api::Readiness,
     daemon::{core::Core, receivers::Switch},
-    model::sync::Mutex,
-    monitor::{checks::CheckTable, hub::Role, incidents::Incidents},
-    runtime::{files, tasks::blocking},
-    source::kubernetes::hub::{
+    kubernetes::hub::{
         Verdicts,
         lease::{Contact, Election},
         state::{Error, State, Store},
     },
+    model::sync::Mutex,
+    monitor::{checks::CheckTable, hub::Role, incidents::Incidents},
+    runtime::{files, tasks::blocking},
 };
 
 /// How often the role and the receivers' files are looked at.

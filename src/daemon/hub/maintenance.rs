@@ -8,11 +8,11 @@ use tracing::warn;
 use crate::{
     agent::upkeep::maintenance::{Planner, State, instance_of},
     daemon::core::Core,
-    monitor::checks::CheckTable,
-    source::kubernetes::hub::{
+    kubernetes::hub::{
         maintenance::Requests,
         state::{Error, Store},
     },
+    monitor::checks::CheckTable,
 };
 
 const EVERY: Duration = Duration::from_secs(1);

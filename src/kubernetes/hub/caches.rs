@@ -23,17 +23,16 @@ use super::{
 };
 use crate::{
     judge::incident::Millis,
+    kubernetes::{
+        agents::Agent,
+        namespaces::{self, Namespace, Namespaces},
+        targets::{Lists, Targets},
+        watch::{Cache, Watch},
+    },
     monitor::notices::Notices,
     source::{
         SourceId,
-        kubernetes::{
-            Config,
-            agents::Agent,
-            config::{AGENTS, PODS},
-            namespaces::{self, Namespace, Namespaces},
-            targets::{Lists, Targets},
-            watch::{Cache, Watch},
-        },
+        kubernetes::{AGENTS, Config, PODS},
     },
 };
 

@@ -3,7 +3,7 @@
 use std::{collections::HashSet, sync::Arc};
 
 use super::{summary::Key, verdicts::Objects};
-use crate::source::kubernetes::{Config, service::Shared};
+use crate::{kubernetes::service::Shared, source::kubernetes::Config};
 
 impl Objects {
     /// Copies only the summaries that this changes. Their profiles are put together when they are judged.

@@ -26,9 +26,9 @@ use crate::{
             probe::{Failure, Role},
         },
     },
+    kubernetes::pod::Expected,
     model::Reason,
     monitor::node_report::{Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component},
-    source::kubernetes::pod::Expected,
 };
 
 /// The entries about one object, each with the node that has written it.

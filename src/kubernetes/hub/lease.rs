@@ -29,17 +29,15 @@ use tracing::{info, warn};
 
 use super::node_leases::LABEL;
 use crate::{
+    kubernetes::{
+        watch::{Cache, Watch},
+        workload::Workload,
+    },
     model::clock::{self, Timestamp},
     monitor::hub::{Hub, Role},
     outbound::http::Fence,
     runtime::metrics::kubernetes::Kubernetes as Metrics,
-    source::{
-        SourceId,
-        kubernetes::{
-            watch::{Cache, Watch},
-            workload::Workload,
-        },
-    },
+    source::SourceId,
 };
 
 const DURATION_SECONDS: u16 = 15;

@@ -25,16 +25,16 @@ use super::{
 };
 use crate::{
     judge::workload::node::Status,
+    kubernetes::{
+        watch::Cache,
+        work::{self, Work},
+    },
     model::hash,
     monitor::{
         node_report::{self, Flaw, NodeReport},
         notices::{self, Notice},
     },
     runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
-    source::kubernetes::{
-        watch::Cache,
-        work::{self, Work},
-    },
 };
 
 /// The label of these Leases, whose value is the name of the hub.

@@ -22,14 +22,14 @@ use crate::{
         incident::Millis,
         workload::node::{Mark, Status},
     },
+    kubernetes::{
+        agents::{Agent, Ring},
+        service::Shared,
+        work::{MAX_SIZE, Target, Work},
+    },
     model::hash,
     source::{
-        kubernetes::{
-            Config,
-            agents::{Agent, Ring},
-            service::Shared,
-            work::{MAX_SIZE, Target, Work},
-        },
+        kubernetes::Config,
         sharding::{SLOTS, Slot, slot_of},
     },
 };

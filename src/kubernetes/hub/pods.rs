@@ -23,15 +23,15 @@ use crate::{
             probe::Role,
         },
     },
-    model::hash,
-    source::kubernetes::{
-        Config,
+    kubernetes::{
         annotations::{Annotations, Kind},
         namespaces::Defaults,
         pod::{Expected, is_batch, is_sidecar, may_complete, spec_containers},
         profile::PartialProfile,
         workload::Workload,
     },
+    model::hash,
+    source::kubernetes::Config,
 };
 
 /// Times that kubelet has taken at the same moment may differ by so much.

@@ -22,8 +22,8 @@ use crate::{
         incident::Millis,
         workload::{Condition, Evidence, Link, MINUTE, STEADY, Tally, Verdict},
     },
+    kubernetes::annotations::Kind,
     monitor::hub::{Report, Subject},
-    source::kubernetes::annotations::Kind,
 };
 
 /// By the key of the Service.

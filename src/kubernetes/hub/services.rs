@@ -8,12 +8,12 @@ use kube::ResourceExt as _;
 
 use super::references::service_key;
 use crate::{
-    model::hash,
-    source::kubernetes::{
-        Config,
+    kubernetes::{
         annotations::{Annotations, Kind},
         profile::PartialProfile,
     },
+    model::hash,
+    source::kubernetes::Config,
 };
 
 /// The labels of a pod, or a selector, as hashes.

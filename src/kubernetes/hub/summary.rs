@@ -22,11 +22,11 @@ use crate::{
             node::{Mark, Node, Status},
         },
     },
-    source::kubernetes::{
-        Config,
+    kubernetes::{
         annotations::{self, Annotations},
         profile::PartialProfile,
     },
+    source::kubernetes::Config,
 };
 
 /// Most bytes of a name, which is also Kubernetes' limit, of a kind, and of a message.

@@ -23,11 +23,11 @@ use crate::{
             target::{Backend, Memory, Target},
         },
     },
+    kubernetes::{annotations::Kind, service::Shared},
     monitor::{
         checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
         hub::{Report, Subject},
     },
-    source::kubernetes::{annotations::Kind, service::Shared},
 };
 
 /// A target that agents probe.

@@ -33,8 +33,9 @@ use crate::{
         node::{Mark, Status},
         pod::{Obstacle, Readiness},
     },
+    kubernetes::tests::object,
     model::clock::Timestamp,
-    source::kubernetes::{Pods, tests::object},
+    source::kubernetes::Pods,
 };
 
 const NOW: Millis = 1_800_000_000_000;

@@ -37,11 +37,11 @@ use crate::{
             warning::Warning,
         },
     },
+    kubernetes::{agents::Agent, namespaces::Namespaces, service::Shared},
     monitor::{
         hub::{Report, Reports, Subject},
         profiles::LabelKeys,
     },
-    source::kubernetes::{agents::Agent, namespaces::Namespaces, service::Shared},
 };
 
 /// How long kubelets and agents get to reach an API server that has come back.

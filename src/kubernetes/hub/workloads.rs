@@ -18,9 +18,9 @@ use crate::{
     judge::workload::{
         Controller, Demand, Kind, MINUTE, Memory, target::Backend, warning::Finding,
     },
+    kubernetes::{namespaces::Namespaces, profile::PartialProfile},
     model::Millis,
     monitor::{hub::Subject, profiles::Profile},
-    source::kubernetes::{namespaces::Namespaces, profile::PartialProfile},
 };
 
 #[derive(Debug, Default)]

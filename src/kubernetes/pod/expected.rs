@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use super::{probes::Inherited, spec_containers};
 use crate::{
     judge::{incident::Millis, workload::probe::Role},
-    source::kubernetes::{
+    kubernetes::{
         annotations::{Annotations, Family, Tuning},
         check::Timing,
     },
@@ -22,10 +22,7 @@ pub(crate) struct Expected {
 }
 
 impl Expected {
-    pub(in crate::source::kubernetes) fn all(
-        spec: &PodSpec,
-        annotations: &Annotations,
-    ) -> Vec<Self> {
+    pub(in crate::kubernetes) fn all(spec: &PodSpec, annotations: &Annotations) -> Vec<Self> {
         let Tuning { interval, expected_status, body_contains, .. } = &annotations.tuning;
         // Then it asks something else than kubelet does.
         let is_tuned = expected_status.is_some()

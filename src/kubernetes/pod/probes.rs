@@ -10,12 +10,12 @@ use k8s_openapi::{
 use super::path;
 use crate::{
     judge::workload::probe::Role,
+    kubernetes::check::{self, Draft, Timing},
     model::Schedule,
     probe::{
         Host,
         kubernetes::{Action, HttpGet, Transport},
     },
-    source::kubernetes::check::{self, Draft, Timing},
 };
 
 /// The probe of a container that becomes its check.

@@ -11,11 +11,11 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    model::clock,
-    source::kubernetes::{
+    kubernetes::{
         gate::{self, CONDITION, Condition, Gated},
         workload::{self, Workload},
     },
+    model::clock,
 };
 
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -153,7 +153,7 @@ async fn publish(gate: &ReadinessGate<&Cluster>, uid: usize, status: Option<Heal
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_follows_the_published_status_on_transitions_only() {
-    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
+    use crate::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     cluster.conditions.lock().unwrap()[0] = None;
     let (gate, mut progress) = (gate(&cluster), Progress::default());
@@ -225,7 +225,7 @@ async fn of_pods_that_fail_together_exactly_one_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
-    use crate::source::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
+    use crate::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     let (gate, mut progress) = (gate(&cluster), Progress::default());
     publish(&gate, 0, Some(Health::Critical)).await;

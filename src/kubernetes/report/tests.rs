@@ -12,16 +12,14 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
+    kubernetes::report::paths::Finding,
     model::{Observation, sync::Mutex},
     monitor::{
         checks::{Source, grace::Grace},
         node_report::MAX_SIZE,
     },
     runtime::metrics::Daemon,
-    sink::{
-        report::paths::Finding,
-        testing::{FAILS, World},
-    },
+    sink::testing::{FAILS, World},
     source::{SourceId, testing::discovered},
 };
 

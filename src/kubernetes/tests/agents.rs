@@ -1,7 +1,7 @@
 //! Which agents share the work, and which probe each other.
 
 use super::*;
-use crate::source::kubernetes::{
+use crate::kubernetes::{
     agents::{Agent, Peer, Ring, owns, sharding},
     annotations::Tuning,
     profile::PartialProfile,

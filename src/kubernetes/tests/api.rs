@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 #[derive(Debug, Clone)]
-pub(in crate::source::kubernetes) enum Answer {
+pub(in crate::kubernetes) enum Answer {
     /// Objects at version 7, and the token of the next page.
     Page(Vec<Value>, &'static str),
     Object(Value),
@@ -30,13 +30,13 @@ pub(in crate::source::kubernetes) enum Answer {
 }
 
 /// A watch that has nothing to say.
-pub(in crate::source::kubernetes) const QUIET: Answer = Answer::Open(String::new());
+pub(in crate::kubernetes) const QUIET: Answer = Answer::Open(String::new());
 
 /// The requests so far, as `SECOND RESOURCE list|watch TOKEN|VERSION`.
-pub(in crate::source::kubernetes) type Log = Arc<Mutex<Vec<String>>>;
+pub(in crate::kubernetes) type Log = Arc<Mutex<Vec<String>>>;
 
 /// A client of a server that answers by the decoded URL.
-pub(in crate::source::kubernetes) fn serve(
+pub(in crate::kubernetes) fn serve(
     mut answer: impl FnMut(&str) -> Answer + Send + 'static,
 ) -> (Client, Log) {
     let (log, began) = (Log::default(), Instant::now());

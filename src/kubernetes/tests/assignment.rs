@@ -9,15 +9,15 @@ use super::{
     *,
 };
 use crate::{
+    kubernetes::{
+        assignment::{Assigner, Assignment},
+        service::Shared,
+        watch::Cache,
+        work::{ANNOTATION, Target, Work},
+    },
     runtime::metrics::{Daemon, kubernetes::Kubernetes},
     source::{
-        kubernetes::{
-            assignment::{Assigner, Assignment},
-            config::{AGENTS, SERVICES},
-            service::Shared,
-            watch::Cache,
-            work::{ANNOTATION, Target, Work},
-        },
+        kubernetes::{AGENTS, SERVICES},
         sharding::Share,
     },
 };

@@ -17,6 +17,7 @@ use tokio::{
 use super::{api::Answer, *};
 use crate::{
     judge::Machine,
+    kubernetes::{agents::Peer, deletions::Deletions, service::Shared},
     model::{CheckKey, Observation, Outcome, Reason, clock},
     monitor::{
         Monitor,
@@ -24,7 +25,6 @@ use crate::{
         events::Log,
     },
     runtime::metrics::Daemon,
-    source::kubernetes::{agents::Peer, deletions::Deletions, service::Shared},
 };
 
 /// The name is also the UID.

@@ -13,15 +13,12 @@ use super::{
     *,
 };
 use crate::{
+    kubernetes::discovery::Discovery,
     monitor::{checks::discovered::MAINTENANCE_UNTIL, node_report::Coverage, profiles::Profile},
     runtime::metrics::{Daemon, kubernetes::Kubernetes},
     source::{
         feed::Source as _,
-        kubernetes::{
-            Pods,
-            config::{PODS, SERVICES},
-            discovery::Discovery,
-        },
+        kubernetes::{PODS, Pods, SERVICES},
     },
 };
 

@@ -5,15 +5,15 @@ use k8s_openapi::api::core::v1 as core;
 use super::*;
 use crate::monitor::{checks::discovered, node_report::Coverage};
 use crate::{
-    model::{Tripwire, clock::Timestamp},
-    monitor::checks::grace::Grace,
-    probe::http::Redirects,
-    source::kubernetes::{
-        Pods,
+    kubernetes::{
         gate::Checks,
         pod::{Plan, Pod, Site},
         workload::{self, Workload},
     },
+    model::{Tripwire, clock::Timestamp},
+    monitor::checks::grace::Grace,
+    probe::http::Redirects,
+    source::kubernetes::Pods,
 };
 
 /// When the container has started.

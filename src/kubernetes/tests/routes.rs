@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::*;
 use crate::{
-    probe::ProbeSpec,
-    source::kubernetes::{
+    kubernetes::{
         gateway::{GrpcMethod, HttpMethod, RouteSpec, Spec},
         route::{self, Gateways, Method},
         service::Shared,
     },
+    probe::ProbeSpec,
 };
 
 fn listener(name: &str, port: u16, patch: &Value) -> Value {

@@ -10,8 +10,8 @@ use super::{
     *,
 };
 use crate::{
+    kubernetes::targets::{Lists, Targets},
     runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::kubernetes::targets::{Lists, Targets},
 };
 
 /// What has been found after a while.

@@ -12,8 +12,9 @@ use super::{
     *,
 };
 use crate::{
+    kubernetes::watch::Watch,
     runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::{SourceId, kubernetes::watch::Watch},
+    source::SourceId,
 };
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use crate::{
     probe::ProbeSpec,
 };
 
-fn definition(id: &str, seconds: u64) -> Arc<Definition> {
+pub(super) fn definition(id: &str, seconds: u64) -> Arc<Definition> {
     let one = NonZeroU32::MIN;
     let interval = Duration::from_secs(seconds);
     Arc::new(Definition {
@@ -36,7 +36,7 @@ fn definition(id: &str, seconds: u64) -> Arc<Definition> {
     })
 }
 
-fn registration(service: &str, id: &str, checks: &[&Arc<Definition>]) -> Registration {
+pub(super) fn registration(service: &str, id: &str, checks: &[&Arc<Definition>]) -> Registration {
     let check_spec = |definition: &&Arc<Definition>| CheckSpec {
         definition: Arc::clone(definition),
         endpoint: None,

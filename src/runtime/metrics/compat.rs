@@ -1,13 +1,13 @@
-//! The released settings of `/metrics`.
+//! The released settings of `/metrics`, and a method that takes a released `Protocol`.
 
-use std::sync::Arc;
+#![allow(missing_docs, reason = "the items are documented where they are defined")]
 
-use super::front::front;
+use prometheus::IntGauge;
+
 use crate::{
-    api::exposition::Scrape,
-    monitor::checks::CheckTable,
-    runtime::metrics::{Daemon, PerTarget, Settings, text::Format},
-    store::Store,
+    model::front::front,
+    probe::Protocol,
+    runtime::metrics::{Daemon, PerTarget, Settings},
 };
 
 front! {
@@ -22,9 +22,9 @@ front! {
     from Settings: Into, Default, Deserialize
 }
 
-impl Scrape {
-    /// Starts a scrape of the current targets.
-    pub fn new(registry: &CheckTable, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
-        Self::start(registry, store, daemon, &Settings::from(config.clone()), Format::Text)
+impl Daemon {
+    /// The number of probes in flight for a protocol.
+    pub fn in_flight(&self, protocol: Protocol) -> &IntGauge {
+        self.probes_in_flight(protocol.own())
     }
 }

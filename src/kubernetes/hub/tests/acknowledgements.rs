@@ -10,9 +10,9 @@ use tokio::time::timeout;
 
 use crate::{
     judge::incident::testing::World,
+    kubernetes::hub::{acknowledgements::Annotation, state::Store},
     model::sync::Mutex,
     monitor::incidents::{Incidents, acknowledgements::Keeper as _},
-    source::kubernetes::hub::{acknowledgements::Annotation, state::Store},
 };
 
 fn store(object: &Arc<Mutex<Value>>) -> Store {

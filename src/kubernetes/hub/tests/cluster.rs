@@ -8,17 +8,16 @@ use futures_util::FutureExt as _;
 use super::*;
 use crate::{
     judge::workload::warning::Inquiry,
-    monitor::{hub::Report, node_report::ANNOTATION},
-    source::kubernetes::{
+    kubernetes::{
         agents::Agent,
-        config::REPORT_LEASE,
         hub::{node_leases::NodeLease, services::Service},
         namespaces::{Namespace, Namespaces},
         service::Shared,
         tests::annotated,
         work,
     },
-    source::sharding::slot_of,
+    monitor::{hub::Report, node_report::ANNOTATION},
+    source::{kubernetes::REPORT_LEASE, sharding::slot_of},
 };
 
 pub(super) const NODES: [&str; 3] = ["node0", "node1", "node2"];

@@ -16,12 +16,12 @@ use tokio::{
 
 use super::*;
 use crate::{
-    monitor::hub::Role::{self, LastLeader, Leader, Standby},
-    runtime::metrics::Daemon,
-    source::kubernetes::hub::{
+    kubernetes::hub::{
         lease::{Election, leads},
         state::{State, Store},
     },
+    monitor::hub::Role::{self, LastLeader, Leader, Standby},
+    runtime::metrics::Daemon,
 };
 
 struct Replica {

@@ -6,9 +6,9 @@ use tokio::time::timeout;
 
 use super::{cluster::Cluster, *};
 use crate::{
+    kubernetes::tests::api::{self, Answer, QUIET},
     monitor::checks::{CommandSenders, checkpoint::Checkpoint},
     runtime::metrics::Daemon,
-    source::kubernetes::tests::api::{self, Answer, QUIET},
 };
 
 const WEB: &[&str] = &["web.shop"];

@@ -9,15 +9,15 @@ use kube::client::Body;
 use super::*;
 use crate::{
     judge::workload::node::Node,
-    monitor::hub::Role,
-    runtime::metrics::Daemon,
-    source::kubernetes::{
+    kubernetes::{
         hub::{
             node_leases::{NodeLease, Writer},
             planner::Planned,
         },
         watch::Cache,
     },
+    monitor::hub::Role,
+    runtime::metrics::Daemon,
 };
 
 /// The requests of so many seconds, as `MILLISECOND METHOD NAME`. The work of each node changes after a minute.

@@ -10,15 +10,13 @@ use arcstr::ArcStr;
 use super::{cluster::Cluster, *};
 use crate::{
     judge::workload::node::Node,
-    source::{
-        kubernetes::{
-            agents::Agent,
-            hub::node_leases::NodeLease,
-            service::Shared,
-            work::{self, MAX_SIZE, Work},
-        },
-        sharding::SLOTS,
+    kubernetes::{
+        agents::Agent,
+        hub::node_leases::NodeLease,
+        service::Shared,
+        work::{self, MAX_SIZE, Work},
     },
+    source::sharding::SLOTS,
 };
 
 /// Nodes called `0`, `1` and so on, each with a ready agent.

@@ -2,11 +2,9 @@
 
 use super::{cluster::Cluster, *};
 use crate::{
+    kubernetes::tests::labelling,
     monitor::profiles::Profile,
-    source::{
-        feed::Source as _,
-        kubernetes::{config::SERVICES, tests::labelling},
-    },
+    source::{feed::Source as _, kubernetes::SERVICES},
 };
 
 const WEB: &[&str] = &["web.shop"];

@@ -3,7 +3,7 @@
 use super::{cluster::Cluster, *};
 use crate::{
     judge::workload::warning::{Inquiry, Topic},
-    source::kubernetes::hub::warnings::list,
+    kubernetes::hub::warnings::list,
 };
 
 const MISSING: &str = r#"MountVolume.SetUp failed for volume "v" : configmap "site" not found"#;

@@ -204,9 +204,12 @@ mod tests {
     use crate::{
         judge::Streak,
         model::{Observation, Outcome, Reason, clock},
-        monitor::checks::{CommandSenders, Source, checkpoint::Checkpoint},
+        monitor::checks::{
+            CommandSenders, Source,
+            checkpoint::Checkpoint,
+            tests::{definition, registration},
+        },
         runtime::tasks::Tasks,
-        source::{SourceId, testing::discovered},
     };
 
     #[test]
@@ -234,7 +237,7 @@ mod tests {
             Checkpoint::default(),
             CommandSenders::probed(mpsc::channel(1).0),
         ));
-        check_table.put(discovered(SourceId(""), "a", "").registration, Source::Config);
+        check_table.put(registration("web", "a", &[&definition("tcp", 10)]), Source::Config);
         let saver = Saver::new(folder.path(), &check_table, &metrics::Daemon::new()).unwrap();
         let mut tasks = Tasks::default();
         tasks.spawn("results", saver.log_results());

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, ops::Range};
 
 use super::super::*;
 use crate::{
-    model::hash,
-    monitor::node_report::ANNOTATION,
-    source::kubernetes::{
+    kubernetes::{
         hub::{node_leases::NodeLease, services::Service},
         namespaces::{Namespace, Namespaces},
     },
+    model::hash,
+    monitor::node_report::ANNOTATION,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

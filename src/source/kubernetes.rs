@@ -1,4 +1,4 @@
-//! The `kubernetes` section of the configuration.
+//! The `kubernetes` section of the configuration. It is here because a build without Kubernetes reads it too.
 
 use std::{num::NonZeroU8, time::Duration};
 
@@ -15,21 +15,19 @@ use crate::{
     source::SourceId,
 };
 
-pub(super) const PODS: SourceId = SourceId("kubernetes-pods");
-pub(super) const SERVICES: SourceId = SourceId("kubernetes-services");
-pub(super) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
-pub(super) const HTTP_ROUTES: SourceId = SourceId("kubernetes-httproutes");
-pub(super) const GRPC_ROUTES: SourceId = SourceId("kubernetes-grpcroutes");
-pub(super) const AGENTS: SourceId = SourceId("kubernetes-agents");
+pub(crate) const PODS: SourceId = SourceId("kubernetes-pods");
+pub(crate) const SERVICES: SourceId = SourceId("kubernetes-services");
+pub(crate) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
+pub(crate) const HTTP_ROUTES: SourceId = SourceId("kubernetes-httproutes");
+pub(crate) const GRPC_ROUTES: SourceId = SourceId("kubernetes-grpcroutes");
+pub(crate) const AGENTS: SourceId = SourceId("kubernetes-agents");
 
 /// Watches that have metrics like a source, but no instances.
-#[cfg(feature = "kubernetes")]
-pub(super) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
-#[cfg(feature = "kubernetes")]
-pub(super) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
+pub(crate) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
+pub(crate) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
 
 /// The variable that names an agent's Lease. By it, the hub knows the agents that read their work.
-pub(super) const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
+pub(crate) const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
 
 /// The service of the other agents. The shipped rules know it by this name.
 pub(crate) const PEERS: &str = "rollcall-peers";
@@ -186,8 +184,7 @@ impl Config {
     }
 
     /// Whether a pod is watched, given whether it opts in or out.
-    #[cfg(feature = "kubernetes")]
-    pub(super) fn watches(&self, opts_in: Option<bool>) -> bool {
+    pub(crate) fn watches(&self, opts_in: Option<bool>) -> bool {
         self.pods != Pods::Off && opts_in.unwrap_or(self.pods == Pods::All)
     }
 
@@ -202,7 +199,7 @@ impl Config {
     }
 
     /// Those of the targets that belong to no node.
-    pub(super) fn shared_sources(&self) -> impl Iterator<Item = SourceId> + use<> {
+    pub(crate) fn shared_sources(&self) -> impl Iterator<Item = SourceId> + use<> {
         let routes = self.routes.unwrap_or(self.ingresses);
         let all = [
             (SERVICES, self.services),
@@ -213,13 +210,12 @@ impl Config {
         all.into_iter().filter(|(_, is_on)| *is_on).map(|(id, _)| id)
     }
 
-    #[cfg(feature = "kubernetes")]
-    pub(super) const fn has_namespace_selector(&self) -> bool {
+    pub(crate) const fn has_namespace_selector(&self) -> bool {
         !self.namespace_selector.is_empty()
     }
 
     /// Whether a namespace is selected by its name.
-    pub(super) fn selects(&self, namespace: &str) -> bool {
+    pub(crate) fn selects(&self, namespace: &str) -> bool {
         let has = |patterns: &[String]| pattern::any_matches(patterns, namespace);
         (self.namespaces.is_empty() || has(&self.namespaces)) && !has(&self.exclude_namespaces)
     }
