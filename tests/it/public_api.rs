@@ -3,6 +3,8 @@
 
 #![allow(unused_imports, deprecated, reason = "naming an item is all that is tested")]
 
+mod paths;
+
 mod build {
     use rollcall::build::{LABELS, REVISION, RUST_VERSION, VERSION};
 }
