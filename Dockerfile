@@ -8,6 +8,18 @@
 # Any image will do that has this Rust, its musl target and a C compiler for musl.
 ARG RUST_IMAGE=rust:1.95-alpine
 
+# The workspace with empty crates. Tests and benches stay outside, so the manifest must not name them.
+FROM ${RUST_IMAGE} AS skeleton
+WORKDIR /src
+COPY Cargo.toml Cargo.lock ./
+COPY client/Cargo.toml client/
+COPY crates crates
+RUN awk 'BEGIN { keep = 1 } /^\[/ { keep = !/^\[\[(bench|example|test)]]/ } keep' Cargo.toml >slim.toml \
+ && mv slim.toml Cargo.toml \
+ && find crates -mindepth 2 -maxdepth 2 ! -name Cargo.toml ! -name build.rs -exec rm -r {} + \
+ && for crate in . client crates/*; do mkdir "$crate/src" && touch "$crate/src/lib.rs"; done \
+ && for program in src/main.rs crates/*/build.rs; do echo 'fn main() {}' >"$program"; done
+
 FROM ${RUST_IMAGE} AS build
 RUN if command -v apk; then apk add --no-cache gcc musl-dev; fi
 WORKDIR /src
@@ -21,24 +33,18 @@ RUN target="$(uname -m)-unknown-linux-musl" \
         printf '[env]\nCC_%s = "gcc"\n' "$(echo "$target" | tr - _)" >>.cargo/config.toml; \
     fi
 
-# The dependencies first, below an empty crate: a layer that lasts until Cargo.lock changes. Tests
-# and benches stay outside, so the manifest must not name them.
+# The dependencies first, below the empty crates: a layer that lasts until a manifest or Cargo.lock changes.
 ARG PROFILE=release
-COPY Cargo.toml Cargo.lock build.rs ./
-COPY proto proto
-COPY client/Cargo.toml client/
-RUN awk 'BEGIN { keep = 1 } /^\[/ { keep = !/^\[\[(bench|example|test)]]/ } keep' Cargo.toml >slim.toml \
- && mv slim.toml Cargo.toml \
- && mkdir src client/src \
- && echo 'fn main() {}' >src/main.rs \
- && touch src/lib.rs client/src/lib.rs \
- && cargo build --locked --package rollcall --profile "$PROFILE"
+COPY --from=skeleton /src ./
+RUN cargo build --locked --package rollcall --profile "$PROFILE"
 
-# Cargo goes by modification times, and the empty crate above is younger than what is copied here.
+# Cargo goes by modification times, and the empty crates above are younger than what is copied here.
 ARG REVISION=unknown
 ENV ROLLCALL_REVISION=${REVISION}
+COPY proto proto
+COPY crates crates
 COPY src src
-RUN find src -name '*.rs' -exec touch {} + \
+RUN find src crates -name '*.rs' -exec touch {} + \
  && cargo build --locked --package rollcall --profile "$PROFILE" \
  && directory="$PROFILE" \
  && if [ "$PROFILE" = dev ]; then directory=debug; fi \

@@ -47,7 +47,7 @@ crash:
 
 # Ten thousand worlds; see docs/develop/testing.md.
 worlds seeds="10000":
-    WORLD_SEEDS={{seeds}} cargo test --profile fast --lib scheduler::tests::world
+    WORLD_SEEDS={{seeds}} cargo test --profile fast -p rollcall-scheduler tests::world
 
 # Whether the worlds find the bugs planted by tests/mutants; see docs/develop/testing.md.
 mutants:

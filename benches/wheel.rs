@@ -12,7 +12,7 @@
 #[path = "common/lib.rs"]
 mod common;
 #[expect(unused_imports, reason = "its own tests, which are not run here, need them")]
-#[path = "../src/scheduler/wheel.rs"]
+#[path = "../crates/scheduler/src/wheel.rs"]
 mod wheel;
 
 use std::{cmp::Reverse, collections::BinaryHeap};

@@ -21,6 +21,7 @@ ROOT = Path(__file__).resolve().parents[1]
 OUTPUT = ROOT / "THIRD-PARTY-LICENSES"
 TOOL_VERSION = "0.9.3"
 TARGETS = ["--target=x86_64-unknown-linux-musl", "--target=aarch64-unknown-linux-musl"]
+OWN_CRATE = re.compile(r"rollcall(-\w+)?")
 LEGAL_NAME = re.compile(r"licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 HEAD = """\
 Licences of the software and data in the rollcall binary, for Linux on amd64 and arm64.
@@ -45,7 +46,7 @@ def linked_crates() -> set[str]:
     options = ["--package=rollcall", "--edges=normal,no-proc-macro", "--prefix=none"]
     tree = cargo("tree", "--locked", "--color=never", *options, *TARGETS)
     found = re.findall(r"(?m)^(\S+) v(\S+)", tree)
-    return {f"{name} {version}" for name, version in found if name != "rollcall"}
+    return {f"{name} {version}" for name, version in found if not OWN_CRATE.fullmatch(name)}
 
 
 def tidy(text: str) -> str:

@@ -54,10 +54,9 @@ mod token;
 mod validate;
 mod watch;
 
-use crate::{
-    daemon::config::diagnostic::{Paint, Report},
-    runtime::printable::{self, Escaping, Keep},
-};
+use rollcall_runtime::printable::{self, Escaping, Keep};
+
+use crate::daemon::config::diagnostic::{Paint, Report};
 
 /// Health checks, service registry and RED metrics in one daemon.
 #[derive(Debug, Parser)]

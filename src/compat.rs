@@ -20,7 +20,6 @@
 
 pub(crate) mod file;
 pub(crate) mod moved;
-pub(crate) mod view;
 
 pub use crate::{
     daemon::config,
@@ -30,7 +29,8 @@ pub use crate::{
 };
 
 pub mod consul {
-    pub use crate::{compat::moved::consul::*, definition::validate_meta as vet_meta};
+    pub use self::validate_meta as vet_meta;
+    pub use crate::compat::moved::consul::*;
 }
 
 pub mod dns {

@@ -43,21 +43,20 @@ mod state;
 mod stops;
 mod systemd;
 
-use self::core::{Core, Receivers};
-use crate::{
-    api::{self, Binding, Readiness, router, tls::Port},
-    daemon::config::Settings,
-    monitor::{
-        checks::checkpoint::{self, Checkpoint, Saver},
-        latency,
-    },
-    runtime::{
-        file_lock::FileLock,
-        files, housekeeping,
-        tasks::{Ended, How, Tasks},
-    },
-    store::{self, Store, WriteError, Writer},
+use rollcall_api::{self as api, Binding, Readiness, router, tls::Port};
+use rollcall_monitor::{
+    checks::checkpoint::{self, Checkpoint, Saver},
+    latency,
 };
+use rollcall_runtime::{
+    file_lock::FileLock,
+    files, housekeeping,
+    tasks::{Ended, How, Tasks},
+};
+use rollcall_store::{self as store, Store, WriteError, Writer};
+
+use self::core::{Core, Receivers};
+use crate::daemon::config::Settings;
 pub use reload::Reloader;
 use signal::Stop;
 pub(crate) use signal::hang_up;

@@ -15,8 +15,10 @@
 //! Registrations are written to the store before they are probed. Consumers only see what is in the
 //! store; observed statuses are available separately.
 //!
-//! The modules below are listed by layer: each uses only those above it.
+//! This crate has the daemon and the command line. The other modules come from the inner crates
+//! `rollcall-*`, which promise nothing: depend only on this one.
 
+#![warn(missing_debug_implementations, missing_docs)]
 #![cfg_attr(
     feature = "kubernetes",
     allow(
@@ -25,46 +27,12 @@
                   times; tests/run.sh also lints without it"
     )
 )]
-#![cfg_attr(
-    not(feature = "kubernetes"),
-    allow(dead_code, reason = "some parts of sources and sinks serve Kubernetes only")
-)]
-
-pub mod model;
-
-mod net;
-
-pub mod judge;
-pub mod probe;
-
-pub mod runtime;
-
-mod outbound;
-
-pub mod monitor;
-pub mod store;
-
-mod definition;
-pub mod scheduler;
-
-pub mod source;
-
-pub mod agent;
-pub mod sink;
-
-mod cluster;
-#[cfg(feature = "kubernetes")]
-mod kubernetes;
-
-pub mod api;
-
-pub mod daemon;
 
 pub mod cli;
-
 mod compat;
+pub mod daemon;
+mod released;
+
 #[doc(hidden)]
 pub use compat::*;
-
-#[cfg(test)]
-mod testing;
+pub use released::*;

@@ -36,7 +36,7 @@ from receivers import (
 )
 
 ROOT = Path(__file__).resolve().parent.parent
-SPRING = (ROOT / "src/probe/http/components/recorded/spring.json").read_bytes()
+SPRING = (ROOT / "crates/probe/src/http/components/recorded/spring.json").read_bytes()
 NTFY, TARGETS, RECEIVERS, DAEMONS = 2586, 8080, 9100, 8500
 TOKEN = "Bearer tk_0123456789"
 FORMATS = ("slack", "teams", "discord", "ntfy", "pagerduty", "template")

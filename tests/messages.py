@@ -158,7 +158,7 @@ def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str,
 
 
 def direct(service: str, target: str = "", **annotations: str) -> Json:
-    """A page, or the ticket for a target, as src/sink/alertmanager/rules.rs makes them."""
+    """A page, or the ticket for a target, as crates/sink/src/alertmanager/rules.rs makes them."""
     name = "RollcallTargetDown" if target else "RollcallCheckDown"
     labels = {"alertname": name, "severity": "critical", "job": "rollcall", "daemon": "a"}
     labels |= {"service_name": service, "check": "http", "protocol": "http"}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Plants one bug after the other (tests/mutants/*.patch) in a copy of the code, and sees whether the
-# worlds (src/scheduler/tests/world.rs) find it. Prints a table; fails if fewer than 95 of 100 are
+# worlds (crates/scheduler/src/tests/world.rs) find it. Prints a table; fails if fewer than 95 of 100 are
 # found. Runs from anywhere; takes a quarter of a minute a bug.
 #
 #   tests/mutants.sh               all of them
@@ -32,18 +32,11 @@ mkdir -p "$scratch"
 export CARGO_TARGET_DIR=$scratch/target CARGO_PROFILE_DEV_DEBUG=0 RUST_BACKTRACE=0
 export WORLD_SEEDS=${MUTANT_SEEDS:-200}
 
-# A copy of what is tracked, without all tests but the scheduler's: they need not be compiled.
+# fresh PATCH: a copy of what is tracked, with this bug.
 fresh() {
-    local file
     git ls-files -z --cached --others --exclude-standard -- ':!tests/mutants' |
-        xargs -0 cp --parents -t "$scratch"
+        xargs -0 cp --parents --no-dereference --remove-destination -t "$scratch"
     patch --silent --directory="$scratch" -p1 <"$1"
-    while IFS= read -r -d '' file; do
-        case ${file#"$scratch/"} in
-            src/scheduler.rs | src/scheduler/tests*) continue ;;
-        esac
-        perl -0pi -e 's/#\[cfg\(test\)\]\n((?:pub(?:\([a-z]+\))? )?mod (?:tests|testing)\b)/#[cfg(any())]\n$1/g' "$file"
-    done < <(grep -rlZ 'cfg(test)' "$scratch/src")
 }
 
 found=0
@@ -52,10 +45,10 @@ for patch in "${patches[@]}"; do
     name=$(basename "$patch" .patch)
     fresh "$PWD/$patch"
     log=$scratch/$name.log
-    (cd "$scratch" && cargo test --quiet --lib --no-run) >"$log" 2>&1 ||
+    (cd "$scratch" && cargo test --quiet --package rollcall-scheduler --lib --no-run) >"$log" 2>&1 ||
         { echo "mutants.sh: $name does not compile: $log" >&2; exit 1; }
-    if (cd "$scratch" && timeout 300 cargo test --quiet --lib \
-        scheduler::tests::world::no_world) >"$log" 2>&1; then
+    if (cd "$scratch" && timeout 300 cargo test --quiet --package rollcall-scheduler --lib \
+        tests::world::no_world) >"$log" 2>&1; then
         printf '| %s | **no** | |\n' "$name"
     else
         if by=$(grep -m1 -E '^seed [0-9]+ ' "$log"); then

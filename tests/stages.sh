@@ -75,7 +75,7 @@ faults        1 faults          build  long rounds of kills, power cuts and faul
 package       1 release-files   -      the files of a release, each installed and run
 package       2 cost            -      instructions and system calls of a probe
 package       3 image           -      the image of the Dockerfile
-install       1 install         -      cargo install, from git and from the crate's package
+install       1 install         -      cargo install, from git and from the crates' packages
 END
 }
 
@@ -156,14 +156,29 @@ stage_build() {
 # Many of the tests wait for part of their time.
 threads=$(($(nproc) + 2))
 
-stage_unit() {
-    local source left_out
-    mapfile -t left_out < <(grep -v '^#' tests/costly.txt)
-    left_out+=("${etcd_unit_tests[@]}")
-    without_cargo
-    for source in client/src/lib.rs src/main.rs src/lib.rs; do
-        step isolated --strict "$(test_program "$source")" --test-threads "$threads" "${left_out[@]/#/--skip=}"
+# unit_tests CRATE OPTION...: runs those of a crate in crates/.
+unit_tests() { step isolated --strict "$(test_program "crates/$1/src/lib.rs")" "${@:2}"; }
+
+# unit_tests_but TEST...: runs those of all crates but these, whose names begin with a crate in crates/.
+unit_tests_but() {
+    local source crate name skips
+    for crate in crates/*; do
+        crate=${crate#crates/} skips=()
+        for name; do
+            [[ $name != "$crate"::* ]] || skips+=("--skip=${name#*::}")
+        done
+        unit_tests "$crate" --test-threads "$threads" "${skips[@]}"
     done
+    for source in client/src/lib.rs src/main.rs src/lib.rs; do
+        step isolated --strict "$(test_program "$source")" --test-threads "$threads"
+    done
+}
+
+stage_unit() {
+    local costly
+    mapfile -t costly < <(grep -v '^#' tests/costly.txt)
+    without_cargo
+    unit_tests_but "${costly[@]}" "${etcd_unit_tests[@]}"
 }
 
 stage_integration() {
@@ -185,14 +200,14 @@ stage_full-size() {
     echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
     without_cargo
     export ROLLCALL_TEST_SIZE=full
-    step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]/#/--skip=}"
+    unit_tests_but "${etcd_unit_tests[@]}"
     step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]/#/--skip=}"
 }
 
 # The worlds of teams take many times as long, and `full-size` runs enough of them.
 stage_worlds() {
     without_cargo
-    WORLD_SEEDS=1000 step isolated --strict "$(test_program src/lib.rs)" sink::tests::no_world_has_a_false
+    WORLD_SEEDS=1000 unit_tests sink tests::no_world_has_a_false
 }
 
 # --- Lints --------------------------------------------------------------------------------
@@ -214,7 +229,7 @@ stage_scripts() {
 # `--all-targets` would leave out the test programs with `test = false`. `--benches` has the unit tests.
 stage_clippy() {
     step lint clippy --locked --lib --bins --examples --benches --test '*' --keep-going -- -D warnings
-    step lint clippy --locked --no-default-features -- -D warnings
+    step lint clippy --locked --package rollcall --no-default-features -- -D warnings
 }
 
 stage_docs() {
@@ -314,8 +329,11 @@ stage_consul-smoke() {
 }
 
 stage_etcd-unit() {
+    local name
     without_cargo
-    step isolated --strict "$(test_program src/lib.rs)" "${etcd_unit_tests[@]}"
+    for name in "${etcd_unit_tests[@]}"; do
+        unit_tests "${name%%::*}" "${name#*::}"
+    done
     step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]}"
 }
 
@@ -324,9 +342,9 @@ stage_etcd-unit() {
 stage_catalog() {
     without_cargo
     needs_namespace
-    ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 tests/netns.sh "$(test_program src/lib.rs)" --test-threads 4 \
-        api::tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
-        api::tests::{limits,mistyped,register,routes,session,strange,txn}::
+    ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 tests/netns.sh "$(test_program crates/api/src/lib.rs)" --test-threads 4 \
+        tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
+        tests::{limits,mistyped,register,routes,session,strange,txn}::
 }
 
 # kills ROUNDS: and the failing disks.

@@ -22,6 +22,8 @@
 //! # }
 //! ```
 
+#![warn(missing_debug_implementations, missing_docs)]
+
 mod backoff;
 mod balancer;
 mod channel;

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall::api::fuzz::consul_json(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall_api::fuzz::consul_json(data));

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall::probe::fuzz::http2(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall_probe::fuzz::http2(data));

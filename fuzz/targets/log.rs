@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall::store::fuzz::log(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall_store::fuzz::log(data));

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall::source::sd::fuzz::targets(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall_source::sd::fuzz::targets(data));

@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall::probe::fuzz::tls(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| rollcall_probe::fuzz::tls(data));

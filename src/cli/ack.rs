@@ -2,18 +2,17 @@
 
 use std::io::Write;
 
+use rollcall_api::native::{
+    acknowledgement::{Draft, Receipt},
+    incidents::PATH,
+};
+use rollcall_judge::incident::list;
+use rollcall_runtime::printable;
+
 use super::{
     Exit,
     client::{Call, Client, escape},
     incidents::acknowledged,
-};
-use crate::{
-    api::native::{
-        acknowledgement::{Draft, Receipt},
-        incidents::PATH,
-    },
-    judge::incident::list,
-    runtime::printable,
 };
 
 /// Most services that the answer names.

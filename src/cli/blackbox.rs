@@ -13,13 +13,12 @@ use anyhow::{Context as _, anyhow, ensure};
 use listenfd::ListenFd;
 use url::Url;
 
+use rollcall_api::blackbox::server::{IMAGE_FILE, LOG_TARGET, Options};
+use rollcall_probe::egress::{self, Cidr, Policy};
+use rollcall_runtime::log;
+
 use super::{Exit, run::raise_open_files_limit};
-use crate::{
-    api::blackbox::server::{IMAGE_FILE, LOG_TARGET, Options},
-    daemon::blackbox::{self, Config, web_config::WebConfig},
-    probe::egress::{self, Cidr, Policy},
-    runtime::log,
-};
+use crate::daemon::blackbox::{self, Config, web_config::WebConfig};
 
 /// Maximum number of threads that serve and probe.
 const MAX_THREADS: usize = 4;

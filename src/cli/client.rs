@@ -356,7 +356,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_daemon_that_is_not_there_is_named() {
-        let free = crate::testing::closed_port();
+        let free = rollcall_testing::closed_port();
         let mut client = Client { options: Box::default() };
         client.options.address = Some(free.to_string().parse().unwrap());
         let error = client.json::<()>("/").await.unwrap_err().to_string();

@@ -2,8 +2,11 @@
 
 use std::io::Write;
 
+use rollcall_cluster::join::Keep;
+use rollcall_store::Key;
+
 use super::{Exit, file, many, run};
-use crate::{cluster::join::Keep, daemon, store::Key};
+use crate::daemon;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {

@@ -4,7 +4,8 @@ use std::{ops::Range, time::Duration};
 
 use comfy_table::{CellAlignment, Row, Table, presets};
 
-use crate::{model::duration::Period, runtime::printable};
+use rollcall_model::duration::Period;
+use rollcall_runtime::printable;
 
 /// Rows under a header, aligned to the left. Control characters are escaped.
 pub(super) fn table<const N: usize>(

@@ -14,16 +14,15 @@ use ring::{
 };
 use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 
+use rollcall_model::clock;
+
 use super::{Exit, file, show};
-use crate::{
-    daemon::config::{
-        diagnostic::Severity,
-        remote::{
-            self,
-            document::{Document, PublicKey},
-        },
+use crate::daemon::config::{
+    diagnostic::Severity,
+    remote::{
+        self,
+        document::{Document, PublicKey},
     },
-    model::clock,
 };
 
 /// What precedes the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410). ring would write the second

@@ -2,8 +2,10 @@
 
 use std::io::Write;
 
+use rollcall_runtime::printable;
+
 use super::{Exit, init, many, run, show};
-use crate::{daemon::config::Accepted, runtime::printable};
+use crate::daemon::config::Accepted;
 
 mod cluster;
 mod host;

@@ -8,14 +8,12 @@ use std::io::Write;
 use anyhow::bail;
 use http::StatusCode;
 
-use crate::{
-    api::native::{self, Explained, Explanation, Workload},
-    model::{
-        clock::{self, Timestamp},
-        duration::Period,
-    },
-    runtime::printable,
+use rollcall_api::native::{self, Explained, Explanation, Workload};
+use rollcall_model::{
+    clock::{self, Timestamp},
+    duration::Period,
 };
+use rollcall_runtime::printable;
 
 use super::{
     Exit,

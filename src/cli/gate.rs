@@ -4,15 +4,14 @@ use std::{fmt::Write as _, io::Write};
 
 use http::StatusCode;
 
+use rollcall_api::native::gate::{Comparison, PATH, Report, Test, Verdict};
+use rollcall_model::duration::Period;
+
 use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{or_dash, percent, table, time},
     text::millis,
-};
-use crate::{
-    api::native::gate::{Comparison, PATH, Report, Test, Verdict},
-    model::duration::Period,
 };
 
 #[derive(Debug, clap::Args)]

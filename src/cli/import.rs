@@ -7,11 +7,10 @@ use std::{collections::HashMap, fmt::Write as _, fs, io::Write, ops::Range, path
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use rollcall_runtime::printable;
+
 use super::{Exit, file, many, usage};
-use crate::{
-    daemon::config::{self, diagnostic::Severity},
-    runtime::printable,
-};
+use crate::daemon::config::{self, diagnostic::Severity};
 
 mod gatus;
 

@@ -2,19 +2,18 @@
 
 use std::{io::Write, num::NonZeroU32};
 
+use rollcall_api::native::{
+    acknowledgement::Acknowledgement,
+    incidents::{Incident, PATH, Report},
+};
+use rollcall_judge::incident;
+use rollcall_runtime::printable;
+
 use super::{
     Exit,
     client::{Call, Client, escape, path_with},
     columns::{cut, table, time},
     print_json,
-};
-use crate::{
-    api::native::{
-        acknowledgement::Acknowledgement,
-        incidents::{Incident, PATH, Report},
-    },
-    judge::incident,
-    runtime::printable,
 };
 
 /// Most services that a row of the list names.

@@ -9,12 +9,13 @@ use clap::builder::NonEmptyStringValueParser;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
+use rollcall_runtime::printable;
+
 use super::{
     Exit,
     client::{Answer, Call, Client, escape, path_with},
     print_json, usage,
 };
-use crate::runtime::printable;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {

@@ -36,7 +36,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{model::duration::Period, store::session::MAX_DELAY};
+use rollcall_model::duration::Period;
+use rollcall_store::session::MAX_DELAY;
 
 use super::{Exit, client::Client, usage};
 

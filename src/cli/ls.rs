@@ -4,12 +4,10 @@ use std::{collections::BTreeMap, io::Write};
 
 use clap::ValueEnum as _;
 
-use crate::{
-    api::native::{self, Check, Instance, Listed, Service},
-    model::clock,
-    probe::http::components_first,
-    runtime::printable,
-};
+use rollcall_api::native::{self, Check, Instance, Listed, Service};
+use rollcall_model::clock;
+use rollcall_probe::http::components_first;
+use rollcall_runtime::printable;
 
 use super::{
     Exit,

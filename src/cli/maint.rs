@@ -5,17 +5,16 @@ use std::io::Write;
 use anyhow::Context as _;
 use http::StatusCode;
 
+use rollcall_agent::upkeep::maintenance::Zone;
+use rollcall_api::native::maintenance::{Entry, PATH, Report, WindowEntry};
+use rollcall_model::duration::Period;
+use rollcall_runtime::printable;
+
 use super::{
     Exit,
     client::{Call, Client, escape, path_with},
     columns::aligned,
     print_json,
-};
-use crate::{
-    agent::upkeep::maintenance::Zone,
-    api::native::maintenance::{Entry, PATH, Report, WindowEntry},
-    model::duration::Period,
-    runtime::printable,
 };
 
 const NODE: &str = "the node";

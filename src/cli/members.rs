@@ -4,8 +4,10 @@ use std::{collections::BTreeMap, io::Write};
 
 use serde::Deserialize;
 
+use rollcall_model::verbatim::Verbatim;
+use rollcall_runtime::printable;
+
 use super::{Exit, client::Client, columns::aligned};
-use crate::{model::verbatim::Verbatim, runtime::printable};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

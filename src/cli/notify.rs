@@ -4,19 +4,18 @@ use std::{io::Write, time::Duration};
 
 use anyhow::Context as _;
 
+use rollcall_api::native::notify::{Outcome, PATH, Reply};
+use rollcall_outbound::Outbound;
+use rollcall_runtime::{metrics::Daemon, printable};
+
 use super::{
     Exit,
     client::{Call, Client, escape},
     run, show,
 };
-use crate::{
-    api::native::notify::{Outcome, PATH, Reply},
-    daemon::{
-        config::{Accepted, Inputs},
-        receivers,
-    },
-    outbound::Outbound,
-    runtime::{metrics::Daemon, printable},
+use crate::daemon::{
+    config::{Accepted, Inputs},
+    receivers,
 };
 
 /// How long the daemon may take if a receiver hangs in every attempt at a page and at its end.

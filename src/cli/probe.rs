@@ -4,14 +4,12 @@ use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
 
-use crate::{
-    api::native::{self, Report},
-    model::{clock, duration::Period},
-    probe::{
-        self, Network, Probe, ProbeSpec, ProbeType, Prober as _, Target, egress::Policy, http,
-    },
-    runtime::printable,
+use rollcall_api::native::{self, Report};
+use rollcall_model::{clock, duration::Period};
+use rollcall_probe::{
+    self as probe, Network, Probe, ProbeSpec, ProbeType, Prober as _, Target, egress::Policy, http,
 };
+use rollcall_runtime::printable;
 
 use super::{
     Exit,
@@ -229,11 +227,10 @@ mod tests {
         net::TcpListener,
     };
 
+    use rollcall_model::{Certificate, Observation, Outcome, Phase, Phases, Reason};
+
     use super::*;
-    use crate::{
-        cli::testing,
-        model::{Certificate, Observation, Outcome, Phase, Phases, Reason},
-    };
+    use crate::cli::testing;
 
     #[derive(Debug, clap::Parser)]
     struct Command {
@@ -269,7 +266,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_operator_may_probe_what_the_daemon_may_not() {
-        if !crate::testing::in_own_network() {
+        if !rollcall_testing::in_own_network() {
             return;
         }
         let (url, _tasks) = scripted("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await;

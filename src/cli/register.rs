@@ -7,7 +7,9 @@ use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{daemon::config::Requests, model::duration::Period};
+use rollcall_model::duration::Period;
+
+use crate::daemon::config::Requests;
 
 use super::{
     Exit,

@@ -2,13 +2,14 @@
 
 use std::{io::Write, num::NonZeroU32};
 
+use rollcall_api::native::replay::{PATH, Report, Run};
+
 use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{or_dash, table, time},
     many, print_json,
 };
-use crate::api::native::replay::{PATH, Report, Run};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

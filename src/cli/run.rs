@@ -8,15 +8,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{runtime::Builder, signal::unix::Signal};
 use tracing::{error, warn};
 
-use crate::{
-    api::Binding,
-    daemon::{
-        self, BindError, Daemon, Reloader, Stopped,
-        config::{
-            Accepted, Inputs, Overrides, Settings, diagnostic::Report, scalar::numeric_localhost,
-        },
+use rollcall_api::Binding;
+use rollcall_runtime::log;
+
+use crate::daemon::{
+    self, BindError, Daemon, Reloader, Stopped,
+    config::{
+        Accepted, Inputs, Overrides, Settings, diagnostic::Report, scalar::numeric_localhost,
     },
-    runtime::log,
 };
 
 use super::{Exit, init, print_error, show};

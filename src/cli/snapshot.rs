@@ -9,16 +9,15 @@ use std::{
 
 use anyhow::{Context as _, bail};
 
+use rollcall_api::native;
+use rollcall_store::backup::{Backup, Header};
+
 use super::{
     Exit,
     client::{Call, Client},
     file, many,
 };
-use crate::{
-    api::native,
-    daemon::restore::{Replaced, restore},
-    store::backup::{Backup, Header},
-};
+use crate::daemon::restore::{Replaced, restore};
 
 /// How long the daemon may take to encode its registry.
 const PATIENCE: Duration = Duration::from_secs(600);

@@ -2,18 +2,17 @@
 
 use std::io::Write;
 
+use rollcall_api::native::status_messages::{Draft, Kind, Message, PATH};
+use rollcall_model::{
+    clock::{self, Timestamp},
+    duration::Period,
+};
+
 use super::{
     Exit,
     client::{Call, Client},
     columns::table,
     print_json,
-};
-use crate::{
-    api::native::status_messages::{Draft, Kind, Message, PATH},
-    model::{
-        clock::{self, Timestamp},
-        duration::Period,
-    },
 };
 
 #[derive(Debug, clap::Subcommand)]

@@ -2,13 +2,14 @@
 
 use std::io::Write;
 
+use rollcall_api::native::tag_expiry::{PATH, Report};
+
 use super::{
     Exit,
     client::{Call, Client, path_with},
     columns::{percent, table, time},
     print_json,
 };
-use crate::api::native::tag_expiry::{PATH, Report};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

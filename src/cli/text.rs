@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use crate::{
-    api::native,
-    model::{clock, duration::Period},
-};
+use rollcall_api::native;
+use rollcall_model::{clock, duration::Period};
 
 /// The time since a moment, in its two largest units: `3m12s`, `2d4h`.
 pub(super) fn age(at: &str, now: clock::Timestamp) -> Option<String> {

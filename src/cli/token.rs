@@ -10,8 +10,9 @@ use std::{
 use anyhow::Context as _;
 use serde_json::json;
 
+use rollcall_api::auth::{Digest, token, validate_name};
+
 use super::Exit;
-use crate::api::auth::{Digest, token, validate_name};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {

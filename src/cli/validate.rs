@@ -6,18 +6,17 @@ use std::{collections::BTreeMap, io::Write, path::PathBuf, sync::Arc, time::Dura
 use arcstr::ArcStr;
 use serde::Serialize;
 
+use rollcall_judge::incident::list;
+use rollcall_model::duration::Period;
+use rollcall_monitor::checks::{Definition, Part};
+
 use super::{Exit, columns::aligned, many, print_json, run::FileArgs, show};
-use crate::{
-    daemon::config::{
-        Accepted, Inputs, Settings,
-        budget::{Budget, Busiest, Means},
-        detection_time::{self, Manner, Overlap},
-        diagnostic::{Location, Problem, Report, Severity},
-        is_guess,
-    },
-    judge::incident::list,
-    model::duration::Period,
-    monitor::checks::{Definition, Part},
+use crate::daemon::config::{
+    Accepted, Inputs, Settings,
+    budget::{Budget, Busiest, Means},
+    detection_time::{self, Manner, Overlap},
+    diagnostic::{Location, Problem, Report, Severity},
+    is_guess,
 };
 
 /// Maximum number of rows in the table; the totals below it count all checks.
@@ -27,7 +26,7 @@ const MAX_ROWS: usize = 50;
 const MAX_PARTS: usize = 5;
 
 /// What stands in place of a service for the checks of the node.
-const NODE: &str = crate::monitor::checks::NODE_INSTANCE;
+const NODE: &str = rollcall_monitor::checks::NODE_INSTANCE;
 
 /// The share of probes assumed to fail by chance when estimating false alarms.
 const BY_CHANCE: f64 = 0.01;

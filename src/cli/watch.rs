@@ -4,10 +4,8 @@ use std::{io::Write, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use crate::{
-    api::native::{self, Event, Missed},
-    runtime::printable,
-};
+use rollcall_api::native::{self, Event, Missed};
+use rollcall_runtime::printable;
 
 use super::{
     Exit,
@@ -202,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_lost_stream_is_taken_up_where_it_was() {
-        let _clock = crate::testing::stepped_clock();
+        let _clock = rollcall_testing::stepped_clock();
         let (address, mut heads, _tasks) = scripted([
             "id: 10-7\n\n: alive\n\nid: 10-8\nevent: transition\ndata: {\"sequence\":8,\"at\":\"T\",\"service\":\"web\",\"instance\":\"web-1\",\"check\":\"http\",\"from\":\"passing\",\"to\":\"critical\",\"reason\":\"dns\"}\n\n",
             "id: 10-8\n\nid: 10-9\nevent: transition\ndata: {\"sequence\":9,\"at\":\"T\",\"service\":\"db\",\"instance\":\"db-1\",\"check\":\"tcp\",\"from\":\"critical\",\"to\":\"passing\",\"reason\":\"ok\"}\n\n",

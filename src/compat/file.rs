@@ -8,37 +8,36 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    agent::{FileDefinitions, upkeep::tag_expiry},
-    api::{self, dns},
-    cluster,
-    daemon::{
-        BindError, Daemon, Reloader,
-        config::{
-            Accepted, ConfigFile, Inputs, Overrides, Rejected, RemoteConfig, Settings,
-            check::CheckEntry,
-            diagnostic::Report,
-            discovery::DiscoveryEntry,
-            scalar::{Address, Id, InstanceIdText, Jitter, Objective, ServiceNameText},
-            service::{InstanceEntry, ServiceEntry},
-        },
+use rollcall_agent::{FileDefinitions, upkeep::tag_expiry};
+use rollcall_api::{self as api, dns};
+use rollcall_cluster as cluster;
+use rollcall_definition::CheckTls;
+use rollcall_judge::policy;
+use rollcall_model::{CheckId, duration::Period, front};
+use rollcall_monitor::{checks::Registration, recording, state};
+use rollcall_outbound::{datacenters, traces};
+use rollcall_probe::{
+    self as probe,
+    egress::{self, Policy},
+    exec,
+    http::Auth,
+    tls,
+};
+use rollcall_runtime::{log, metrics};
+use rollcall_scheduler::{self as scheduler, canary};
+use rollcall_sink::{AlertingConfig, WebhookConfig};
+use rollcall_source::{self as source, kubernetes, sd};
+
+use crate::daemon::{
+    BindError, Daemon, Reloader,
+    config::{
+        Accepted, ConfigFile, Inputs, Overrides, Rejected, RemoteConfig, Settings,
+        check::CheckEntry,
+        diagnostic::Report,
+        discovery::DiscoveryEntry,
+        scalar::{Address, Id, InstanceIdText, Jitter, Objective, ServiceNameText},
+        service::{InstanceEntry, ServiceEntry},
     },
-    definition::CheckTls,
-    judge::policy,
-    model::front::front,
-    model::{CheckId, duration::Period},
-    monitor::{checks::Registration, recording, state},
-    outbound::{datacenters, traces},
-    probe::http::Auth,
-    probe::{
-        self,
-        egress::{self, Policy},
-        exec, tls,
-    },
-    runtime::{log, metrics},
-    scheduler::{self, canary},
-    sink::{AlertingConfig, WebhookConfig},
-    source::{self, kubernetes, sd},
 };
 
 front! {

@@ -1,45 +1,43 @@
 //! Public items that have left their module. Each module here is re-exported by the one of its name.
 
 pub(crate) mod agent {
-    pub use crate::{
-        agent::{Hold as Standstill, passive as pushed},
-        cluster::Config as ClusterConfig,
-        outbound::datacenters::DATACENTER,
-    };
+    pub use rollcall_cluster::Config as ClusterConfig;
+    pub use rollcall_outbound::datacenters::DATACENTER;
+
+    pub use crate::agent::{Hold as Standstill, passive as pushed};
 
     pub mod sweep {
-        pub use crate::agent::upkeep::sweep::SWEEP_EVERY;
+        pub use rollcall_agent::upkeep::sweep::SWEEP_EVERY;
     }
 
     pub mod tag_expiry {
-        pub use crate::agent::upkeep::tag_expiry::{Config, Pattern, Tier};
+        pub use rollcall_agent::upkeep::tag_expiry::{Config, Pattern, Tier};
     }
 
     pub mod datacenters {
-        pub use crate::outbound::datacenters::Config;
+        pub use rollcall_outbound::datacenters::Config;
     }
 }
 
 pub(crate) mod consul {
-    pub use crate::{
-        definition::compat::type_word,
-        definition::{
-            compat::{CheckDefinition, ServiceDefinition},
-            *,
-        },
+    pub use rollcall_definition::{
+        CheckTls, DecodeError, Invalid, InvalidCheck, Kind, Naming, Programs, ServiceAddress,
+        Status, Time, Weights, add,
+        compat::{CheckDefinition, ServiceDefinition, type_word},
+        decode_json, numbered, same_key, sidecar_id, validate_meta,
     };
 
     pub mod catalog {
-        pub use crate::source::consul::Config;
+        pub use rollcall_source::consul::Config;
+    }
+
+    pub mod mesh {
+        pub use rollcall_definition::mesh::{connect, locality, proxy, shown};
     }
 }
 
 pub(crate) mod runtime {
     pub mod traces {
-        pub use crate::outbound::traces::{Config, Tracer, Transport};
+        pub use rollcall_outbound::traces::{Config, Tracer, Transport};
     }
-}
-
-pub(crate) mod serve {
-    pub use crate::compat::view::{grpc, http};
 }

@@ -18,21 +18,20 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use rollcall_api::{
+    self as api, Binding,
+    blackbox::server::{Options, Server},
+    serve::Listener,
+    tls::{Certificates, Port},
+};
+use rollcall_probe::{
+    blackbox::{Exporter, Modules},
+    egress::Policy,
+};
+use rollcall_runtime::{metrics, tasks::Tasks};
+
 use self::web_config::WebConfig;
 use super::{BindError, fault_of, hang_up, listen, listen_for_metrics, signal::Stop};
-use crate::{
-    api::{
-        self, Binding,
-        blackbox::server::{Options, Server},
-        serve::Listener,
-        tls::{Certificates, Port},
-    },
-    probe::{
-        blackbox::{Exporter, Modules},
-        egress::Policy,
-    },
-    runtime::{metrics, tasks::Tasks},
-};
 
 /// How long requests in flight may take after the signal to stop.
 const GRACE: Duration = Duration::from_secs(5);

@@ -5,15 +5,14 @@ use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use anyhow::{Context as _, bail};
 use tokio::time::Instant;
 
-use super::{BindError, DataDir, Fault, config::Settings, core::Core, restore, stops::Stops};
-use crate::{
-    cluster::{
-        Cluster,
-        join::{self, Keep, Moved},
-    },
-    runtime::tasks::Tasks,
-    store::row::Index,
+use rollcall_cluster::{
+    Cluster,
+    join::{self, Keep, Moved},
 };
+use rollcall_runtime::tasks::Tasks;
+use rollcall_store::row::Index;
+
+use super::{BindError, DataDir, Fault, config::Settings, core::Core, restore, stops::Stops};
 
 /// The files of the data directory from which a daemon goes on if it starts without etcd.
 const CATALOG_FILE: &str = "catalog.copy";

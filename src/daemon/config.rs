@@ -44,6 +44,11 @@ mod validate;
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
+use rollcall_api as api;
+use rollcall_definition::CheckTls;
+use rollcall_probe::{egress::Policy, exec};
+use rollcall_runtime::log;
+
 #[doc(hidden)]
 pub use self::detection_time as noticed;
 pub use self::remote::RemoteConfig;
@@ -63,12 +68,6 @@ pub(crate) use self::{
     settings::{ConfigFile, Settings},
 };
 pub use crate::compat::file::{Config, File, Loaded, load};
-use crate::{
-    api,
-    definition::CheckTls,
-    probe::{egress::Policy, exec},
-    runtime::log,
-};
 
 /// Hash collections for the contents of the file, which may have a hundred thousand entries.
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
@@ -143,7 +142,7 @@ fn assemble(
     let tick = file
         .as_ref()
         .map(|file| file.scheduler.tick.get())
-        .filter(|t| crate::scheduler::Config::TICKS.contains(t));
+        .filter(|t| rollcall_scheduler::Config::TICKS.contains(t));
     let blackbox = file.as_ref().and_then(|it| blackbox::read(&mut reader, &root, it, overrides));
     let modules = blackbox.as_ref().map(|it| &it.modules);
     let common = Common { defaults: &[&defaults], tick, modules };

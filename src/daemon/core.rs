@@ -8,46 +8,45 @@ use std::{
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use rollcall_agent::{
+    Admission, Agent, LocalNode, Setup,
+    jobs::Jobs,
+    passive::{Engine, Heartbeat},
+    upkeep::{Reaper, Sweeper, TagExpiry, maintenance::Planner},
+};
+use rollcall_api::{DaemonView, Listeners, OnDemand, Readiness, ReloadHandle, auth::Access};
+use rollcall_cluster::{Cluster, Connection, shared::SharedChecks};
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::clock;
+use rollcall_monitor::{
+    Monitor,
+    checks::{CheckTable, Command, CommandSenders},
+    events,
+    incidents::Incidents,
+    notices,
+    services::Services,
+};
+use rollcall_outbound::{Outbound, datacenters::Datacenters, http::Destination};
+use rollcall_probe::{Network, Prober as _, blackbox::Exporter, egress::Policy};
+use rollcall_runtime::{
+    log::Streams,
+    metrics,
+    tasks::{Tasks, step_ahead},
+};
+use rollcall_scheduler::{
+    Pulse, Scheduler,
+    canary::{Canary, Lookout},
+};
+use rollcall_store::{
+    Store, Writer,
+    etcd::Follower,
+    expiry::{self, Renewer},
+};
+
 use super::{
     COMMAND_DEPTH, Fault, receivers::Switch, reload::Reloaded, sources, state, stops::Stops,
 };
-use crate::{
-    agent::{
-        Admission, Agent, LocalNode, Setup,
-        jobs::Jobs,
-        passive::{Engine, Heartbeat},
-        upkeep::{Reaper, Sweeper, TagExpiry, maintenance::Planner},
-    },
-    api::{DaemonView, Listeners, OnDemand, Readiness, ReloadHandle, auth::Access},
-    cluster::{Cluster, Connection, shared::SharedChecks},
-    daemon::config::Settings,
-    judge::self_health::SelfHealth,
-    model::clock,
-    monitor::{
-        Monitor,
-        checks::{CheckTable, Command, CommandSenders},
-        events,
-        incidents::Incidents,
-        notices,
-        services::Services,
-    },
-    outbound::{Outbound, datacenters::Datacenters, http::Destination},
-    probe::{Network, Prober as _, blackbox::Exporter, egress::Policy},
-    runtime::{
-        log::Streams,
-        metrics,
-        tasks::{Tasks, step_ahead},
-    },
-    scheduler::{
-        Pulse, Scheduler,
-        canary::{Canary, Lookout},
-    },
-    store::{
-        Store, Writer,
-        etcd::Follower,
-        expiry::{self, Renewer},
-    },
-};
+use crate::daemon::config::Settings;
 
 /// The receiving ends of the check table's channels.
 #[derive(Debug)]
@@ -95,9 +94,9 @@ pub(super) struct Core {
     /// Cancelled by the API to stop the daemon.
     pub(super) leave: CancellationToken,
     pub(super) access: Access,
-    attempts: crate::monitor::state::Kept,
+    attempts: rollcall_monitor::state::Kept,
     native_histograms: bool,
-    pub(super) tracer: Option<crate::outbound::traces::Tracer>,
+    pub(super) tracer: Option<rollcall_outbound::traces::Tracer>,
     pub(super) network: Network,
 }
 
@@ -211,7 +210,7 @@ impl Core {
         let config = config.self_health.clone();
         let (destinations, outbound) = (self.destinations.subscribe(), self.outbound.clone());
         let lookout = Lookout {
-            networks: crate::monitor::uplink::attached_networks,
+            networks: rollcall_monitor::uplink::attached_networks,
             own: canary.own.clone(),
             prober: self.network.clone(),
             receivers: move || -> Vec<_> {

@@ -5,20 +5,19 @@ use std::{io, net::SocketAddr, sync::Arc};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
-use super::{BindError, core::Core, listen};
-use crate::{
-    api::{
-        Binding,
-        auth::Permitted,
-        dns::{
-            Zone,
-            registry::Registered,
-            serve::{self, Responder},
-        },
+use rollcall_api::{
+    Binding,
+    auth::Permitted,
+    dns::{
+        Zone,
+        registry::Registered,
+        serve::{self, Responder},
     },
-    daemon::config::Settings,
-    runtime::tasks::Tasks,
 };
+use rollcall_runtime::tasks::Tasks;
+
+use super::{BindError, core::Core, listen};
+use crate::daemon::config::Settings;
 
 /// How often to try to find a port that is free for both UDP and TCP.
 const ATTEMPTS: usize = 16;

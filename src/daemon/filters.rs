@@ -12,22 +12,21 @@ use arcstr::ArcStr;
 use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
-use super::{config::Settings, core::Core};
-use crate::{
-    api::Readiness,
-    judge::incident::list,
-    model::{ServiceName, pattern},
-    monitor::{
-        checks::CheckTable,
-        incidents::Incidents,
-        profiles::{Profile, Profiles},
-        services::Services,
-    },
-    runtime::tasks::blocking,
-    sink::recipients::Recipients,
-    source::kubernetes::PEERS,
-    store::Store,
+use rollcall_api::Readiness;
+use rollcall_judge::incident::list;
+use rollcall_model::{ServiceName, pattern};
+use rollcall_monitor::{
+    checks::CheckTable,
+    incidents::Incidents,
+    profiles::{Profile, Profiles},
+    services::Services,
 };
+use rollcall_runtime::tasks::blocking;
+use rollcall_sink::recipients::Recipients;
+use rollcall_source::kubernetes::PEERS;
+use rollcall_store::Store;
+
+use super::{config::Settings, core::Core};
 
 /// How long clients have to register after a start or a reload.
 const WAIT: Duration = Duration::from_secs(3);

@@ -8,15 +8,14 @@ use tokio::sync::watch;
 mod leadership;
 mod maintenance;
 
+use rollcall_agent::workloads;
+use rollcall_kubernetes::hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store};
+use rollcall_monitor::hub::SOURCE;
+use rollcall_runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks};
+use rollcall_source::{SourceId, feed::Feed, kubernetes::HubConfig};
+
 use self::leadership::Leadership;
 use super::{config::Settings, sources::Sources, stops};
-use crate::{
-    agent::workloads,
-    kubernetes::hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store},
-    monitor::hub::SOURCE,
-    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    source::{SourceId, feed::Feed, kubernetes::HubConfig},
-};
 
 /// The other replicas answer at the same `port` as this one.
 pub(super) fn start(

@@ -7,20 +7,19 @@ use kube::Client;
 use tokio::sync::watch;
 use tracing::warn;
 
-use super::{Fault, sources::Sources};
-use crate::{
-    api::Readiness,
-    daemon::config::Settings,
-    kubernetes::{
-        deletions::Deletions,
-        discovery::{self, Discovery},
-        readiness_gate::ReadinessGate,
-        report::{self, Reporter},
-    },
-    monitor::node_report::Coverage,
-    runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks},
-    source::feed::Feed,
+use rollcall_api::Readiness;
+use rollcall_kubernetes::{
+    deletions::Deletions,
+    discovery::{self, Discovery},
+    readiness_gate::ReadinessGate,
+    report::{self, Reporter},
 };
+use rollcall_monitor::node_report::Coverage;
+use rollcall_runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks};
+use rollcall_source::feed::Feed;
+
+use super::{Fault, sources::Sources};
+use crate::daemon::config::Settings;
 
 /// Starts discovery once the configuration has been applied, and the readiness gate and reports if they are on.
 pub(super) async fn start(

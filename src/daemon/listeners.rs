@@ -5,15 +5,14 @@ use std::net::SocketAddr;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, config::Settings};
-use crate::{
-    api::{
-        Binding, Listeners,
-        serve::Listener,
-        tls::{Acceptor, Certificates, Port},
-    },
-    runtime::{metrics, tasks::Tasks},
+use rollcall_api::{
+    Binding, Listeners,
+    serve::Listener,
+    tls::{Acceptor, Certificates, Port},
 };
+use rollcall_runtime::{metrics, tasks::Tasks};
+
+use super::{Fault, config::Settings};
 
 /// The certificates of the listeners, if any uses TLS.
 #[derive(Debug)]

@@ -19,35 +19,34 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{config::Settings, core::Core};
-use crate::{
-    api::native,
-    model::{clock, hash},
-    monitor::{
-        election::Elections,
-        events::{self, Event},
-        incidents::Incidents,
-    },
-    outbound::{
-        Outbound,
-        http::{Client, Destination, Fence, Handle},
-    },
-    runtime::tasks::blocking,
-    scheduler::Pulse,
-    sink::{
-        AlertingConfig, Hook,
-        alertmanager::{Alerter, Place, Rules},
-        dead_mans_switch::DeadMansSwitch,
-        links::Links,
-        messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
-        observed::Observed,
-        outboxes::{self, Address},
-        samples::Samples,
-        selection::Selection,
-        webhook::Poster,
-    },
-    source::kubernetes,
+use rollcall_api::native;
+use rollcall_model::{clock, hash};
+use rollcall_monitor::{
+    election::Elections,
+    events::{self, Event},
+    incidents::Incidents,
 };
+use rollcall_outbound::{
+    Outbound,
+    http::{Client, Destination, Fence, Handle},
+};
+use rollcall_runtime::tasks::blocking;
+use rollcall_scheduler::Pulse;
+use rollcall_sink::{
+    AlertingConfig, Hook,
+    alertmanager::{Alerter, Place, Rules},
+    dead_mans_switch::DeadMansSwitch,
+    links::Links,
+    messages::{Announcer, Audience, Format, Messenger, Severity, Standby},
+    observed::Observed,
+    outboxes::{self, Address},
+    samples::Samples,
+    selection::Selection,
+    webhook::Poster,
+};
+use rollcall_source::kubernetes;
+
+use super::{config::Settings, core::Core};
 
 /// Everything that the task of one receiver is made from.
 #[derive(Debug, Clone, PartialEq)]

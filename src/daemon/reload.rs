@@ -25,28 +25,30 @@ use tokio_util::{
 };
 use tracing::{error, info, warn};
 
+use rollcall_agent::{
+    Agent, Reconciler,
+    jobs::Jobs,
+    upkeep::{TagExpiry, maintenance::Planner},
+};
+use rollcall_api::{ReloadHandle, ReloadRequests, auth::Access};
+use rollcall_model::clock;
+use rollcall_monitor::{
+    blind_spots::{BlindSpots, Cause, State},
+    checks::{Difference, Registration},
+    hub::Role,
+    services::Services,
+};
+use rollcall_outbound::Outbound;
+use rollcall_runtime::{housekeeping, log, metrics, tasks::Tasks};
+use rollcall_sink::{links::Links, recipients::Recipients, samples::Samples, selection::Selection};
+use rollcall_source::sharding::{self, Share};
+
 use super::{
     core::Core,
     receivers::{self, Receiver},
     remote::Remote,
 };
-use crate::{
-    agent::{
-        Agent, Reconciler,
-        jobs::Jobs,
-        upkeep::{TagExpiry, maintenance::Planner},
-    },
-    api::{ReloadHandle, ReloadRequests, auth::Access},
-    daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files},
-    model::clock,
-    monitor::blind_spots::{BlindSpots, Cause, State},
-    monitor::checks::{Difference, Registration},
-    monitor::{hub::Role, services::Services},
-    outbound::Outbound,
-    runtime::{housekeeping, log, metrics, tasks::Tasks},
-    sink::{links::Links, recipients::Recipients, samples::Samples, selection::Selection},
-    source::sharding::{self, Share},
-};
+use crate::daemon::config::{Accepted, Inputs, Overrides, Rejected, Settings, files::Files};
 
 /// Identifies the configuration as a source of instances.
 const SOURCE: &str = "config";
@@ -84,7 +86,7 @@ pub struct Reloader {
     farewell: JoinSet<()>,
     /// That of the running daemon, whose proxy a reload does not change.
     outbound: Option<Outbound>,
-    blackbox: Arc<ArcSwap<crate::api::blackbox::Config>>,
+    blackbox: Arc<ArcSwap<rollcall_api::blackbox::Config>>,
 }
 
 /// The parts of a running daemon that a reload changes.

@@ -16,11 +16,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use rollcall_runtime::{files, tasks::Tasks};
+
 use super::{
     config::remote::{RemoteConfig, document::Document},
     core::Core,
 };
-use crate::runtime::{files, tasks::Tasks};
 
 /// The copy's name in the data directory.
 const COPY: &str = "remote-config.yml";

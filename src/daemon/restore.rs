@@ -9,12 +9,11 @@ use std::{
 
 use anyhow::{Context as _, bail};
 
+use rollcall_model::clock;
+use rollcall_runtime::{file_lock::FileLock, files};
+use rollcall_store::{Store, backup::Backup};
+
 use super::REGISTRY;
-use crate::{
-    model::clock,
-    runtime::{file_lock::FileLock, files},
-    store::{Store, backup::Backup},
-};
 
 /// What describes the registry and its checks, and so has to go with it.
 const REPLACED: [&str; 4] = [REGISTRY, "state.json", "results", "streaks"];

@@ -5,16 +5,15 @@ use std::sync::Arc;
 use futures_util::future::join3;
 use tokio_util::sync::CancellationToken;
 
-use super::{config::Settings, core::Core};
-use crate::{
-    api::Readiness,
-    cluster::{acknowledgements::Key, shared::Catalog},
-    monitor::{
-        incidents::rechecks,
-        services::{Local, Workloads, population::Population},
-    },
-    runtime::tasks::Tasks,
+use rollcall_api::Readiness;
+use rollcall_cluster::{acknowledgements::Key, shared::Catalog};
+use rollcall_monitor::{
+    incidents::rechecks,
+    services::{Local, Workloads, population::Population},
 };
+use rollcall_runtime::tasks::Tasks;
+
+use super::{config::Settings, core::Core};
 
 /// Call it before the API is served and the sinks start, so that neither misses what was saved.
 pub(super) async fn start(

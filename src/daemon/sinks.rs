@@ -5,21 +5,19 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use rollcall_api::Readiness;
+use rollcall_monitor::{blind_spots, cluster::ClusterChecks, recording};
+use rollcall_outbound::traces;
+use rollcall_runtime::tasks::Tasks;
+use rollcall_sink::observed::Observed;
+
 use super::{
     Fault, Reloader,
     core::Core,
     filters,
     receivers::{self, Receivers},
 };
-use crate::{
-    api::Readiness,
-    daemon::config::Settings,
-    monitor::blind_spots,
-    monitor::{cluster::ClusterChecks, recording},
-    outbound::traces,
-    runtime::tasks::Tasks,
-    sink::observed::Observed,
-};
+use crate::daemon::config::Settings;
 
 /// Call it before the first probe, so that no transition is missed.
 pub(super) async fn start(

@@ -6,20 +6,19 @@ use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fault, config::Settings, core::Core};
-use crate::{
-    api::Readiness,
-    outbound::consul::Api,
-    runtime::tasks::Tasks,
-    sink::consul::Writer,
-    source::{
-        SourceId,
-        consul::{self, Catalog},
-        feed::{Feed, Registered, Source},
-        sd,
-        sharding::Share,
-    },
+use rollcall_api::Readiness;
+use rollcall_outbound::consul::Api;
+use rollcall_runtime::tasks::Tasks;
+use rollcall_sink::consul::Writer;
+use rollcall_source::{
+    SourceId,
+    consul::{self, Catalog},
+    feed::{Feed, Registered, Source},
+    sd,
+    sharding::Share,
 };
+
+use super::{Fault, config::Settings, core::Core};
 
 /// The ids of the configured sources, whose instances the configuration leaves alone.
 pub(super) fn ids(config: &Settings) -> Vec<SourceId> {

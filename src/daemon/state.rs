@@ -4,11 +4,10 @@ use std::{error::Error, panic::resume_unwind, path::Path};
 
 use tracing::{error, warn};
 
+use rollcall_monitor::checks::checkpoint::{self, Checkpoint};
+use rollcall_store::Store;
+
 use super::Fault;
-use crate::{
-    monitor::checks::checkpoint::{self, Checkpoint},
-    store::Store,
-};
 
 /// The saved state, if the registry is empty: then nothing else tells what is in maintenance.
 /// Otherwise it is needed only when checks are scheduled, and would delay the start.
@@ -45,7 +44,7 @@ pub(super) async fn load(directory: &Path) -> Result<Checkpoint, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{WriteError, row::Node};
+    use rollcall_store::{WriteError, row::Node};
 
     #[tokio::test]
     async fn what_is_in_maintenance_is_known_at_once_although_the_registry_is_lost() {

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::runtime::tasks::Tasks;
+use rollcall_runtime::tasks::Tasks;
 
 /// How long tasks may take to end after they have been told to.
 const WIND_UP: Duration = Duration::from_secs(2);

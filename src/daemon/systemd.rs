@@ -12,7 +12,7 @@ use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
-use crate::scheduler::Pulse;
+use rollcall_scheduler::Pulse;
 
 /// Reports that the daemon is ready.
 pub(super) fn ready() {

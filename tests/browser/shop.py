@@ -6,7 +6,7 @@ from pathlib import Path
 from stage import Target, until
 
 ROOT = Path(__file__).parents[2]
-NO_REDIS = (ROOT / "src/probe/http/components/recorded/spring.json").read_text()
+NO_REDIS = (ROOT / "crates/probe/src/http/components/recorded/spring.json").read_text()
 
 # For each service the hosts of its instances, and its dependencies.
 SERVICES = {

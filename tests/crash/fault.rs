@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use rollcall_testing::{is_installed, not_tested};
+
 use crate::{
     daemon::{connect, start},
     support::{
@@ -16,7 +18,6 @@ use crate::{
         http::{Client, Request},
         wait::wait_for,
     },
-    testing::{is_installed, not_tested},
     writer::{self, Answers, Moment, OnError, Writer, Wrong},
 };
 

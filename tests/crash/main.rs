@@ -24,8 +24,6 @@ mod daemon;
 mod fault;
 #[path = "../support/lib.rs"]
 mod support;
-#[path = "../../src/testing.rs"]
-mod testing;
 mod writer;
 
 use std::{

@@ -25,7 +25,7 @@ EXTERNAL_URL = "https://rollcall.example.org"
 # well, H2's server is killed, the disk is full, Redis is stopped by SIGSTOP, its port is closed. Only
 # the disk's path is changed.
 BODIES = {it.stem: it.read_bytes() for it in Path(__file__).with_name("spring").glob("*.json")}
-BODIES["redis-refuses"] = (ROOT / "src/probe/http/components/recorded/spring.json").read_bytes()
+BODIES["redis-refuses"] = (ROOT / "crates/probe/src/http/components/recorded/spring.json").read_bytes()
 
 # `spring.data.redis.timeout`
 REDIS_TIMEOUT = 3

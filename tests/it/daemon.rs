@@ -126,7 +126,7 @@ services:
 #[cfg(target_os = "linux")]
 #[test]
 fn programs_have_none_of_the_daemons_capabilities() {
-    if !crate::testing::is_installed(&["setpriv", "grep"]) {
+    if !rollcall_testing::is_installed(&["setpriv", "grep"]) {
         return;
     }
     let privileged = || {
@@ -137,7 +137,7 @@ fn programs_have_none_of_the_daemons_capabilities() {
         command
     };
     if !privileged().arg("true").status().is_ok_and(|status| status.success()) {
-        crate::testing::not_tested("needs root");
+        rollcall_testing::not_tested("needs root");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -242,7 +242,7 @@ fn fail_two_of_three() -> Responder {
 
 #[test]
 fn no_check_goes_critical_because_a_kill_lost_results() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

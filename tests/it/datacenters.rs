@@ -203,7 +203,7 @@ fn bad_settings_of_data_centres_are_refused() {
 /// One watch is waiting when the host falls silent. The other is sent afterwards, on a kept connection.
 #[test]
 fn a_watch_moves_on_when_its_host_falls_silent() {
-    if !(crate::testing::is_installed(&["nft"]) && crate::testing::in_own_network()) {
+    if !(rollcall_testing::is_installed(&["nft"]) && rollcall_testing::in_own_network()) {
         return;
     }
     let folder = temporary_folder().unwrap();
@@ -231,7 +231,7 @@ fn a_watch_moves_on_when_its_host_falls_silent() {
              add rule inet t in tcp dport {port} drop; add rule inet t in tcp sport {port} drop",
             port = at_first.port()
         );
-        let nft = crate::testing::find("nft").unwrap();
+        let nft = rollcall_testing::find("nft").unwrap();
         assert!(Command::new(nft).arg(rules).status().unwrap().success());
         second.send("PUT", "/v1/kv/a", "new");
         assert_eq!([watch(), waiting.join().unwrap()], ["new"; 2]);

@@ -36,7 +36,7 @@ fn proxies_of_the_environment_are_ignored() {
 
 #[test]
 fn a_host_without_a_route_says_nothing_of_its_targets() {
-    if !crate::testing::is_installed(&["unshare"]) {
+    if !rollcall_testing::is_installed(&["unshare"]) {
         return;
     }
     let apart = |url: &str| {
@@ -47,7 +47,7 @@ fn a_host_without_a_route_says_nothing_of_its_targets() {
     };
     let may = Command::new("unshare").args(["--user", "--map-root-user", "--net", "true"]).status();
     if !may.is_ok_and(|status| status.success()) {
-        crate::testing::not_tested("needs a user namespace");
+        rollcall_testing::not_tested("needs a user namespace");
         return;
     }
     for url in

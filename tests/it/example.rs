@@ -4,10 +4,9 @@ use std::{os::unix::fs::symlink, path::Path};
 
 use regex::Regex;
 
-use crate::{
-    support::{daemon::program, process::Process, wait::wait_for},
-    testing::in_own_network,
-};
+use rollcall_testing::in_own_network;
+
+use crate::support::{daemon::program, process::Process, wait::wait_for};
 
 const README: &str = include_str!("../../README.md");
 

@@ -22,7 +22,7 @@ fn ran(daemon: &Daemon, arguments: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn a_failing_target_is_explained() {
     let folder = tempfile::tempdir().unwrap();
-    let refuses = crate::testing::closed_port();
+    let refuses = rollcall_testing::closed_port();
     let config = write_config(folder.path(), &[("web-1", refuses)], "explain_attempts: 4\n");
     let daemon = Daemon::start(folder.path(), Some(&config));
     let id = "/v1/rollcall/explain/web-1:http";

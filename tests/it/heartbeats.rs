@@ -1,4 +1,4 @@
-//! Scheduled jobs that report with curl. `src/agent/tests/jobs.rs` tests their timing.
+//! Scheduled jobs that report with curl. `crates/agent/src/tests/jobs.rs` tests their timing.
 
 use std::{fs, io::Write as _, net::TcpStream, path::Path, process::Command};
 
@@ -60,7 +60,7 @@ fn report_in_every_way(daemon: &Daemon, job: &str) {
 
 #[test]
 fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
-    if !crate::testing::is_installed(&["curl"]) {
+    if !rollcall_testing::is_installed(&["curl"]) {
         return;
     }
     let folder = temporary_folder().unwrap();
@@ -87,7 +87,7 @@ fn a_job_reports_success_and_failure_and_both_outlast_a_reload_and_a_kill() {
 
 #[test]
 fn a_report_counts_whatever_becomes_of_its_log() {
-    if !crate::testing::is_installed(&["curl"]) {
+    if !rollcall_testing::is_installed(&["curl"]) {
         return;
     }
     let folder = temporary_folder().unwrap();
@@ -125,7 +125,7 @@ fn recipe(heading: &str, language: &str) -> String {
 
 #[test]
 fn the_recipe_for_a_job_shows_and_exports_how_long_it_takes() {
-    if !crate::testing::is_installed(&["curl"]) {
+    if !rollcall_testing::is_installed(&["curl"]) {
         return;
     }
     let folder = temporary_folder().unwrap();
@@ -186,7 +186,7 @@ fn the_recipe_for_a_cron_job_has_the_days_of_kubernetes_and_warns_without_its_di
 
 #[test]
 fn a_silent_job_turns_critical_and_opens_an_incident() {
-    if !crate::testing::is_installed(&["curl"]) {
+    if !rollcall_testing::is_installed(&["curl"]) {
         return;
     }
     let folder = temporary_folder().unwrap();
@@ -209,7 +209,7 @@ fn a_silent_job_turns_critical_and_opens_an_incident() {
 
 #[test]
 fn the_listener_for_jobs_serves_nothing_else_and_needs_no_role() {
-    if !crate::testing::is_installed(&["curl"]) {
+    if !rollcall_testing::is_installed(&["curl"]) {
         return;
     }
     let folder = temporary_folder().unwrap();

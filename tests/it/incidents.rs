@@ -73,7 +73,7 @@ fn an_outage_of_a_dependency_is_one_incident_across_a_restart() {
 
 #[test]
 fn the_daemons_of_a_cluster_show_the_same_incident() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = crate::support::etcd::Etcd::start(1);
@@ -110,7 +110,7 @@ fn the_daemons_of_a_cluster_show_the_same_incident() {
 
 #[test]
 fn an_outage_without_etcd_is_an_incident_that_goes_on_when_etcd_is_back() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = crate::support::etcd::Etcd::start(1);
@@ -229,7 +229,7 @@ fn an_acknowledgement_survives_a_restart_and_changes_no_status() {
 
 #[test]
 fn an_acknowledgement_holds_for_a_whole_cluster() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let (mut etcd, web) = (crate::support::etcd::Etcd::start(1), Web::start());

@@ -17,7 +17,10 @@ fn number(text: &str) -> u64 {
 /// The value of a constant, such as `api::serve::MAX_HEAD`, that is a number, a product or a shift.
 fn constant(path: &str) -> u64 {
     let (module, name) = path.rsplit_once("::").unwrap();
-    let source = read(&format!("src/{}.rs", module.replace("::", "/")));
+    let source = read(&match module.split_once("::").unwrap_or((module, "lib")) {
+        ("cli" | "daemon", _) => format!("src/{}.rs", module.replace("::", "/")),
+        (inner, below) => format!("crates/{inner}/src/{}.rs", below.replace("::", "/")),
+    });
     let definition = Regex::new(&format!(r"const {name}: \w+ = ([^;]+);")).unwrap();
     let found = definition.captures(&source).unwrap_or_else(|| panic!("there is no {path}"));
     let (product, shift) = found[1].split_once("<<").unwrap_or((&found[1], "0"));
@@ -46,7 +49,7 @@ fn every_documented_limit_is_the_value_of_its_constant() {
 
 #[test]
 fn every_limit_on_input_is_documented() {
-    let (manual, source) = (read("docs/reference/limits.md"), read("src/model/limits.rs"));
+    let (manual, source) = (read("docs/reference/limits.md"), read("crates/model/src/limits.rs"));
     let constant = Regex::new(r"const ([A-Z_]+):").unwrap();
     let names: Vec<_> = constant.captures_iter(&source).map(|found| found[1].to_owned()).collect();
     assert!(!names.is_empty());

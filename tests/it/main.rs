@@ -40,7 +40,5 @@ mod secrets;
 mod sockets;
 #[path = "../support/lib.rs"]
 mod support;
-#[path = "../../src/testing.rs"]
-mod testing;
 mod tidy;
 mod tls;

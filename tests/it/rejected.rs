@@ -46,11 +46,11 @@ fn isolated(script: &str) -> Command {
 fn verdicts(setup: &str, timeout: &str) -> Vec<(String, String)> {
     let programs =
         if setup.contains("nft") { &["unshare", "ip", "nft"][..] } else { &["unshare", "ip"] };
-    if !crate::testing::is_installed(programs) {
+    if !rollcall_testing::is_installed(programs) {
         return Vec::new();
     }
     if !isolated("true").status().is_ok_and(|status| status.success()) {
-        crate::testing::not_tested("needs a user namespace");
+        rollcall_testing::not_tested("needs a user namespace");
         return Vec::new();
     }
     let script = format!(

@@ -33,7 +33,7 @@ fn sockets(daemon: &Daemon) -> usize {
 
 #[test]
 fn without_privileges_each_target_has_a_socket_within_the_limit_on_probes_in_flight() {
-    if !crate::testing::is_installed(&["setpriv"]) {
+    if !rollcall_testing::is_installed(&["setpriv"]) {
         return;
     }
     let webs: Vec<_> = (0..60).map(|n| (format!("w{n}"), Web::start())).collect();

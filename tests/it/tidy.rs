@@ -1,4 +1,4 @@
-//! Rules of the code base that the compiler does not check.
+//! Rules of the code base that neither the compiler nor Cargo checks.
 
 use std::{
     collections::BTreeSet,
@@ -11,40 +11,22 @@ use rollcall::runtime::metrics::catalogue;
 
 mod circles;
 
-/// The layers, lowest first. A module uses only modules of lower layers; those of one layer do
-/// not know each other.
-const LAYERS: &[&[&str]] = &[
-    &["model"],
-    &["net"],
-    &["judge", "probe"],
-    &["runtime"],
-    &["outbound"],
-    &["monitor", "store"],
-    &["definition", "scheduler"],
-    &["source"],
-    &["agent", "sink"],
-    &["cluster"],
-    &["api"],
-    &["daemon"],
-    &["cli"],
-];
-
-/// What tests of a module may use beyond its layer: nothing goes through them.
+/// The names of files that only tests use.
 const TEST_FILES: &[&str] = &["tests.rs", "testing.rs"];
 
 /// Words that the pure modules must not contain.
 const IMPURE: &[(&str, &[&str])] = &[
-    ("judge", &["async", "tokio", "tracing", "std::io", "std::fs", "clock::"]),
-    ("model", &["async", "tokio", "tracing", "Serialize", "std::fs"]),
+    ("crates/judge/src", &["async", "tokio", "tracing", "std::io", "std::fs", "clock::"]),
+    ("crates/model/src", &["async", "tokio", "tracing", "Serialize", "std::fs"]),
 ];
 
 /// The parts of the pure modules that read the clock, share state or are read from files.
 const NOT_PURE: &[&str] = &[
-    "src/judge/self_health",
-    "src/model/clock",
-    "src/model/compact",
-    "src/model/duration",
-    "src/model/share",
+    "crates/judge/src/self_health",
+    "crates/model/src/clock",
+    "crates/model/src/compact",
+    "crates/model/src/duration",
+    "crates/model/src/share",
 ];
 
 fn root() -> &'static Path {
@@ -70,7 +52,8 @@ fn files(directory: &str, extension: &str) -> Vec<PathBuf> {
 }
 
 fn is_test_file(path: &Path) -> bool {
-    let below_tests = path.components().any(|part| part.as_os_str() == "tests");
+    let mut folders = path.strip_prefix(root()).unwrap().iter();
+    let below_tests = folders.any(|folder| folder == "tests" || folder == "testing");
     let name = path.file_name().unwrap().to_str().unwrap();
     below_tests || TEST_FILES.contains(&name)
 }
@@ -89,13 +72,25 @@ fn code_of(path: &Path) -> String {
     without_tests(&text).lines().filter(is_code).flat_map(|line| [line, "\n"]).collect()
 }
 
-/// The files of a module that are part of the product.
+/// The Rust files of the root and the inner crates.
+fn sources() -> Vec<PathBuf> {
+    [files("src", "rs"), files("crates", "rs")].concat()
+}
+
+/// The files of a module or a folder that are part of the product.
 fn product_files(module: &str) -> Vec<PathBuf> {
-    let all = files("src", "rs").into_iter().filter(|path| !is_test_file(path));
+    let all = sources().into_iter().filter(|path| !is_test_file(path));
     let found: Vec<_> =
         all.filter(|path| path.with_extension("").starts_with(root().join(module))).collect();
     assert!(!found.is_empty(), "there is no {module}");
     found
+}
+
+/// The files that the daemon runs, without those that only keep released items.
+fn daemon_files() -> Vec<PathBuf> {
+    let mut paths = ["src/cli", "src/daemon", "crates"].map(product_files).concat();
+    paths.retain(|path| !path.ends_with("compat.rs"));
+    paths
 }
 
 #[track_caller]
@@ -107,72 +102,31 @@ fn assert_never_named(paths: &[PathBuf], pattern: &str) {
     }
 }
 
-/// The top-level module a file of `src/` belongs to; nothing for the crate's own files.
-fn module_of(path: &Path) -> Option<String> {
-    let below = path.strip_prefix(root().join("src")).unwrap();
-    let first = below.components().next().unwrap().as_os_str().to_str().unwrap();
-    let name = first.strip_suffix(".rs").unwrap_or(first);
-    (!["compat", "lib", "main"].contains(&name)).then(|| name.to_owned())
-}
-
-fn layer_of(module: &str) -> usize {
-    LAYERS
-        .iter()
-        .position(|layer| layer.contains(&module))
-        .unwrap_or_else(|| panic!("the module {module} has no layer: add it to LAYERS"))
-}
-
-/// The top-level modules named after `crate::`, in paths and in grouped imports.
-fn used_modules(text: &str) -> BTreeSet<String> {
-    let path = Regex::new(r"crate::([a-z_]+)").unwrap();
-    let group = Regex::new(r"(?s)use crate::\{(.*?)\n?\};").unwrap();
-    let mut used: BTreeSet<String> =
-        path.captures_iter(text).map(|found| found[1].to_owned()).collect();
-    for found in group.captures_iter(text) {
-        let mut depth = 0;
-        for item in found[1].split_inclusive(['{', '}', ',']) {
-            let name = item.trim().trim_end_matches(['{', '}', ',']).trim();
-            if depth == 0 && !name.is_empty() {
-                used.insert(name.split([':', ' ']).next().unwrap().to_owned());
-            }
-            depth += item.matches('{').count();
-            depth -= item.matches('}').count();
-        }
-    }
-    used
-}
-
+/// Cargo keeps the crates in layers, but not the two modules of the root.
 #[test]
-fn modules_use_only_lower_layers() {
-    let mut wrong = Vec::new();
-    for path in files("src", "rs").iter().filter(|path| !is_test_file(path)) {
-        let Some(module) = module_of(path) else { continue };
-        for used in used_modules(&code_of(path)) {
-            if used != module && layer_of(&used) >= layer_of(&module) {
-                wrong.push(format!("{}: {module} may not use {used}", path.display()));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+fn the_daemon_does_not_use_the_command_line() {
+    assert_never_named(&product_files("src/daemon"), r"\bcli::");
 }
 
+/// Opening an item to a sibling crate must not release it.
 #[test]
-fn the_scan_of_imports_sees_paths_and_groups() {
-    let text = "use crate::{\n    api::{self, View},\n    judge,\n    monitor::{Monitor, checks::{A}},\n};\n\
-                fn f() { crate::model::x() }";
-    let used: Vec<_> = used_modules(text).into_iter().collect();
-    assert_eq!(used, ["api", "judge", "model", "monitor"]);
+fn the_root_re_exports_nothing_of_an_inner_crate_wholesale() {
+    assert_never_named(
+        &product_files("src"),
+        r"pub use rollcall_\w+( as \w+)?;|pub use rollcall_[^;]*\*",
+    );
 }
 
 /// To understand one file of a circle, a reader has to know them all.
 #[test]
 fn no_circle_of_imports_in_the_api_or_the_judge_has_more_than_ten_files() {
-    let read = |path: &PathBuf| {
-        let module = path.strip_prefix(root().join("src")).unwrap().with_extension("");
-        (module, without_tests(&fs::read_to_string(path).unwrap()).to_owned())
-    };
-    for module in ["src/api", "src/judge"] {
-        let largest = circles::largest(&product_files(module).iter().map(read).collect());
+    for folder in ["crates/api/src", "crates/judge/src"] {
+        let read = |path: &PathBuf| {
+            let file = path.strip_prefix(root().join(folder)).unwrap().with_extension("");
+            let module = if file == Path::new("lib") { PathBuf::new() } else { file };
+            (module, without_tests(&fs::read_to_string(path).unwrap()).to_owned())
+        };
+        let largest = circles::largest(&product_files(folder).iter().map(read).collect());
         assert!((2..=10).contains(&largest.len()), "{largest:#?}");
     }
 }
@@ -180,10 +134,9 @@ fn no_circle_of_imports_in_the_api_or_the_judge_has_more_than_ten_files() {
 #[test]
 fn pure_modules_stay_pure() {
     for (module, words) in IMPURE {
-        for path in files("src", "rs").iter().filter(|path| !is_test_file(path)) {
+        for path in &product_files(module) {
             let stem = path.with_extension("");
-            let is_exempt = NOT_PURE.iter().any(|part| stem.starts_with(root().join(part)));
-            if is_exempt || module_of(path).as_deref() != Some(module) {
+            if NOT_PURE.iter().any(|part| stem.starts_with(root().join(part))) {
                 continue;
             }
             let text = fs::read_to_string(path).unwrap();
@@ -199,23 +152,23 @@ fn pure_modules_stay_pure() {
 /// Whatever a client asks to have probed, `/probe` included, goes through `OnDemand`.
 #[test]
 fn the_api_never_probes() {
-    let mut paths = product_files("src/api");
-    assert_never_named(&paths, "probe::Network|Prober|scheduler::");
+    let mut paths = product_files("crates/api/src");
+    assert_never_named(&paths, "probe::Network|Prober");
     paths.retain(|path| !path.ends_with("on_demand.rs"));
     assert_never_named(&paths, r"\bExporter\b");
 }
 
 #[test]
 fn the_agent_knows_nothing_of_the_cluster() {
-    assert_never_named(&product_files("src/agent"), "(?i)cluster");
+    assert_never_named(&product_files("crates/agent"), "(?i)cluster");
 }
 
 #[test]
 fn the_agent_has_at_most_fifty_methods() {
     let block = Regex::new(r"(?ms)^impl Agent \{.*?^\}").unwrap();
     let method = Regex::new(r"(?m)^    [a-z() ]*fn ").unwrap();
-    let mut paths = product_files("src");
-    paths.retain(|path| module_of(path).is_some_and(|module| module != "source"));
+    let mut paths = product_files("crates/agent");
+    paths.retain(|path| !path.ends_with("compat.rs"));
     let code: String = paths.iter().map(|path| code_of(path)).collect();
     let count: usize = block.find_iter(&code).map(|it| method.find_iter(it.as_str()).count()).sum();
     assert!((1..=50).contains(&count), "{count}: a new job is a new type");
@@ -224,16 +177,15 @@ fn the_agent_has_at_most_fifty_methods() {
 #[test]
 fn the_owner_of_shared_checks_does_no_io() {
     let words = r"async|await|Instant::now|elapsed\(|Client|\bStore\b|SharedChecks|watch::";
-    assert_never_named(&product_files("src/cluster/shared/owner"), words);
+    assert_never_named(&product_files("crates/cluster/src/shared/owner"), words);
 }
 
 /// A value that passed through a front would lose every setting that was added since.
 #[test]
 fn the_daemon_does_not_use_the_released_fronts() {
-    let mut paths = product_files("src");
-    paths.retain(|path| module_of(path).is_some());
+    let paths = daemon_files();
     let fronts = [
-        r"\b(probe|http|grpc)::(Spec|Auth|Protocol)\b",
+        r"\b(rollcall_probe|probe|http|grpc)::(Spec|Auth|Protocol)\b",
         r"\bsink::(Webhook|Alerting)\b",
         r"\bmetrics::Config\b|\bScrape::new\b",
         r"\bconfig::(File|Loaded|load)\b",
@@ -245,12 +197,9 @@ fn the_daemon_does_not_use_the_released_fronts() {
 /// Only `probe` and the keys of a check know a probe type by name.
 #[test]
 fn probe_types_are_known_in_two_places() {
-    for path in files("src", "rs").iter().filter(|path| !is_test_file(path)) {
+    for path in &daemon_files() {
         let below = path.strip_prefix(root()).unwrap().to_str().unwrap();
-        if below.starts_with("src/probe/")
-            || module_of(path).is_none()
-            || ["src/probe.rs", "src/daemon/config/check.rs"].contains(&below)
-        {
+        if below.starts_with("crates/probe/") || below == "src/daemon/config/check.rs" {
             continue;
         }
         let text = fs::read_to_string(path).unwrap();
@@ -276,7 +225,7 @@ fn probe_types_are_known_in_two_places() {
 
 #[test]
 fn every_file_says_what_it_is_for() {
-    for path in ["src", "tests"].iter().flat_map(|directory| files(directory, "rs")) {
+    for path in ["src", "crates", "tests"].iter().flat_map(|directory| files(directory, "rs")) {
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.starts_with("//! "), "{} has no module doc", path.display());
         assert_ne!(path.file_name().unwrap(), "mod.rs", "{}", path.display());
@@ -287,7 +236,7 @@ fn every_file_says_what_it_is_for() {
 fn nothing_is_left_for_later() {
     // Put together so that this file does not find itself.
     let marks = [["TO", "DO"].concat(), ["FIX", "ME"].concat(), ["#[ig", "nore"].concat()];
-    for path in ["src", "tests"].iter().flat_map(|directory| files(directory, "rs")) {
+    for path in ["src", "crates", "tests"].iter().flat_map(|directory| files(directory, "rs")) {
         let text = fs::read_to_string(&path).unwrap();
         for mark in &marks {
             assert!(!text.contains(mark.as_str()), "{} contains {mark}", path.display());

@@ -16,7 +16,7 @@ HEARTBEAT = 10
 # The default interval of a check, and how long its failure takes to be confirmed.
 INTERVAL, CONFIRMATION = 10, 3
 
-# As in src/sink/report.rs.
+# As in crates/kubernetes/src/report.rs.
 BURST, SPACING, GATHER, RENEW_EVERY = 3, 10, 0.25, 60
 
 

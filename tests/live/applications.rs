@@ -110,7 +110,7 @@ fn assert_never_shown(daemon: &Daemon, texts: &[&str]) {
 
 #[test]
 fn websockets_are_told_from_broken_ones() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let servers = Servers::start("applications-websocket");
@@ -149,7 +149,7 @@ fn websockets_are_told_from_broken_ones() {
 
 #[test]
 fn tokens_are_kept_and_a_failing_token_server_is_named() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let servers = Servers::start("applications-oauth2");
@@ -204,7 +204,7 @@ fn tokens_are_kept_and_a_failing_token_server_is_named() {
 
 #[test]
 fn steps_log_in_and_name_the_one_that_fails() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let servers = Servers::start("applications-steps");

@@ -142,7 +142,7 @@ impl Pair {
 
 #[test]
 fn the_store_does_what_etcd_does() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let missing = missing(&["etcd", "setpriv"]);

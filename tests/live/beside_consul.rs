@@ -44,10 +44,10 @@ impl Consul {
     /// `None` if the test has run in another process, or cannot run.
     fn new() -> Option<Self> {
         if !program().exists() {
-            crate::testing::not_installed(&format!("there is no {}", program().display()));
+            rollcall_testing::not_installed(&format!("there is no {}", program().display()));
             return None;
         }
-        if !crate::testing::in_own_network() {
+        if !rollcall_testing::in_own_network() {
             return None;
         }
         let folder = temporary_folder().unwrap();

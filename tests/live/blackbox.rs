@@ -137,7 +137,7 @@ fn compare(case: &str, [exporter, rollcall]: [u16; 2]) -> Vec<String> {
 
 #[test]
 fn rollcall_reports_what_blackbox_exporter_does() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("blackbox");
@@ -188,7 +188,7 @@ fn rollcall_reports_what_blackbox_exporter_does() {
 
 #[test]
 fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("blackbox-options");
@@ -251,7 +251,7 @@ fn each_option_of_the_exporter_works_or_is_named_as_lacking() {
 
 #[test]
 fn modules_tell_broken_websockets_and_token_servers_from_working_ones() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let servers = applications::Servers::start("blackbox-applications");

@@ -124,14 +124,14 @@ fn tells_of_failure(line: &str) -> bool {
 
 #[test]
 fn py_consul_works_as_it_is() {
-    if crate::testing::in_own_network() {
+    if rollcall_testing::in_own_network() {
         rounds::python_without_bounds_on_time(&Clients::find("py-consul"));
     }
 }
 
 #[test]
 fn clients_of_consul_hold_locks_across_daemons() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let clients = Clients::find("cluster-clients");
@@ -146,7 +146,7 @@ fn clients_of_consul_hold_locks_across_daemons() {
 
 #[test]
 fn clients_of_consul_work_as_they_are() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let clients = Clients::find("clients");

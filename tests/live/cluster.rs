@@ -50,7 +50,7 @@ const STATEMENTS: &[Statement] = &[
 
 #[test]
 fn an_etcd_cluster_is_judged_as_a_whole() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let missing = missing(&["etcd", "setpriv"]);
@@ -65,7 +65,7 @@ fn an_etcd_cluster_is_judged_as_a_whole() {
 
 #[test]
 fn an_etcd_cluster_is_judged_through_a_learner() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("learner");

@@ -82,7 +82,7 @@ fn outages(sink: &Sink) -> Vec<String> {
 
 #[test]
 fn the_daemon_alerts_once_per_outage_through_a_pair_of_alertmanagers() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("direct");

@@ -132,7 +132,7 @@ fn holder(daemon: &Daemon, key: &str) -> Value {
 
 #[test]
 fn a_daemon_is_seen_by_all_until_it_dies_or_leaves() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let cluster = Cluster::new();
@@ -175,7 +175,7 @@ fn a_daemon_is_seen_by_all_until_it_dies_or_leaves() {
 
 #[test]
 fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let cluster = Cluster::new();
@@ -210,7 +210,7 @@ fn a_restarted_daemon_takes_its_key_over_and_a_second_of_its_name_waits() {
 
 #[test]
 fn without_etcd_daemons_go_on_and_afterwards_only_the_differences_are_written() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut cluster = Cluster::new();
@@ -270,7 +270,7 @@ fn without_etcd_daemons_go_on_and_afterwards_only_the_differences_are_written() 
 
 #[test]
 fn the_data_of_a_single_daemon_joins_without_loss() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let cluster = Cluster::new();

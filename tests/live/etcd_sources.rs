@@ -26,7 +26,7 @@ fn ports(daemon: &Daemon, query: &str) -> Vec<u16> {
 
 #[test]
 fn registrations_are_followed_through_a_disconnect_a_compaction_and_a_restart() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut targets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
@@ -83,7 +83,7 @@ fn registrations_are_followed_through_a_disconnect_a_compaction_and_a_restart() 
 
 #[test]
 fn a_remote_configuration_is_watched_with_tls_and_a_login() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = temporary_folder().unwrap();

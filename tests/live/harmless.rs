@@ -59,7 +59,7 @@ struct Probed {
 
 #[test]
 fn the_daemon_harms_no_server_with_default_checks() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let missing = missing(PROGRAMS);

@@ -48,8 +48,6 @@ mod stage;
 mod support;
 mod targets;
 mod telemetry;
-#[path = "../../src/testing.rs"]
-mod testing;
 
 use rig::Proofs;
 use stage::Stage;
@@ -148,14 +146,14 @@ const STATEMENTS: &[Statement] = &[
 /// Apart from the statements, because this holds only on a machine with time to spare.
 #[test]
 fn every_target_is_probed_once_a_second_whatever_it_answers() {
-    if testing::in_own_network() {
+    if rollcall_testing::in_own_network() {
         observing::every_check_is_probed_each_second(&Stage::start("live-rate"));
     }
 }
 
 #[test]
 fn the_daemon_does_what_it_says_beside_real_programs() {
-    if !testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut proofs = Proofs::new();

@@ -35,7 +35,7 @@ fn wait_for_text(wanted: &str, text: impl Fn() -> String) {
 
 #[test]
 fn the_daemons_own_calls_go_through_a_proxy() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("proxied");

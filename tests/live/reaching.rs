@@ -83,7 +83,7 @@ fn service(name: &str, port: u16, http: &Value) -> Value {
 
 #[test]
 fn the_daemon_reaches_targets_in_every_way() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let missing = missing(&["/usr/sbin/nginx", "tinyproxy"]);

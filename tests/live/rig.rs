@@ -11,8 +11,10 @@ use std::{
 
 use tokio::time::Instant;
 
+use rollcall_testing::not_installed;
+
 pub(crate) use crate::support::ports::free_ports;
-use crate::{support::wait::poll, testing::not_installed};
+use crate::support::wait::poll;
 
 /// Between two looks at something that is waited for.
 const PAUSE: Duration = Duration::from_millis(50);

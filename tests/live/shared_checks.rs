@@ -54,7 +54,7 @@ fn probed_since(rig: &Rig, then: Instant) -> BTreeSet<String> {
 
 #[test]
 fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-moves", |_| String::new());
@@ -123,7 +123,7 @@ fn external_checks_are_divided_through_etcd_and_move_without_a_gap() {
 
 #[test]
 fn another_daemon_takes_over_an_outage_from_one_that_is_killed() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = three_daemons("shared-takeover", |port| web(port, 2));
@@ -144,7 +144,7 @@ fn another_daemon_takes_over_an_outage_from_one_that_is_killed() {
 
 #[test]
 fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-rules", |_| "egress: { deny: [127.0.0.2/32] }".to_owned());
@@ -173,7 +173,7 @@ fn external_checks_in_etcd_are_held_to_the_rules_of_the_api() {
 
 #[test]
 fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = three_daemons("shared-quorum", |port| web(port, 2));
@@ -234,7 +234,7 @@ fn a_quorum_through_etcd_outvotes_a_daemon_that_is_cut_off() {
 
 #[test]
 fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = three_daemons("shared-outage", |port| web(port, 2));
@@ -260,7 +260,7 @@ fn without_etcd_alerts_go_on_and_only_what_has_changed_is_written_afterwards() {
 
 #[test]
 fn the_guard_counts_all_daemons_on_etcd() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let guard =
@@ -292,7 +292,7 @@ fn the_guard_counts_all_daemons_on_etcd() {
 
 #[test]
 fn a_streak_moves_through_etcd_with_its_check() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = three_daemons("shared-streak", |port| web(port, 1000));
@@ -312,7 +312,7 @@ fn a_streak_moves_through_etcd_with_its_check() {
 
 #[test]
 fn etcd_refuses_the_write_of_an_owner_that_has_lost_its_claim() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-fence", |port| web(port, 1));

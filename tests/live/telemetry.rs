@@ -105,7 +105,7 @@ fn follow_an_exemplar(prometheus: u16, receiver: &Receiver, series: &str, transp
 
 #[test]
 fn the_daemon_sends_traces_by_http_and_exemplars_by_open_metrics() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("open-metrics");
@@ -143,7 +143,7 @@ fn the_daemon_sends_traces_by_http_and_exemplars_by_open_metrics() {
 
 #[test]
 fn the_daemon_sends_traces_by_grpc_and_native_histograms_by_protobuf() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("protobuf");
@@ -179,7 +179,7 @@ fn the_daemon_sends_traces_by_grpc_and_native_histograms_by_protobuf() {
 
 #[test]
 fn the_daemon_traces_failures_whatever_the_share() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let folder = empty_folder("failures");

@@ -11,7 +11,7 @@ from pages import ROOT, Page, files, page, pages
 
 # Not the end of a longer path, such as that of another project's URL.
 MENTION = re.compile(r"(?<![\w/.-])(?:\.\./)*(docs/[\w./-]*[\w/](?:#[\w-]+)?)")
-# Comments and strings in src/ become pages in docs/reference/.
+# Comments and strings in src/ and crates/ become pages in docs/reference/.
 LINK_IN_SOURCE = re.compile(r"\]\(([\w./-]+\.md(?:#[\w-]+)?)\)")
 
 
@@ -43,7 +43,7 @@ def mentions():
             continue
         text = (ROOT / name).read_text(encoding="utf-8", errors="replace")
         yield from ((name, "", link) for link in MENTION.findall(text))
-        if name.startswith("src/") and name.endswith(".rs"):
+        if name.startswith(("src/", "crates/")) and name.endswith(".rs"):
             yield from ((name, "docs/reference", link) for link in LINK_IN_SOURCE.findall(text))
 
 

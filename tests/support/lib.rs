@@ -6,13 +6,8 @@
 #![allow(dead_code, unused_imports, reason = "each test and benchmark uses a part of this")]
 
 pub(crate) mod daemon;
-pub(crate) mod etcd;
 pub(crate) mod firewall;
 pub(crate) mod http;
-pub(crate) mod pki;
-pub(crate) mod ports;
-pub(crate) mod process;
 pub(crate) mod responder;
-pub(crate) mod wait;
 
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) use rollcall_testing::{Failure, etcd, pki, ports, process, wait};

@@ -5,17 +5,16 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+use rollcall_definition::{CheckTls, Context, Naming, Programs, external};
+use rollcall_monitor::checks::CheckSpec;
+use rollcall_probe::egress;
+use rollcall_store::CheckRef;
+
 use super::{reconcile, refused::Refused, validate};
-use crate::{
-    definition::{CheckTls, Context, Naming, Programs, external},
-    monitor::checks::CheckSpec,
-    probe::egress,
-    store::CheckRef,
-};
 
 /// What such checks may do. By default they run no programs, and may connect to anywhere.
 #[derive(Debug, Default)]
-pub(crate) struct Admission {
+pub struct Admission {
     programs: AtomicBool,
     /// The files that they use for TLS.
     tls: CheckTls,
@@ -24,12 +23,12 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(programs: bool, tls: CheckTls, egress: egress::Policy) -> Self {
+    pub fn new(programs: bool, tls: CheckTls, egress: egress::Policy) -> Self {
         Self { programs: programs.into(), tls, egress: egress.into() }
     }
 
     /// For existing checks this takes effect when their instance changes, or after a restart.
-    pub(crate) fn allow_programs(&self, allowed: bool) {
+    pub fn allow_programs(&self, allowed: bool) {
         self.programs.store(allowed, Relaxed);
     }
 
@@ -42,7 +41,7 @@ impl Admission {
     }
 
     /// The probe that a row of an external node asks for, if any, by the rules for the API.
-    pub(crate) fn external_check(&self, row: CheckRef<'_>) -> Result<Option<CheckSpec>, Refused> {
+    pub fn external_check(&self, row: CheckRef<'_>) -> Result<Option<CheckSpec>, Refused> {
         let definition = external::definition(row.definition().as_bytes());
         let definition =
             definition.map_err(|why| Refused::Invalid(format!("Invalid check: {why}")));

@@ -10,14 +10,13 @@ use std::{borrow::Cow, collections::HashSet};
 
 use arcstr::ArcStr;
 
+use rollcall_model::{InstanceId, limits::MAX_ALIASES_RESOLVED};
+use rollcall_probe::Alias;
+use rollcall_store::{CheckRef, Tables, folded, row::Health};
+
 pub(super) use self::followers::Aliases;
 use super::{ALIVE, rows};
-use crate::{
-    agent::rows::key,
-    model::{InstanceId, limits::MAX_ALIASES_RESOLVED},
-    probe::Alias,
-    store::{CheckRef, Tables, folded, row::Health},
-};
+use crate::rows::key;
 
 /// Finds out what aliases follow.
 pub(super) struct AliasResolver<'a> {

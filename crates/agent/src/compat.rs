@@ -13,31 +13,30 @@ use arcstr::ArcStr;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use rollcall_definition::compat::{CheckDefinition, ServiceDefinition};
+use rollcall_judge::{
+    policy::{damping, guard},
+    self_health::SelfHealth,
+};
+use rollcall_model::{CheckKey, Status};
+use rollcall_monitor::{
+    checks::{CheckTable, Difference, InstanceView, Registration},
+    events,
+};
+use rollcall_probe::egress;
+use rollcall_runtime::metrics;
+use rollcall_store::{CheckRef, Store, WriteError, row::Health};
+
 use crate::{
-    agent::{
-        Agent, LocalNode, Setup, Standing,
-        passive::Heartbeat,
-        register::{Refused, Terms},
-        upkeep::{Reaper, Sweeper},
-    },
-    definition::compat::{CheckDefinition, ServiceDefinition},
-    judge::{
-        policy::{damping, guard},
-        self_health::SelfHealth,
-    },
-    model::{CheckKey, Status},
-    monitor::{
-        checks::{CheckTable, Difference, InstanceView, Registration},
-        events,
-    },
-    probe::egress,
-    runtime::metrics,
-    store::{CheckRef, Store, WriteError, row::Health},
+    Agent, LocalNode, Setup, Standing,
+    passive::Heartbeat,
+    register::{Refused, Terms},
+    upkeep::{Reaper, Sweeper},
 };
 
 impl Agent {
     /// Creates an agent for the node with this name, and the receiver of pushed results for
-    /// [`crate::agent::passive::Engine`].
+    /// [`crate::passive::Engine`].
     pub fn new(
         node: ArcStr,
         store: Arc<Store>,

@@ -2,15 +2,14 @@
 
 use std::{fmt::Debug, sync::Arc};
 
+use rollcall_model::CheckKey;
+use rollcall_monitor::checks::{Check, Registration};
+use rollcall_store::row;
+
 use super::{FileDefinitions, publish::holds::Holds};
-use crate::{
-    model::CheckKey,
-    monitor::checks::{Check, Registration},
-    store::row,
-};
 
 /// Puts checks into the check table, marks them as shared, and keeps their rows itself.
-pub(crate) trait Delegate: Debug + Send + Sync {
+pub trait Delegate: Debug + Send + Sync {
     /// Takes its instances out of those of a configuration.
     fn take(&self, registrations: &mut Vec<Registration>, files: Arc<FileDefinitions>);
 

@@ -13,18 +13,17 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::{rows, sidecar, validate};
-use crate::{
-    agent::Reconciler,
-    definition::{CheckDefinition, Programs, ServiceDefinition, Time, UniqueIds},
-    model::{CheckKey, InstanceId, clock::Timestamp},
-    monitor::checks::{CheckSpec, Instance},
-    probe::Passive,
-    store::{
-        CheckRef, Tx, WriteError,
-        row::{Check, Origin, Service},
-    },
+use rollcall_definition::{CheckDefinition, Programs, ServiceDefinition, Time, UniqueIds};
+use rollcall_model::{CheckKey, InstanceId, clock::Timestamp};
+use rollcall_monitor::checks::{CheckSpec, Instance};
+use rollcall_probe::Passive;
+use rollcall_store::{
+    CheckRef, Tx, WriteError,
+    row::{Check, Origin, Service},
 };
+
+use super::{rows, sidecar, validate};
+use crate::Reconciler;
 
 /// The definitions in service files, as far as registrations do not contain them.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -80,22 +79,26 @@ impl Written {
 
 impl FileDefinitions {
     /// The range from which sidecar proxies get their ports.
-    pub(crate) const SIDECAR_PORTS: RangeInclusive<u16> = sidecar::PORTS;
+    #[doc(hidden)]
+    pub const SIDECAR_PORTS: RangeInclusive<u16> = sidecar::PORTS;
 
     /// Why the API would refuse a service.
-    pub(crate) fn objection_to_service(definition: &ServiceDefinition) -> Option<String> {
+    #[doc(hidden)]
+    pub fn objection_to_service(definition: &ServiceDefinition) -> Option<String> {
         validate::service(definition).err().map(|refused| refused.to_string())
     }
 
     /// Why a check cannot have this id.
-    pub(crate) fn objection_to_check_id(id: &str) -> Option<String> {
+    #[doc(hidden)]
+    pub fn objection_to_check_id(id: &str) -> Option<String> {
         let valid =
             CheckDefinition { ttl: Some(Time(Duration::from_secs(1))), ..Default::default() };
         validate::check(&valid, id, Programs::Allowed).err().map(|refused| refused.to_string())
     }
 
     /// Adds the definition of an instance, which has no checks.
-    pub(crate) fn add_service(
+    #[doc(hidden)]
+    pub fn add_service(
         &mut self,
         instance: Instance,
         mut definition: ServiceDefinition,
@@ -108,7 +111,8 @@ impl FileDefinitions {
     }
 
     /// Adds the definition of an instance's check, which `is_loose` if it stands outside the service.
-    pub(crate) fn add_check(
+    #[doc(hidden)]
+    pub fn add_check(
         &mut self,
         instance: &InstanceId,
         spec: &CheckSpec,
@@ -120,20 +124,23 @@ impl FileDefinitions {
     }
 
     /// Adds a check of the node.
-    pub(crate) fn add_node_check(&mut self, spec: &CheckSpec, definition: &CheckDefinition) {
+    #[doc(hidden)]
+    pub fn add_node_check(&mut self, spec: &CheckSpec, definition: &CheckDefinition) {
         let id = spec.consul_id.clone().unwrap_or_default();
         self.node_checks.insert(id, (spec.clone(), Written::of(definition, true)));
     }
 
     /// The checks of the node, ordered by id.
-    pub(crate) fn node_checks(&self) -> Vec<&CheckSpec> {
+    #[doc(hidden)]
+    pub fn node_checks(&self) -> Vec<&CheckSpec> {
         let mut all: Vec<_> = self.node_checks.values().map(|(spec, _)| spec).collect();
         all.sort_unstable_by_key(|spec| &spec.definition.id);
         all
     }
 
     /// The row of a configured instance.
-    pub(crate) fn service_row(&self, node: &ArcStr, instance: &Instance) -> Service {
+    #[doc(hidden)]
+    pub fn service_row(&self, node: &ArcStr, instance: &Instance) -> Service {
         let file = self.services.get(&instance.id).filter(|file| file.instance == *instance);
         let row = file.and_then(|file| rows::registered(node, &file.definition, 0));
         let Some((file, mut row)) = file.zip(row) else { return rows::service(node, instance) };
@@ -147,7 +154,8 @@ impl FileDefinitions {
     }
 
     /// The row of a configured check, before its first result.
-    pub(crate) fn check_row(
+    #[doc(hidden)]
+    pub fn check_row(
         &self,
         node: &ArcStr,
         instance: &Instance,
@@ -168,7 +176,7 @@ impl FileDefinitions {
 
 impl Reconciler {
     /// Sets what service files define. The next [`Self::configure`] applies it.
-    pub(crate) fn define(&self, definitions: FileDefinitions) {
+    pub fn define(&self, definitions: FileDefinitions) {
         *self.files.lock() = Arc::new(definitions);
     }
 

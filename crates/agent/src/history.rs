@@ -8,11 +8,9 @@ use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::{
-    monitor::events::{self, Event, Stored},
-    runtime::tasks::Progress,
-    store::{Key, Store, WriteError, row::Note},
-};
+use rollcall_monitor::events::{self, Event, Stored};
+use rollcall_runtime::tasks::Progress;
+use rollcall_store::{Key, Store, WriteError, row::Note};
 
 /// The prefix of the notes' names.
 const NAME: &str = "event/";
@@ -25,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Copies transitions from the event log to the store.
 #[derive(Debug)]
-pub(crate) struct History {
+pub struct History {
     store: Arc<Store>,
     events: events::Log,
     /// The sequence number up to which transitions are stored.
@@ -52,12 +50,7 @@ impl History {
     /// Stores all transitions after this sequence number until `stop`, and then those that remain.
     /// After a failed write they are read from the event log again, which keeps as many as are
     /// stored.
-    pub(crate) async fn run(
-        self: Arc<Self>,
-        mut written: u64,
-        capacity: usize,
-        stop: CancellationToken,
-    ) {
+    pub async fn run(self: Arc<Self>, mut written: u64, capacity: usize, stop: CancellationToken) {
         if capacity == 0 {
             return stop.cancelled().await;
         }

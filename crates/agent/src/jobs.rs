@@ -13,24 +13,23 @@ use tokio::{
 };
 use tracing::warn;
 
+use rollcall_model::{
+    clock::{self, Timestamp},
+    duration::Period,
+};
+use rollcall_monitor::checks::Definition;
+use rollcall_store::{Key, Tables, Tx, WriteError, row::Note};
+
 use self::{
     awaited::Awaited,
     gap::{Gap, Reading},
 };
-pub(crate) use self::{
+pub use self::{
     cron::{Cron, Dialect},
     report::{Outcome, Report, Timing},
     timetable::Timetable,
 };
 use super::{Agent, refused::Refused};
-use crate::{
-    model::{
-        clock::{self, Timestamp},
-        duration::Period,
-    },
-    monitor::checks::Definition,
-    store::{Key, Tables, Tx, WriteError, row::Note},
-};
 
 mod awaited;
 mod cron;
@@ -42,7 +41,7 @@ mod timetable;
 pub(crate) const CHECK: &str = "heartbeat";
 
 /// The time to live of a job with a cron schedule.
-pub(crate) const ENDLESS: Duration = Definition::ENDLESS;
+pub const ENDLESS: Duration = Definition::ENDLESS;
 
 /// The prefix of notes with the awaited run of a job.
 const AWAITED: &str = "job/";
@@ -61,17 +60,17 @@ const STORE_EVERY: Duration = Duration::from_secs(60);
 
 /// A job, as configured.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Job {
+pub struct Job {
     /// The name of its service, and the id of its instance.
-    pub(crate) name: ArcStr,
+    pub name: ArcStr,
     /// The SHA-256 hash of its token, in hexadecimal digits.
-    pub(crate) digest: String,
-    pub(crate) due: Due,
+    pub digest: String,
+    pub due: Due,
 }
 
 /// When a job has to report.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Due {
+pub enum Due {
     /// So long after its last report.
     Within(Duration),
     /// After each of its runs.
@@ -80,7 +79,7 @@ pub(crate) enum Due {
 
 /// A job with its state.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub struct Watched {
     job: Job,
     /// Held while a result is recorded, so that a report is never overtaken by its own absence.
     awaited: Option<Arc<Mutex<Awaited>>>,
@@ -90,7 +89,7 @@ type Table = Arc<HashMap<ArcStr, Arc<Watched>>>;
 
 /// The jobs of the configuration.
 #[derive(Debug)]
-pub(crate) struct Jobs {
+pub struct Jobs {
     agent: Arc<Agent>,
     table: watch::Sender<Table>,
     /// For how long the daemon was away before it started.
@@ -99,7 +98,7 @@ pub(crate) struct Jobs {
 
 impl Job {
     /// The definition of its check.
-    pub(crate) fn definition(&self) -> Definition {
+    pub fn definition(&self) -> Definition {
         match &self.due {
             Due::Within(ttl) => {
                 let name = format!("Report within {}", Period::from(*ttl));
@@ -136,7 +135,7 @@ impl Job {
 
 impl Jobs {
     /// Goes on from what is in the store.
-    pub(crate) fn new(agent: &Arc<Agent>, jobs: &[Job]) -> Self {
+    pub fn new(agent: &Arc<Agent>, jobs: &[Job]) -> Self {
         let (tables, now) = (agent.local.store.read(), clock::now());
         let stopped = tables.note(RUNNING).and_then(|note| note.text.parse().ok());
         let stopped = stopped.map_or(now, Timestamp::from_millis);
@@ -154,7 +153,7 @@ impl Jobs {
     }
 
     /// Replaces the jobs. One whose schedule has changed is awaited from its next run on.
-    pub(crate) fn configure(&self, jobs: &[Job]) {
+    pub fn configure(&self, jobs: &[Job]) {
         let before = self.table();
         self.table.send_replace(table(jobs, |job, timetable| {
             let known = before.get(&job.name)?;
@@ -168,27 +167,27 @@ impl Jobs {
     }
 
     /// The job with this name, if this is the hash of its token.
-    pub(crate) fn find(&self, name: &str, digest: &str) -> Option<Arc<Watched>> {
+    pub fn find(&self, name: &str, digest: &str) -> Option<Arc<Watched>> {
         self.table().get(name).filter(|watched| watched.job.digest == digest).cloned()
     }
 
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub fn has(&self, name: &str) -> bool {
         self.table.borrow().contains_key(name)
     }
 
     /// The schedule of a job, if it has one.
-    pub(crate) fn timetable(&self, name: &str) -> Option<Timetable> {
+    pub fn timetable(&self, name: &str) -> Option<Timetable> {
         self.table().get(name)?.job.timetable().cloned()
     }
 
     /// By when a job with a schedule has to report next; `None` also while a result is being recorded.
-    pub(crate) fn deadline(&self, name: &str) -> Option<Timestamp> {
+    pub fn deadline(&self, name: &str) -> Option<Timestamp> {
         let watched = Arc::clone(self.table().get(name)?);
         let (timetable, awaited) = watched.scheduled()?;
         Some(awaited.try_lock().ok()?.deadline(timetable))
     }
 
-    pub(crate) fn timing(&self, name: &str) -> Timing {
+    pub fn timing(&self, name: &str) -> Timing {
         let watched = self.table().get(name).cloned();
         watched
             .map(|it| it.job.timing(&self.agent.local.store.read(), clock::now()))
@@ -196,7 +195,7 @@ impl Jobs {
     }
 
     /// The jobs that have reported a beginning, in the order of their names.
-    pub(crate) fn timings(&self) -> Vec<(ArcStr, Timing)> {
+    pub fn timings(&self) -> Vec<(ArcStr, Timing)> {
         let (table, tables) = (self.table(), self.agent.local.store.read());
         let names =
             tables.notes(TIMING).filter_map(|it| table.get_key_value(&it.name[TIMING.len()..]));
@@ -204,7 +203,7 @@ impl Jobs {
     }
 
     /// Records that a run begins, which changes neither the status nor a deadline. Returns once it is on disk.
-    pub(crate) async fn start(&self, watched: &Watched) -> Result<(), Refused> {
+    pub async fn start(&self, watched: &Watched) -> Result<(), Refused> {
         let (name, now) = (&watched.job.name, clock::now());
         let written = self.agent.local.store.write(|tx| {
             put_timing(tx, name, stored_timing(tx, name).begun(now));
@@ -214,7 +213,7 @@ impl Jobs {
     }
 
     /// Records the result of a run. Returns once it is on disk.
-    pub(crate) async fn report(&self, watched: &Watched, report: &Report) -> Result<(), Refused> {
+    pub async fn report(&self, watched: &Watched, report: &Report) -> Result<(), Refused> {
         let (name, now) = (&watched.job.name, clock::now());
         self.agent.reconciler.configured().await;
         let mut scheduled = None;
@@ -242,7 +241,7 @@ impl Jobs {
     }
 
     /// Watches the jobs. Never returns.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         self.agent.reconciler.configured().await;
         self.excuse(self.absence).await;
         let mut changes = self.table.subscribe();

@@ -20,30 +20,32 @@ mod compat;
 mod delegate;
 mod files;
 mod history;
-pub(crate) mod jobs;
+pub mod jobs;
 mod local;
 pub mod maintain;
 mod notes;
-pub(crate) mod output;
+pub mod output;
 pub mod passive;
 pub mod publish;
 mod reconcile;
 mod refused;
 pub mod register;
-pub(crate) mod rows;
+pub mod rows;
 mod sidecar;
 mod start;
-pub(crate) mod survey;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 mod ttl_clock;
 mod undo;
-pub(crate) mod upkeep;
+pub mod upkeep;
 mod validate;
-#[cfg(feature = "kubernetes")]
-pub(crate) mod workloads;
+pub mod workloads;
 
-pub(crate) use self::{
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_source::SourceId;
+
+pub use self::{
     admission::Admission, delegate::Delegate, local::LocalNode, reconcile::Reconciler,
     rows::NODE_INSTANCE,
 };
@@ -58,9 +60,6 @@ use self::{
     ttl_clock::TtlClock,
     upkeep::StaleMarker,
 };
-#[doc(hidden)]
-pub use crate::compat::moved::agent::*;
-use crate::{judge::self_health::SelfHealth, source::SourceId};
 
 /// The service under which Consul registers itself. Clients expect to find it.
 pub const CONSUL: &str = "consul";
@@ -82,33 +81,43 @@ pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// Manages the daemon's own registrations, in the store and in the check table.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Agent {
-    pub(crate) local: LocalNode,
-    pub(crate) admission: Arc<Admission>,
-    pub(crate) reconciler: Arc<Reconciler>,
-    pub(crate) publisher: Arc<Publisher>,
-    pub(crate) heartbeats: Heartbeats,
-    pub(crate) ttl_clock: Arc<TtlClock>,
-    pub(crate) history: Arc<History>,
-    pub(crate) stale: Arc<StaleMarker>,
+    #[doc(hidden)]
+    pub local: LocalNode,
+    #[doc(hidden)]
+    pub admission: Arc<Admission>,
+    #[doc(hidden)]
+    pub reconciler: Arc<Reconciler>,
+    #[doc(hidden)]
+    pub publisher: Arc<Publisher>,
+    #[doc(hidden)]
+    pub heartbeats: Heartbeats,
+    #[doc(hidden)]
+    pub ttl_clock: Arc<TtlClock>,
+    #[doc(hidden)]
+    pub history: Arc<History>,
+    #[doc(hidden)]
+    pub stale: Arc<StaleMarker>,
 }
 
 /// What an agent is told when it is created.
 #[derive(Debug, Default)]
-pub(crate) struct Setup {
-    pub(crate) admission: Arc<Admission>,
+pub struct Setup {
+    pub admission: Arc<Admission>,
     /// Limits what is published.
-    pub(crate) self_health: SelfHealth,
+    pub self_health: SelfHealth,
     /// The sources whose instances the configuration leaves alone.
-    pub(crate) sources: Vec<SourceId>,
+    pub sources: Vec<SourceId>,
     /// After how many intervals without a result a check is stale, if not after the default number.
-    pub(crate) stale_after: Option<NonZeroU32>,
-    pub(crate) delegate: Option<Arc<dyn Delegate>>,
+    pub stale_after: Option<NonZeroU32>,
+    pub delegate: Option<Arc<dyn Delegate>>,
 }
 
 impl Agent {
     /// Creates an agent, and the receiver of pushed results for [`passive::Engine`].
-    pub(crate) fn of(local: LocalNode, setup: Setup) -> (Self, mpsc::Receiver<Heartbeat>) {
+    #[doc(hidden)]
+    pub fn of(local: LocalNode, setup: Setup) -> (Self, mpsc::Receiver<Heartbeat>) {
         let ttl_clock = Arc::new(TtlClock::new(Arc::clone(&local.store)));
         let reconciler = Arc::new(Reconciler::new(&local, &setup, &ttl_clock));
         let publisher = Arc::new(Publisher::new(&local, &setup, reconciler.is_configured()));

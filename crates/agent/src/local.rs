@@ -5,22 +5,20 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use tracing::warn;
 
-use crate::{
-    judge::Change,
-    model::{Cause, CheckKey, Registered, Status, Transition, clock},
-    monitor::{checks::CheckTable, events},
-    runtime::metrics,
-    store::{Store, row::Service},
-};
+use rollcall_judge::Change;
+use rollcall_model::{Cause, CheckKey, Registered, Status, Transition, clock};
+use rollcall_monitor::{checks::CheckTable, events};
+use rollcall_runtime::metrics;
+use rollcall_store::{Store, row::Service};
 
 /// The daemon's own node: its rows, its checks, and where what happens to them is reported.
 #[derive(Debug, Clone)]
-pub(crate) struct LocalNode {
-    pub(crate) node: ArcStr,
-    pub(crate) store: Arc<Store>,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) metrics: metrics::Daemon,
-    pub(crate) events: events::Log,
+pub struct LocalNode {
+    pub node: ArcStr,
+    pub store: Arc<Store>,
+    pub check_table: Arc<CheckTable>,
+    pub metrics: metrics::Daemon,
+    pub events: events::Log,
 }
 
 impl LocalNode {

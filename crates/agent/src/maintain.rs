@@ -5,15 +5,14 @@
 
 use arcstr::ArcStr;
 
-use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
-use crate::{
-    model::{InstanceId, clock::Timestamp},
-    monitor::checks::UnknownInstance,
-    store::{
-        CheckRef, Key, Tables, Tx, WriteError,
-        row::{Check, CheckShape, Health, Origin},
-    },
+use rollcall_model::{InstanceId, clock::Timestamp};
+use rollcall_monitor::checks::UnknownInstance;
+use rollcall_store::{
+    CheckRef, Key, Tables, Tx, WriteError,
+    row::{Check, CheckShape, Health, Origin},
 };
+
+use super::{Agent, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows};
 
 /// The default reason for maintenance of an instance.
 pub const NO_SERVICE_REASON: &str = "Maintenance mode is enabled for this service, but no reason \
@@ -134,7 +133,7 @@ pub(super) fn put(tx: &mut Tx<'_>, node: &ArcStr, id: &str, reason: Option<&ArcS
 }
 
 /// The maintenance check of an instance, or of the node if the id is empty.
-pub(crate) fn row(node: &ArcStr, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
+pub fn row(node: &ArcStr, id: &str, reason: &ArcStr, now: Timestamp) -> Check {
     let name = if id.is_empty() { "Node Maintenance Mode" } else { "Service Maintenance Mode" };
     let shape = CheckShape {
         node: node.clone(),
@@ -178,7 +177,7 @@ pub(super) fn is_out(tables: &Tables, node: &str, instance: &str) -> bool {
 }
 
 /// The id of the maintenance check of an instance, or of the node if the id is empty.
-pub(crate) fn check_id(instance: &str) -> String {
+pub fn check_id(instance: &str) -> String {
     match instance {
         "" => NODE_MAINTENANCE.to_owned(),
         id => format!("{SERVICE_MAINTENANCE}{id}"),

@@ -10,16 +10,15 @@
 
 use arcstr::ArcStr;
 
-use super::output;
-use crate::{
-    judge::{Machine, Maintenance, Streak, Verdict},
-    model::clock::Timestamp,
-    monitor::state::Stats,
-    store::{
-        Key, Tx,
-        row::{Check, Note},
-    },
+use rollcall_judge::{Machine, Maintenance, Streak, Verdict};
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::state::Stats;
+use rollcall_store::{
+    Key, Tx,
+    row::{Check, Note},
 };
+
+use super::output;
 
 /// The prefix of notes with the output of a heartbeat.
 pub(super) const PENDING_OUTPUT: &str = "said/";

@@ -2,14 +2,12 @@
 
 use arcstr::ArcStr;
 
-use crate::{
-    definition::CheckDefinition,
-    judge::policy::HeldBy,
-    monitor::state::Stats,
-    store::{
-        CheckRef,
-        row::{Check, Remarks},
-    },
+use rollcall_definition::CheckDefinition;
+use rollcall_judge::policy::HeldBy;
+use rollcall_monitor::state::Stats;
+use rollcall_store::{
+    CheckRef,
+    row::{Check, Remarks},
 };
 
 /// Most bytes of output that are kept, as in Consul.
@@ -57,7 +55,7 @@ pub(super) fn worded(text: &str, stats: &Stats, held_by: Option<HeldBy>) -> (Arc
 
 /// A row that says whether its check has long been without a result, if it does not yet. Other daemons
 /// judge the service by that. One that is held back, or has a client's own status, stays as it is.
-pub(crate) fn with_silence(row: &Check, stats: &Stats, stale: bool) -> Option<Check> {
+pub fn with_silence(row: &Check, stats: &Stats, stale: bool) -> Option<Check> {
     let before = Some(row.remarks())
         .filter(|it| it.stale != stale && !it.held && row.own_word().is_empty())?;
     let (output, _) = worded(row.text(), &Stats { stale, ..stats.clone() }, None);

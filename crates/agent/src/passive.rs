@@ -22,19 +22,14 @@ use tokio_util::{
 };
 use tracing::warn;
 
-use crate::{
-    judge::{Machine, Verdict, incident::why::MAY_BE_LOST},
-    model::{CheckKey, Observation, Outcome, Reason, Turn, clock},
-    monitor::{
-        Monitor,
-        checks::{Check, Command, Intake, Start},
-    },
-    probe::Passive,
-    store::{Deltas, Subscription, row::Health},
+use rollcall_judge::{Machine, Verdict, incident::why::MAY_BE_LOST};
+use rollcall_model::{CheckKey, Observation, Outcome, Reason, Turn, clock};
+use rollcall_monitor::{
+    Monitor,
+    checks::{Check, Command, Intake, Start},
 };
-
-#[doc(hidden)]
-pub use self::Heartbeat as Heard;
+use rollcall_probe::Passive;
+use rollcall_store::{Deltas, Subscription, row::Health};
 
 pub use super::output::MAX_OUTPUT;
 use super::{

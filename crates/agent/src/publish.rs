@@ -1,12 +1,12 @@
 //! Publishes the observed state, so that consumers see it.
 //!
-//! Prober threads record which checks have changed ([`crate::monitor::checks::DirtySet`]). Their
+//! Prober threads record which checks have changed ([`rollcall_monitor::checks::DirtySet`]). Their
 //! rows are updated here, many in one transaction. A change of status is published immediately.
 //! Output alone is published every [`SAY_EVERY`], so that a check with different output each time
 //! neither wakes all readers nor writes to the catalog each time. That of all checks is published
 //! together, which wakes a reader once and not once for each instance.
 //!
-//! All changes pass the guard and the damping ([`crate::judge::policy`]), which may hold back a
+//! All changes pass the guard and the damping ([`rollcall_judge::policy`]), which may hold back a
 //! status. These decisions are reviewed every [`RECONSIDER`].
 
 use std::{sync::Arc, time::Duration};
@@ -19,25 +19,24 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Delegate, LocalNode, Setup, notes, output, rows};
-use crate::{
-    agent::rows::key,
-    judge::{Machine, Maintenance, Verdict, policy::Decision},
-    model::{
-        CheckKey, Status,
-        clock::{self, Timestamp},
-    },
-    monitor::{checks, state::Stats},
-    runtime::housekeeping,
-    store::{
-        Key, Tx, WriteError,
-        row::{Check, Health, Note, Remarks},
-    },
+use rollcall_judge::{Machine, Maintenance, Verdict, policy::Decision};
+use rollcall_model::{
+    CheckKey, Status,
+    clock::{self, Timestamp},
 };
+use rollcall_monitor::{checks, state::Stats};
+use rollcall_runtime::housekeeping;
+use rollcall_store::{
+    Key, Tx, WriteError,
+    row::{Check, Health, Note, Remarks},
+};
+
+use super::{Delegate, LocalNode, Setup, notes, output, rows};
+use crate::rows::key;
 
 mod census;
 mod forecast;
-pub(crate) mod holds;
+pub mod holds;
 mod siblings;
 mod standing;
 
@@ -70,9 +69,9 @@ enum Output {
 
 /// Writes observed statuses into the rows, as far as the policy permits.
 #[derive(Debug)]
-pub(crate) struct Publisher {
+pub struct Publisher {
     local: LocalNode,
-    pub(crate) holds: Holds,
+    pub holds: Holds,
     delegate: Option<Arc<dyn Delegate>>,
     /// Whether the configured instances have been scheduled since the start.
     configured: watch::Receiver<bool>,
@@ -97,7 +96,7 @@ impl Publisher {
     }
 
     /// Publishes observed changes until `stop`, and then those that remain.
-    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let (mut say, mut examine) =
             (housekeeping::later_ticks(SAY_EVERY), housekeeping::ticks(EXAMINE_EVERY));
         let mut reconsider = interval(RECONSIDER);
@@ -315,7 +314,7 @@ impl Publisher {
 
 /// The row that shows a decision with this text; `None` if there is no status to show. A new status
 /// counts from `changed`.
-pub(crate) fn decided(
+pub fn decided(
     Candidate { check, stats, row }: Candidate<'_>,
     decision: &Decision,
     text: &str,

@@ -9,22 +9,21 @@ use std::{
 use arcstr::ArcStr;
 use tokio::sync::{RwLock, watch};
 
+use rollcall_definition::{CheckDefinition, Context, Kind, Naming, Programs};
+use rollcall_judge::Verdict;
+use rollcall_model::{CheckKey, InstanceId, sync::Mutex};
+use rollcall_monitor::checks::{self, CheckSpec, Registration, Source, checkpoint::Known};
+use rollcall_source::SourceId;
+use rollcall_store::{
+    CheckRef, Tables, Tx,
+    row::{Check, Index, Origin, Stamp},
+};
+
 use super::{
     Admission, Delegate, FileDefinitions, LocalNode, Setup, maintain::taken_out, notes,
     refused::Refused, rows, ttl_clock::TtlClock,
 };
-use crate::{
-    agent::rows::key,
-    definition::{CheckDefinition, Context, Kind, Naming, Programs},
-    judge::Verdict,
-    model::{CheckKey, InstanceId, sync::Mutex},
-    monitor::checks::{self, CheckSpec, Registration, Source, checkpoint::Known},
-    source::SourceId,
-    store::{
-        CheckRef, Tables, Tx,
-        row::{Check, Index, Origin, Stamp},
-    },
-};
+use crate::rows::key;
 
 mod configured;
 mod removal;
@@ -48,7 +47,7 @@ struct Dropped {
 ///
 /// Locks are taken in this order: `turn`, `latest`, the store, `dropped`, the check table.
 #[derive(Debug)]
-pub(crate) struct Reconciler {
+pub struct Reconciler {
     pub(super) local: LocalNode,
     admission: Arc<Admission>,
     pub(super) ttl_clock: Arc<TtlClock>,
@@ -96,7 +95,7 @@ impl Reconciler {
     }
 
     /// Waits for the first configuration, which restores the saved state of all checks.
-    pub(crate) async fn configured(&self) {
+    pub async fn configured(&self) {
         // The sender is our own.
         drop(self.is_configured().wait_for(|is_configured| *is_configured).await);
     }

@@ -1,6 +1,8 @@
 //! The reasons why the agent rejects a request.
 
-use crate::{model::limits::Exceeded, probe::egress, store::WriteError};
+use rollcall_model::limits::Exceeded;
+use rollcall_probe::egress;
+use rollcall_store::WriteError;
 
 /// Why a request was rejected. Messages are taken from Consul where it has one.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -12,22 +12,21 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds};
+use rollcall_model::{CheckId, CheckKey, InstanceId};
+use rollcall_monitor::checks::discovered;
+use rollcall_probe::Passive;
+use rollcall_store::{
+    Tables, Tx,
+    row::{Check, Service},
+};
+
 pub use super::refused::Refused;
 use super::{
     Agent, jobs,
     reconcile::assigned,
     rows::{self, Given},
     sidecar, validate,
-};
-use crate::{
-    definition::{CheckDefinition, Naming, ServiceDefinition, UniqueIds},
-    model::{CheckId, CheckKey, InstanceId},
-    monitor::checks::discovered,
-    probe::Passive,
-    store::{
-        Tables, Tx,
-        row::{Check, Service},
-    },
 };
 
 /// How to handle a registration.
@@ -63,7 +62,8 @@ impl Agent {
     /// Registers an instance with its checks, replacing any with the same id. If it requests a
     /// sidecar proxy, both are registered or neither. Existing checks keep their status. Those not
     /// mentioned remain, unless the terms say otherwise.
-    pub(crate) async fn register_instance(
+    #[doc(hidden)]
+    pub async fn register_instance(
         &self,
         definition: &ServiceDefinition,
         terms: Terms,
@@ -166,10 +166,8 @@ impl Agent {
     }
 
     /// Registers a check of an instance, or of the node if it names no instance.
-    pub(crate) async fn register_single_check(
-        &self,
-        definition: &CheckDefinition,
-    ) -> Result<(), Refused> {
+    #[doc(hidden)]
+    pub async fn register_single_check(&self, definition: &CheckDefinition) -> Result<(), Refused> {
         let name = definition.name.clone();
         let name = name.ok_or_else(|| Refused::Invalid("Missing check name".to_owned()))?;
         let id = definition.id.as_ref().map_or(name.as_str(), CheckId::as_str).to_owned();

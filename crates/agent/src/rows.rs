@@ -5,33 +5,34 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use arcstr::ArcStr;
 use ecow::{EcoString, eco_format};
 
-use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
-use crate::{
-    definition::{CheckDefinition, Naming, ServiceDefinition, Status, Time, consul_type, mesh},
-    judge::Verdict,
-    model::{CheckKey, clock::Timestamp},
-    monitor::checks::{self, CheckSpec},
-    probe::{Endpoint, Host, ProbeType},
-    store::{
-        CheckRef,
-        row::{
-            Check, CheckShape, Extras, Health, Map, Node, Origin, Service, ServiceShape,
-            TaggedAddress, Weights,
-        },
+use rollcall_definition::{
+    CheckDefinition, Naming, ServiceDefinition, Status, Time, consul_type, mesh,
+};
+use rollcall_judge::Verdict;
+use rollcall_model::{CheckKey, clock::Timestamp};
+use rollcall_monitor::checks::{self, CheckSpec};
+use rollcall_probe::{Endpoint, Host, ProbeType};
+use rollcall_store::{
+    CheckRef,
+    row::{
+        Check, CheckShape, Extras, Health, Map, Node, Origin, Service, ServiceShape, TaggedAddress,
+        Weights,
     },
 };
 
+use super::{ALIVE, CONSUL, CONSUL_VERSION, SERVER_PORT};
+
 /// The note that contains the id of the daemon's own node.
-pub(crate) const NODE_ID: &str = "node-id";
+pub const NODE_ID: &str = "node-id";
 
 /// The id under which the check table keeps checks of the node itself.
-pub(crate) const NODE_INSTANCE: &str = checks::NODE_INSTANCE;
+pub const NODE_INSTANCE: &str = checks::NODE_INSTANCE;
 
 /// The kind of the checks that represent maintenance.
 pub(super) const MAINTENANCE: &str = "maintenance";
 
 /// The daemon's own node.
-pub(crate) fn own_node(name: &ArcStr, id: ArcStr, address: IpAddr) -> Node {
+pub fn own_node(name: &ArcStr, id: ArcStr, address: IpAddr) -> Node {
     let address: ArcStr = address.to_string().into();
     let (lan, wan) =
         if address.contains(':') { ("lan_ipv6", "wan_ipv6") } else { ("lan_ipv4", "wan_ipv4") };
@@ -56,7 +57,7 @@ pub(super) fn own_service(node: &ArcStr) -> Service {
 }
 
 /// The check that reports the node as alive.
-pub(crate) fn alive(node: &ArcStr, now: Timestamp) -> Check {
+pub fn alive(node: &ArcStr, now: Timestamp) -> Check {
     let name = "Serf Health Status".into();
     Check {
         id: ALIVE.into(),
@@ -89,7 +90,7 @@ pub(super) fn service(node: &ArcStr, instance: &checks::Instance) -> Service {
 }
 
 /// The id of a check from the configuration, as shown in the Consul API.
-pub(crate) fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
+pub fn public_id(instance: &checks::Instance, check_spec: &CheckSpec) -> ArcStr {
     match &check_spec.consul_id {
         Some(id) => id.clone(),
         None => format!("{}:{}", instance.id, check_spec.definition.id).into(),
@@ -265,7 +266,7 @@ pub(super) fn instance_id(service: &str) -> &str {
 }
 
 /// Converts an instance for the check table; `None` if its id or names are not valid there.
-pub(crate) fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
+pub fn instance(row: &Service, node: &Node) -> Option<checks::Instance> {
     Some(checks::Instance {
         id: row.id.clone().try_into().ok()?,
         service: row.name.clone().try_into().ok()?,
@@ -297,7 +298,7 @@ fn host(host: &Host) -> EcoString {
 const NOTHING_YET: &str = "No probe has finished yet.";
 
 /// Keeps the status and output of a check that is registered again.
-pub(crate) fn going_on(row: Check, existing: Option<&Check>) -> Check {
+pub fn going_on(row: Check, existing: Option<&Check>) -> Check {
     match existing {
         Some(existing) => Check {
             status: if existing.status == Health::Other {
@@ -325,7 +326,7 @@ pub(super) fn verdict(check: CheckRef<'_>) -> Option<Verdict> {
 }
 
 /// The published status of a row, whoever wrote it.
-pub(crate) fn published(status: Health) -> Verdict {
+pub fn published(status: Health) -> Verdict {
     match status {
         Health::Passing => Verdict::Passing,
         Health::Warning => Verdict::Warning,
@@ -362,7 +363,7 @@ pub(super) fn key(check: CheckRef<'_>) -> Option<CheckKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::{Programs, decode_json};
+    use rollcall_definition::{Programs, decode_json};
 
     /// The row of a check with this definition.
     fn row(definition: &str) -> Check {

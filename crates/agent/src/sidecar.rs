@@ -1,9 +1,7 @@
 //! Sidecar proxies, which services register along with themselves, and their default ports.
 
-use crate::{
-    definition::sidecar_id,
-    store::{Tables, row::Service},
-};
+use rollcall_definition::sidecar_id;
+use rollcall_store::{Tables, row::Service};
 
 /// The range from which Consul assigns their ports.
 pub(super) const PORTS: std::ops::RangeInclusive<u16> = 21_000..=21_255;

@@ -4,14 +4,13 @@ use std::net::IpAddr;
 
 use arcstr::ArcStr;
 
-use super::{ALIVE, Agent, maintain, notes, rows, ttl_clock};
-use crate::{
-    monitor::events,
-    store::{
-        CheckRef, Key, Tx, WriteError, folded,
-        row::{Check, Coordinate, Note, Session, Tombstone},
-    },
+use rollcall_monitor::events;
+use rollcall_store::{
+    CheckRef, Key, Tx, WriteError, folded,
+    row::{Check, Coordinate, Note, Session, Tombstone},
 };
+
+use super::{ALIVE, Agent, maintain, notes, rows, ttl_clock};
 
 impl Agent {
     /// Restores the event log from the stored transitions, and with it which checks are flapping.

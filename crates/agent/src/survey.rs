@@ -5,22 +5,20 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{
-    judge::policy::{
-        Evidence,
-        survey::{MIN_ADDRESSES, Path, Survey},
-    },
-    model::{
-        Outcome, Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{Check, CheckTable},
-        state::Stats,
-    },
-    probe::{Host, Passive},
-    runtime::cpu::Stopwatch,
+use rollcall_judge::policy::{
+    Evidence,
+    survey::{MIN_ADDRESSES, Path, Survey},
 };
+use rollcall_model::{
+    Outcome, Reason,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{
+    checks::{Check, CheckTable},
+    state::Stats,
+};
+use rollcall_probe::{Host, Passive};
+use rollcall_runtime::cpu::Stopwatch;
 
 /// A response over the network that is at most this old ends a survey: it would learn nothing more.
 const FRESH: Duration = Duration::from_secs(1);
@@ -33,7 +31,7 @@ const SHARE: u32 = 50;
 
 /// Makes surveys, and keeps the latest.
 #[derive(Debug, Default)]
-pub(crate) struct Surveyor {
+pub struct Surveyor {
     latest: Option<Survey>,
     /// Until when the latest is kept because it was slow.
     keep_until: Option<Instant>,
@@ -54,14 +52,14 @@ impl Now {
 
 impl Surveyor {
     /// Starts a round of decisions.
-    pub(crate) fn begin(&mut self) {
+    pub fn begin(&mut self) {
         if self.keep_until.is_none_or(|until| Instant::now() >= until) {
             self.latest = None;
         }
     }
 
     /// The survey for this round. `now` is the time of the policy.
-    pub(crate) fn survey(&mut self, now: Duration, check_table: &CheckTable) -> Survey {
+    pub fn survey(&mut self, now: Duration, check_table: &CheckTable) -> Survey {
         *self.latest.get_or_insert_with(|| {
             let (began, stopwatch) = (Instant::now(), Stopwatch::start());
             let survey = survey(now, check_table);
@@ -112,7 +110,7 @@ fn peer(check: &Check) -> Option<&Host> {
 }
 
 /// How a check's results reach the daemon.
-pub(crate) fn path(check: &Check) -> Path {
+pub fn path(check: &Check) -> Path {
     let is_local = |host: &Host| match host {
         Host::Ip(ip) => ip.to_canonical().is_loopback() || ip.is_unspecified(),
         Host::Name(name) => name.trim_end_matches('.').eq_ignore_ascii_case("localhost"),
@@ -128,7 +126,7 @@ pub(crate) fn path(check: &Check) -> Path {
 
 /// When the last probe of a check started, by the policy's clock, if it failed. For missing heartbeats
 /// that is a time to live ago: a client that has been silent since then has missed another one.
-pub(crate) fn failed_at(now: Duration, check: &Check, stats: &Stats) -> Option<Duration> {
+pub fn failed_at(now: Duration, check: &Check, stats: &Stats) -> Option<Duration> {
     let Some(Outcome::Failure(_)) = stats.last_outcome else { return None };
     match check.definition.probe.pushed() {
         Some(Passive::Ttl(ttl)) => now.checked_sub(ttl),

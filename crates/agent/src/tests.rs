@@ -11,39 +11,38 @@ use arcstr::ArcStr;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_definition::decode_json;
+use rollcall_judge::{
+    Machine, Maintenance, Verdict,
+    policy::{damping, guard},
+};
+use rollcall_model::{
+    Cause, CheckKey, Observation, Outcome, Reason, Status, Transition,
+    clock::{self, Ages, Timestamp},
+};
+use rollcall_monitor::{
+    Monitor,
+    checks::{
+        CheckSpec, CheckTable, Command, CommandSenders, InstanceView, Registration,
+        checkpoint::{Checkpoint, Known},
+    },
+    events::Log,
+};
+use rollcall_probe::egress;
+use rollcall_runtime::{
+    metrics::{self, Daemon},
+    tasks::Tasks,
+};
+use rollcall_store::{
+    CheckRef, Key, Store, Tx, WriteError, Writer,
+    row::{Check, Health, Service, Tombstone},
+};
+
 use super::{
     passive::Engine,
     register::{Refused, Terms},
     rows::key,
     *,
-};
-use crate::{
-    definition::decode_json,
-    judge::{
-        Machine, Maintenance, Verdict,
-        policy::{damping, guard},
-    },
-    model::{
-        Cause, CheckKey, Observation, Outcome, Reason, Status, Transition,
-        clock::{self, Ages, Timestamp},
-    },
-    monitor::{
-        Monitor,
-        checks::{
-            CheckSpec, CheckTable, Command, CommandSenders, InstanceView, Registration,
-            checkpoint::{Checkpoint, Known},
-        },
-        events::Log,
-    },
-    probe::egress,
-    runtime::{
-        metrics::{self, Daemon},
-        tasks::Tasks,
-    },
-    store::{
-        CheckRef, Key, Store, Tx, WriteError, Writer,
-        row::{Check, Health, Service, Tombstone},
-    },
 };
 
 mod aging;
@@ -330,7 +329,7 @@ impl Rig {
 }
 
 /// A definition without its identity, which is compared beside it.
-fn described(definition: &crate::monitor::checks::Definition) -> String {
+fn described(definition: &rollcall_monitor::checks::Definition) -> String {
     format!("{:?} {:?} {:?}", definition.schedule, definition.thresholds, definition.probe)
 }
 

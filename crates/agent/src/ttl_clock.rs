@@ -13,11 +13,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::{
-    model::sync::Mutex,
-    runtime::housekeeping,
-    store::{Key, Store, Tables, Tx, WriteError, row::Note},
-};
+use rollcall_model::sync::Mutex;
+use rollcall_runtime::housekeeping;
+use rollcall_store::{Key, Store, Tables, Tx, WriteError, row::Note};
 
 /// The prefix of notes that say when a check had its last heartbeat.
 pub(super) const LAST_HEARTBEAT: &str = "heard/";
@@ -42,7 +40,7 @@ const PRECISION: Duration = Duration::from_secs(1);
 
 /// How long checks have been silent, and the clock by which this is measured.
 #[derive(Debug)]
-pub(crate) struct TtlClock {
+pub struct TtlClock {
     store: Arc<Store>,
     state: Mutex<State>,
 }
@@ -112,7 +110,7 @@ impl TtlClock {
     }
 
     /// Keeps the clock running until `stop`.
-    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut ticks = housekeeping::ticks(TICK);
         let mut runs = true;
         // Once more at the end, so that nothing is lost by an orderly restart.

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Agent, maintain::takes_out, refused::Refused, sidecar};
-use crate::{
-    judge::Change,
-    model::{Registered, Status},
-    store::{
-        Key, Tx,
-        row::{Check, Tombstone},
-    },
+use rollcall_judge::Change;
+use rollcall_model::{Registered, Status};
+use rollcall_store::{
+    Key, Tx,
+    row::{Check, Tombstone},
 };
+
+use super::{Agent, maintain::takes_out, refused::Refused, sidecar};
 
 impl Agent {
     /// Restores an instance that was deregistered for being critical, and its proxy. Its checks

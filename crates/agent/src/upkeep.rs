@@ -1,9 +1,10 @@
 //! What is done to the daemon's own registrations from time to time. Each part is one loop.
 
-pub(crate) mod maintenance;
+pub mod maintenance;
 mod reap;
 mod stale;
-pub(crate) mod sweep;
-pub(crate) mod tag_expiry;
+pub mod sweep;
+pub mod tag_expiry;
 
-pub(crate) use self::{reap::Reaper, stale::StaleMarker, sweep::Sweeper, tag_expiry::TagExpiry};
+pub(crate) use self::stale::StaleMarker;
+pub use self::{reap::Reaper, sweep::Sweeper, tag_expiry::TagExpiry};

@@ -1,19 +1,18 @@
 //! Rejects the same definitions as Consul, with the same messages.
 
+use rollcall_definition::{
+    CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights, validate_meta,
+};
+use rollcall_model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS};
+use rollcall_monitor::checks::CheckSpec;
+use rollcall_probe::{Host, egress::Policy};
+use rollcall_store::{
+    Tables,
+    row::{Check, Service},
+};
+
 use super::{
     ALIVE, CONSUL, NODE_MAINTENANCE, SERVICE_MAINTENANCE, refused::Refused, rows::NODE_INSTANCE,
-};
-use crate::{
-    definition::{
-        CheckDefinition, Kind, Naming, Programs, ServiceDefinition, Weights, validate_meta,
-    },
-    model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS},
-    monitor::checks::CheckSpec,
-    probe::{Host, egress::Policy},
-    store::{
-        Tables,
-        row::{Check, Service},
-    },
 };
 
 pub(super) fn service(definition: &ServiceDefinition) -> Result<(), Refused> {

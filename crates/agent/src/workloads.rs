@@ -5,16 +5,15 @@ use std::{sync::Arc, time::Duration};
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 
-use super::{Agent, rows};
-use crate::{
-    judge::workload::Condition,
-    model::{CheckKey, Status},
-    monitor::{
-        checks::Check,
-        hub::{CHECK, Report},
-    },
-    store::row::Health,
+use rollcall_judge::workload::Condition;
+use rollcall_model::{CheckKey, Status};
+use rollcall_monitor::{
+    checks::Check,
+    hub::{CHECK, Report},
 };
+use rollcall_store::row::Health;
+
+use super::{Agent, rows};
 
 /// The pause between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
@@ -26,7 +25,7 @@ const AT_REST: Duration = Duration::from_secs(5);
 const AT_ONCE: usize = 256;
 
 /// Never returns. What cannot be recorded, as for an instance that is not registered yet, is left to the next round.
-pub(crate) async fn follow(agent: Arc<Agent>) {
+pub async fn follow(agent: Arc<Agent>) {
     loop {
         let hub = agent.local.check_table.hub().unwrap_or_default();
         let (mut due, mut is_settled) = (Vec::new(), true);

@@ -17,8 +17,9 @@ use std::{net::IpAddr, sync::Arc};
 use arc_swap::ArcSwap;
 use http::{Extensions, HeaderMap};
 
+use rollcall_outbound::datacenters::FORWARDED;
+
 use super::tls::ClientNames;
-use crate::outbound::datacenters::FORWARDED;
 
 mod audit;
 pub(super) mod browser;
@@ -33,8 +34,9 @@ mod rows;
 pub(super) mod rule;
 #[cfg(test)]
 mod tests;
-pub(crate) mod token;
+pub mod token;
 
+pub(crate) use self::caller::Caller;
 pub(super) use self::{audit::AuditLine, caller::Denied, role::Resource};
 pub use self::{
     browser::AllowedHost,
@@ -43,7 +45,7 @@ pub use self::{
     role::{Grants, Level},
     token::Digest,
 };
-pub(crate) use self::{caller::Caller, dns::Permitted, policy::validate_name};
+pub use self::{dns::Permitted, policy::validate_name};
 
 use self::{audit::Audit, identities::Identities};
 
@@ -61,7 +63,8 @@ struct AccessState {
 
 impl Access {
     /// Enforces a policy, if there is one, and lets browsers use these further host names.
-    pub(crate) fn new(policy: Option<&Policy>, hosts: &[AllowedHost]) -> Self {
+    #[doc(hidden)]
+    pub fn new(policy: Option<&Policy>, hosts: &[AllowedHost]) -> Self {
         Self(Arc::new(AccessState {
             identities: policy.map(|policy| ArcSwap::from_pointee(Identities::new(policy, None))),
             hosts: ArcSwap::from_pointee(hosts.to_vec()),
@@ -71,7 +74,8 @@ impl Access {
 
     /// Applies new settings, and ends the requests of callers that lose a permission. It does not
     /// turn access control on or off.
-    pub(crate) fn reload(&self, policy: Option<&Policy>, hosts: &[AllowedHost]) {
+    #[doc(hidden)]
+    pub fn reload(&self, policy: Option<&Policy>, hosts: &[AllowedHost]) {
         self.0.hosts.store(Arc::new(hosts.to_vec()));
         if let (Some(identities), Some(policy)) = (&self.0.identities, policy) {
             let new = Arc::new(Identities::new(policy, Some(&identities.load())));

@@ -1,9 +1,9 @@
 //! `/probe`, the endpoint of `blackbox_exporter`: in the daemon, and in a server of its own.
 
-pub(crate) mod access;
+pub mod access;
 pub(super) mod config;
 mod history;
-pub(crate) mod server;
+pub mod server;
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,6 +13,11 @@ use axum::{
 };
 use http::{HeaderMap, HeaderValue, header, request::Parts};
 
+use rollcall_probe::{
+    blackbox::{self, Modules, Report},
+    bodies,
+};
+
 use super::{
     auth::{Caller, Level, Resource, rule::PROBE},
     error::{ApiError, ApiResult},
@@ -20,10 +25,6 @@ use super::{
     params::Params,
     route::{Routes, get},
     state::App,
-};
-use crate::probe::{
-    blackbox::{self, Modules, Report},
-    bodies,
 };
 
 pub use self::config::{Config, Listener, Settings};

@@ -5,6 +5,10 @@ use std::{collections::HashMap, net::IpAddr};
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 
+use rollcall_model::{limits::Exceeded, sync::Mutex};
+use rollcall_runtime::metrics;
+use rollcall_store::Index;
+
 use super::{
     auth::Caller,
     clients::{Clients, Slot},
@@ -13,7 +17,6 @@ use super::{
     limits::Limits,
     places::{Place, Places},
 };
-use crate::{model::limits::Exceeded, model::sync::Mutex, runtime::metrics, store::Index};
 
 /// Maximum size of all cached responses, in bytes. When it is exceeded, all are dropped. A single one
 /// that is larger is not cached: it would keep its memory from others for as long as nobody asks.

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, hash::Hash, net::IpAddr, sync::Arc};
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// How many of something each client holds. Clones share the counts.
 #[derive(Debug, Clone)]

@@ -1,13 +1,14 @@
-//! Released methods that the daemon does not call.
+//! Released items that the daemon does not use.
+
+pub mod view;
 
 use std::sync::Arc;
 
-use crate::{
-    api::exposition::Scrape,
-    monitor::checks::CheckTable,
-    runtime::metrics::{Config, Daemon, Settings, text::Format},
-    store::Store,
-};
+use rollcall_monitor::checks::CheckTable;
+use rollcall_runtime::metrics::{Config, Daemon, Settings, text::Format};
+use rollcall_store::Store;
+
+use crate::exposition::Scrape;
 
 impl Scrape {
     /// Starts a scrape of the current targets.

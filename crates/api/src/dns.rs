@@ -16,14 +16,12 @@ use hickory_proto::rr::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use crate::{
-    model::{
-        compact::Pairs,
-        duration::Period,
-        section::{Flaw, Section, flaws},
-    },
-    probe::Host,
+use rollcall_model::{
+    compact::Pairs,
+    duration::Period,
+    section::{Flaw, Section, flaws},
 };
+use rollcall_probe::Host;
 
 mod alias;
 mod answer;

@@ -19,7 +19,7 @@ use http::header;
 use http_body::{Frame, SizeHint};
 use tokio::time::{Sleep, sleep, timeout};
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// Most bytes that are read for nothing, and for how long.
 const MOST: (usize, Duration) = (64 << 20, Duration::from_secs(2));

@@ -1,10 +1,9 @@
 //! Error responses.
 
+use rollcall_model::limits::Exceeded;
+use rollcall_store::{WriteError, etcd::Failure};
+
 use super::auth::Denied;
-use crate::{
-    model::limits::Exceeded,
-    store::{WriteError, etcd::Failure},
-};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use std::time::Duration;

@@ -24,24 +24,23 @@ mod profiles;
 mod registry;
 mod target;
 
+use rollcall_agent::jobs::Timing;
+use rollcall_model::Status;
+use rollcall_monitor::{
+    checks::{Check, CheckTable, Class, discovered},
+    incidents::IncidentState,
+    services::Sampled,
+    state::{Lifetimes, Sample},
+};
+use rollcall_runtime::metrics::{
+    Daemon, PerTarget, Settings,
+    catalogue::{self, Family},
+    text::{Format, Value, Writer, push_label, push_label_of},
+};
+use rollcall_store::Store;
+
 use self::{class::Row, failures::Failures, target::Targets};
 use super::view::DaemonView;
-use crate::{
-    agent::jobs::Timing,
-    model::Status,
-    monitor::{
-        checks::{Check, CheckTable, Class, discovered},
-        incidents::IncidentState,
-        services::Sampled,
-        state::{Lifetimes, Sample},
-    },
-    runtime::metrics::{
-        Daemon, PerTarget, Settings,
-        catalogue::{self, Family},
-        text::{Format, Value, Writer, push_label, push_label_of},
-    },
-    store::Store,
-};
 pub(super) use answer::answer;
 
 /// Size in bytes from which a chunk is sent. The last target or class in it may exceed this.

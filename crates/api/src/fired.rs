@@ -6,7 +6,7 @@ use serde::{Serialize, Serializer};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// Number of events kept, as in Consul.
 const KEPT: usize = 256;

@@ -21,6 +21,10 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
+use rollcall_model::Status;
+use rollcall_monitor::checks::{Changes, InstanceView};
+use rollcall_store::Listener;
+
 pub(super) use self::calls::Calls;
 use self::calls::{MAX_WATCHES, Messages};
 use super::{
@@ -28,11 +32,6 @@ use super::{
     overload::Kind,
     places::{Place, Places},
     view::{DaemonView, Readiness},
-};
-use crate::{
-    model::Status,
-    monitor::checks::{Changes, InstanceView},
-    store::Listener,
 };
 
 mod calls;

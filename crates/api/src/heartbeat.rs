@@ -14,17 +14,16 @@ use http::{Method, Uri};
 use serde::Deserialize;
 use tokio::time::timeout;
 
+use rollcall_agent::jobs::{Outcome, Report};
+use rollcall_probe::secrets::Secrets;
+use rollcall_runtime::tasks;
+
 use super::{
     auth::{Digest, rule::PUBLIC, token},
     error::{ApiError, ApiResult},
     params::{Params, truth},
     route::{Routes, put_or_post},
     state::App,
-};
-use crate::{
-    agent::jobs::{Outcome, Report},
-    probe::secrets::Secrets,
-    runtime::tasks,
 };
 
 const SUCCESS: &str = "/heartbeat/{name}/{token}";

@@ -32,13 +32,15 @@ use http_body::Body as _;
 use tokio::{sync::watch, time::Instant};
 use tower::Service as _;
 
+use rollcall_model::sync::Mutex;
+use rollcall_runtime::tasks;
+
 use super::{
     auth::{self, Caller, Denied, gate::Gate},
     error::{ApiError, ApiResult},
     owner::token,
     params::Params,
 };
-use crate::{model::sync::Mutex, runtime::tasks};
 
 /// How long a response is remembered.
 const LIFE: Duration = Duration::from_secs(300);

@@ -12,7 +12,7 @@ pub mod auth;
 pub mod blackbox;
 mod blocking;
 mod clients;
-mod compat;
+pub mod compat;
 mod consul;
 pub mod dns;
 mod drain;
@@ -40,7 +40,7 @@ mod reload;
 mod request;
 mod revisions;
 mod route;
-pub(crate) mod router;
+pub mod router;
 pub mod serve;
 mod socket;
 mod state;
@@ -56,15 +56,11 @@ mod web;
 pub use self::consul::fuzz;
 
 pub use limits::Limits;
-pub(crate) use listen::Listeners;
+pub use listen::Listeners;
 pub use listen::{Binding, Listen};
 pub use on_demand::{OnDemand, PendingProbe};
 pub use reload::{ReloadHandle, ReloadReport, ReloadRequest, ReloadRequests, reload_channel};
-pub(crate) use view::DaemonView;
+pub use view::DaemonView;
 pub use view::Readiness;
 
-pub use crate::compat::view::View;
-pub use crate::monitor::status_page::StatusPage;
-
-#[doc(hidden)]
-pub use self::{OnDemand as Asking, PendingProbe as Asked};
+pub use rollcall_monitor::status_page::StatusPage;

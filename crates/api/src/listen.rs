@@ -110,10 +110,10 @@ impl JsonSchema for Binding {
 
 /// The addresses of the listeners, with the ports that they were given.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Listeners {
-    pub(crate) http: SocketAddr,
-    pub(crate) grpc: SocketAddr,
-    pub(crate) dns: Option<SocketAddr>,
-    pub(crate) http_has_tls: bool,
-    pub(crate) grpc_has_tls: bool,
+pub struct Listeners {
+    pub http: SocketAddr,
+    pub grpc: SocketAddr,
+    pub dns: Option<SocketAddr>,
+    pub http_has_tls: bool,
+    pub grpc_has_tls: bool,
 }

@@ -16,6 +16,11 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 
+use rollcall_agent::Standing;
+use rollcall_judge as judge;
+use rollcall_model::{CheckKey, Outcome, Status};
+use rollcall_monitor::checks::{self, InstanceView};
+
 use super::{
     auth::{Caller, rule},
     consul,
@@ -25,34 +30,29 @@ use super::{
     route::{Routes, get, put, put_or_post},
     state::App,
 };
-use crate::{
-    agent::Standing,
-    judge,
-    model::{CheckKey, Outcome, Status},
-    monitor::checks::{self, InstanceView},
-};
 
-pub(crate) mod acknowledgement;
+pub mod acknowledgement;
 mod events;
 mod explain;
-pub(crate) mod gate;
-pub(crate) mod incidents;
-pub(crate) mod maintenance;
-pub(crate) mod notify;
+pub mod gate;
+pub mod incidents;
+pub mod maintenance;
+pub mod notify;
 mod probe;
-pub(crate) mod replay;
-pub(crate) mod self_health;
+pub mod replay;
+pub mod self_health;
 mod snapshot;
-pub(crate) mod status_messages;
-pub(crate) mod tag_expiry;
+pub mod status_messages;
+pub mod tag_expiry;
 mod workload;
 
 pub use events::{Event, Missed};
+pub(crate) use explain::page::PageExplanation;
 pub use explain::{Ahead, Explanation, Holding, Observed, Published, Thresholds};
-pub(crate) use explain::{Explained, page::PageExplanation, service::MAX_CHECKS as MAX_EXPLAINED};
+pub use explain::{Explained, service::MAX_CHECKS as MAX_EXPLAINED};
 use probe::code;
 pub use probe::{Attempt, Certificate, Probe, Report};
-pub(crate) use workload::Workload;
+pub use workload::Workload;
 
 /// The publication state of checks that are held back or flapping.
 type Standings = HashMap<CheckKey, Standing>;
@@ -67,7 +67,7 @@ pub const EVENTS: &str = "/v1/rollcall/events";
 pub const SELF: &str = "/v1/rollcall/self";
 
 /// The path of a backup of the registry.
-pub(crate) const SNAPSHOT: &str = "/v1/rollcall/snapshot";
+pub const SNAPSHOT: &str = "/v1/rollcall/snapshot";
 
 /// The path for registering an instance, unless its id belongs to another owner.
 pub const REGISTER: &str = "/v1/rollcall/register";
@@ -97,12 +97,12 @@ pub struct Service {
 
 /// An item of the list of services.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Listed {
+pub struct Listed {
     #[serde(flatten)]
-    pub(crate) service: Service,
+    pub service: Service,
     /// What a hub has found of its instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) workloads: Vec<Workload>,
+    pub workloads: Vec<Workload>,
 }
 
 /// An instance with its checks.

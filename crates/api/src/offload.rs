@@ -22,14 +22,13 @@ use tokio::{
     time::timeout,
 };
 
-use super::error::{ApiError, ApiResult};
-use crate::{
-    model::sync::Mutex,
-    store::{
-        PackedCheck,
-        row::{Coordinate, Map, Node, Pair, Service, Session},
-    },
+use rollcall_model::sync::Mutex;
+use rollcall_store::{
+    PackedCheck,
+    row::{Coordinate, Map, Node, Pair, Service, Session},
 };
+
+use super::error::{ApiError, ApiResult};
 
 /// The size in bytes from which a response is large.
 const LARGE: usize = 256 << 10;

@@ -8,14 +8,13 @@ use std::{fmt, pin::Pin, sync::Arc, time::Duration};
 
 use tokio::sync::Semaphore;
 
-use super::blackbox::config::Listener;
-use crate::{
-    model::Observation,
-    probe::{
-        Target,
-        blackbox::{Exporter, Report, Request},
-    },
+use rollcall_model::Observation;
+use rollcall_probe::{
+    Target,
+    blackbox::{Exporter, Report, Request},
 };
+
+use super::blackbox::config::Listener;
 
 /// Maximum number of these probes in flight.
 pub(super) const MOST: usize = 4;
@@ -37,7 +36,7 @@ pub struct OnDemand {
 
 /// Runs the modules of `/probe`, within the egress policy of one listener.
 #[derive(Debug, Clone)]
-pub(crate) struct ModuleRunner(Exporter);
+pub struct ModuleRunner(Exporter);
 
 impl From<Exporter> for ModuleRunner {
     fn from(exporter: Exporter) -> Self {
@@ -64,7 +63,8 @@ impl OnDemand {
 
     /// Also runs modules for `/probe`, whose requests are limited like any others.
     #[must_use]
-    pub(crate) fn with_exporters(self, http: Exporter, metrics: Exporter) -> Self {
+    #[doc(hidden)]
+    pub fn with_exporters(self, http: Exporter, metrics: Exporter) -> Self {
         Self { module_runners: Some([http.into(), metrics.into()]), ..self }
     }
 

@@ -16,6 +16,8 @@ use arcstr::ArcStr;
 use http::{Extensions, Request};
 use prometheus::IntCounter;
 
+use rollcall_runtime::metrics;
+
 use self::rate::Rate;
 use super::{
     auth::Caller,
@@ -24,7 +26,6 @@ use super::{
     limits::{Limits, nonzero},
     peer::Peer,
 };
-use crate::runtime::metrics;
 
 pub(super) mod config;
 mod kind;

@@ -7,8 +7,9 @@ use axum::extract::FromRequestParts;
 
 use http::request::Parts;
 
+use rollcall_model::duration::Period;
+
 use super::error::{ApiError, ApiResult};
-use crate::model::duration::Period;
 
 /// Most characters of a reason for maintenance. Longer ones are cut, since it appears in every view.
 const MAX_REASON: usize = 512;

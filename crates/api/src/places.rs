@@ -4,13 +4,15 @@
 //! gets three quarters, and the next three quarters of the rest. Without access control callers cannot
 //! be told apart, and only the total is limited.
 
+use rollcall_monitor::recording;
+use rollcall_runtime::log;
+
 use super::{
     auth::Caller,
     clients::{Clients, Slot},
     error::ApiError,
     on_demand,
 };
-use crate::{monitor::recording, runtime::log};
 
 /// How many times the free places an identity may hold.
 const FACTOR: usize = 3;

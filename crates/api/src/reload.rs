@@ -5,8 +5,9 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::{mpsc, oneshot};
 
+use rollcall_sink::{links::Links, recipients::Recipients, samples::Samples};
+
 use super::blackbox::config::Config as Blackbox;
-use crate::sink::{links::Links, recipients::Recipients, samples::Samples};
 
 /// The result of a reload, for people: what has changed, or what is wrong.
 pub type ReloadReport = Result<String, String>;
@@ -20,12 +21,16 @@ const RELOAD_DEPTH: usize = 4;
 pub struct ReloadHandle {
     requests: mpsc::Sender<ReloadRequest>,
     /// The settings and modules of `/probe`, as of the last reload.
-    pub(crate) blackbox: Arc<ArcSwap<Blackbox>>,
-    pub(crate) links: Arc<ArcSwap<Links>>,
+    #[doc(hidden)]
+    pub blackbox: Arc<ArcSwap<Blackbox>>,
+    #[doc(hidden)]
+    pub links: Arc<ArcSwap<Links>>,
     /// The receivers, also at a hub that stands by and does not run them.
-    pub(crate) recipients: Arc<ArcSwap<Recipients>>,
+    #[doc(hidden)]
+    pub recipients: Arc<ArcSwap<Recipients>>,
     /// Empty until the daemon has read the receivers' files.
-    pub(crate) samples: Arc<ArcSwapOption<Samples>>,
+    #[doc(hidden)]
+    pub samples: Arc<ArcSwapOption<Samples>>,
 }
 
 /// The daemon's end of the reload channel.

@@ -5,7 +5,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use crate::model::{clock::Timestamp, hash, sync::Mutex};
+use rollcall_model::{clock::Timestamp, hash, sync::Mutex};
 
 /// Most canaries whose revision is remembered. The one that was asked about least recently goes.
 const MAX_CANARIES: usize = 1000;

@@ -10,6 +10,9 @@ use axum::{
 use http::{HeaderMap, Uri};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_monitor::hub::{Hub, Role};
+use rollcall_runtime::build;
+
 use super::{
     auth::{
         Caller,
@@ -28,13 +31,9 @@ use super::{
     view::{DaemonView, Readiness},
     web,
 };
-use crate::{
-    monitor::hub::{Hub, Role},
-    runtime::build,
-};
 
 /// The whole HTTP API.
-pub(crate) fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
+pub fn router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let (routes, rules) = routes().into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     middleware::around(routes.fallback(unknown), &app).with_state(app)
@@ -53,11 +52,7 @@ pub(super) fn routes() -> Routes {
 }
 
 /// What `listen.metrics` serves.
-pub(crate) fn monitoring_router(
-    view: DaemonView,
-    limits: &Limits,
-    stop: CancellationToken,
-) -> Router {
+pub fn monitoring_router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let (routes, rules) =
         monitoring_routes().merge(blackbox::routes(Listener::Metrics)).into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
@@ -83,11 +78,7 @@ async fn not_monitoring(State(app): State<Arc<App>>, uri: Uri) -> Response {
 }
 
 /// What `heartbeat_listen` serves.
-pub(crate) fn heartbeat_router(
-    view: DaemonView,
-    limits: &Limits,
-    stop: CancellationToken,
-) -> Router {
+pub fn heartbeat_router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let (routes, rules) = heartbeat::routes().into_parts();
     let app = Arc::new(App::new(view, rules, limits, stop));
     let text = "this port serves only /heartbeat/NAME/TOKEN\n";
@@ -96,7 +87,7 @@ pub(crate) fn heartbeat_router(
 }
 
 /// What `web_listen` serves. While access control is off, its callers may only read.
-pub(crate) fn web_router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
+pub fn web_router(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Router {
     let pages = web::routes().merge(web::public_routes());
     let pages = pages.route("/", get(PUBLIC, async || Redirect::to("ui/")));
     let (routes, rules) = pages.merge(health_routes()).into_parts();

@@ -41,6 +41,8 @@ use tokio_util::sync::CancellationToken;
 use tower::{Service, ServiceExt as _};
 use tracing::{debug, error, warn};
 
+use rollcall_runtime::metrics::Daemon as Metrics;
+
 use super::{
     clients::{Clients, Slot},
     error::{ApiError, ApiResult},
@@ -51,7 +53,6 @@ use super::{
     tls::{Acceptor, ClientNames},
     view::DaemonView,
 };
-use crate::runtime::metrics::Daemon as Metrics;
 
 /// How long a connection may be idle before a request, and how long a client may take to send a
 /// request's head; hyper has a single timeout for both. It is longer than clients keep idle
@@ -84,13 +85,13 @@ const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nconnection: close\r\
 
 /// A bound socket, and TLS if it uses that.
 #[derive(Debug)]
-pub(crate) struct Listener {
-    pub(crate) socket: TcpListener,
-    pub(crate) tls: Option<Acceptor>,
+pub struct Listener {
+    pub socket: TcpListener,
+    pub tls: Option<Acceptor>,
 }
 
 /// Serves a router of [`super::router`] until `stop`, and then until the last request is answered.
-pub(crate) async fn http_on(
+pub async fn http_on(
     listener: Listener,
     router: fn(DaemonView, &Limits, CancellationToken) -> Router,
     view: DaemonView,
@@ -102,12 +103,7 @@ pub(crate) async fn http_on(
 }
 
 /// Like [`http_on`], for a server that is not the daemon, with the default limits.
-pub(crate) async fn routed(
-    listener: Listener,
-    router: Router,
-    metrics: Metrics,
-    stop: CancellationToken,
-) {
+pub async fn routed(listener: Listener, router: Router, metrics: Metrics, stop: CancellationToken) {
     let room = ConnectionLimit::new(&Limits::default(), &metrics, listener.too_many());
     http1(listener, room, router, stop).await;
 }
@@ -154,7 +150,7 @@ async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: 
 }
 
 /// Serves the gRPC services until `stop`, and then until the last call has ended.
-pub(crate) async fn grpc_on(
+pub async fn grpc_on(
     listener: Listener,
     view: DaemonView,
     limits: Limits,
@@ -377,5 +373,3 @@ fn report(ended: Result<(), JoinError>) {
         error!(%error, "Connection handler panicked");
     }
 }
-
-pub use crate::compat::moved::serve::*;

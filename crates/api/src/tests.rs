@@ -17,28 +17,29 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use self::backend::Member;
-use super::*;
-use crate::{
-    agent::{Agent, passive::Engine},
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict, policy, self_health::SelfHealth},
-    model::{
-        Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving,
-        clock::Timestamp,
-    },
-    monitor::{
-        Monitor,
-        checks::{
-            Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance,
-            Registration, checkpoint::Checkpoint,
-        },
-        incidents::Incidents,
-        services::Local,
-    },
-    probe::{self, Probe},
-    runtime::{log::Streams, tasks::Tasks},
-    store::{Store, WriteError, row::Note},
+use rollcall_agent::{Agent, passive::Engine};
+use rollcall_judge::{
+    Machine, Maintenance, Streak, Thresholds, Verdict, policy, self_health::SelfHealth,
 };
+use rollcall_model::{
+    Answer, Observation, Outcome, Pace, Phase, Phases, Reason, Schedule, Serving, clock::Timestamp,
+};
+use rollcall_monitor::{
+    Monitor,
+    checks::{
+        Check, CheckSpec, CheckTable, Command, CommandSenders, Definition, Instance, Registration,
+        checkpoint::Checkpoint,
+    },
+    incidents::Incidents,
+    services::Local,
+};
+use rollcall_probe::{self as probe, Probe};
+use rollcall_runtime::{log::Streams, tasks::Tasks};
+use rollcall_store::{Store, WriteError, row::Note};
+
+use self::backend::Member;
+use super::compat::view::View;
+use super::*;
 
 mod accepted;
 mod access;
@@ -81,7 +82,7 @@ struct Rig {
     orders: mpsc::Receiver<Vec<Command>>,
     readiness: watch::Sender<Readiness>,
     reloads: ReloadRequests,
-    keeper: Option<crate::store::expiry::Expirer>,
+    keeper: Option<rollcall_store::expiry::Expirer>,
     limits: Limits,
     stop: CancellationToken,
     _tasks: Tasks,
@@ -128,8 +129,8 @@ impl Rig {
         let store = Arc::new(Store::in_memory());
         let put = store.write(|tx| Ok::<_, WriteError>(tx.put(node_id())));
         put.now_or_never().unwrap().unwrap();
-        let metrics = crate::runtime::metrics::Daemon::new();
-        let events = crate::monitor::events::Log::new(100);
+        let metrics = rollcall_runtime::metrics::Daemon::new();
+        let events = rollcall_monitor::events::Log::new(100);
         let (agent, heard) = Agent::new(
             "node-1".into(),
             Arc::clone(&store),
@@ -142,7 +143,7 @@ impl Rig {
         agent.configure_holds(off, never);
         let agent = Arc::new(agent);
         let catalog = shared.as_ref().map_or(&store, |shared| &shared.replica.store);
-        let (leases, keeper) = crate::store::expiry::leases(Arc::clone(catalog), metrics.clone());
+        let (leases, keeper) = rollcall_store::expiry::leases(Arc::clone(catalog), metrics.clone());
         let view = View {
             agent: Arc::clone(&agent),
             store,
@@ -155,7 +156,7 @@ impl Rig {
             metrics,
             doubt: SelfHealth::default(),
             asking: OnDemand::new(|_, _| Box::pin(std::future::pending())),
-            metrics_config: crate::runtime::metrics::Config::default(),
+            metrics_config: rollcall_runtime::metrics::Config::default(),
             readiness: ready,
             leave: CancellationToken::new(),
             reload,
@@ -257,7 +258,7 @@ impl Rig {
     fn sample_into(&self, incidents: &Incidents) {
         let DaemonView { services, check_table, metrics, .. } = &self.view;
         services.sample(&Local::new(Arc::clone(check_table)), incidents, false, &metrics.incidents);
-        services.record(incidents, crate::model::clock::now());
+        services.record(incidents, rollcall_model::clock::now());
     }
 
     fn pass(&self, instance: &str) {
@@ -275,7 +276,7 @@ impl Rig {
                 if let Command::Maintain { key, maintenance, reason } = order {
                     let check = self.check(key.instance.as_str());
                     let stats = check.slot.read();
-                    let before = if stats.status == crate::model::Status::Maintenance {
+                    let before = if stats.status == rollcall_model::Status::Maintenance {
                         Maintenance::On
                     } else {
                         Maintenance::Off

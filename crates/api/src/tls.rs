@@ -15,21 +15,21 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use self::loaded::Loaded;
-use crate::{
-    model::section::{Flaw, Section, flaws},
-    net::watched::Watched,
-    runtime::{
-        housekeeping,
-        metrics::{self, tls::Tls as Metrics},
-    },
+use rollcall_model::section::{Flaw, Section, flaws};
+use rollcall_net::watched::Watched;
+use rollcall_runtime::{
+    housekeeping,
+    metrics::{self, tls::Tls as Metrics},
 };
+
+use self::loaded::Loaded;
 
 mod loaded;
 mod names;
 mod terms;
 
-pub(crate) use self::{loaded::LoadError, names::ClientNames, terms::Terms};
+pub use self::terms::Terms;
+pub(crate) use self::{loaded::LoadError, names::ClientNames};
 
 /// How long a client may take for the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,7 +81,8 @@ pub enum Port {
 
 impl Config {
     /// Whether a listener uses TLS.
-    pub(crate) fn covers(&self, port: Port) -> bool {
+    #[doc(hidden)]
+    pub fn covers(&self, port: Port) -> bool {
         self.listeners.as_ref().is_none_or(|listeners| listeners.contains(&port))
     }
 
@@ -93,7 +94,7 @@ impl Config {
 
 /// The daemon's certificate and its clients' authorities, as their files hold them.
 #[derive(Debug, Clone)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     config: Config,
     files: Arc<Watched<Loaded>>,
     metrics: Metrics,
@@ -101,12 +102,12 @@ pub(crate) struct Certificates {
 
 impl Certificates {
     /// Reads the files, and adds the metrics of TLS to the daemon's. Blocks.
-    pub(crate) fn load(config: &Config, metrics: &metrics::Daemon) -> Result<Self, LoadError> {
+    pub fn load(config: &Config, metrics: &metrics::Daemon) -> Result<Self, LoadError> {
         Self::load_with(config, Terms::default(), metrics)
     }
 
     /// Like [`Certificates::load`], with further restrictions.
-    pub(crate) fn load_with(
+    pub fn load_with(
         config: &Config,
         terms: Terms,
         metrics: &metrics::Daemon,
@@ -121,7 +122,7 @@ impl Certificates {
     }
 
     /// The server side of a listener's handshakes, if it uses TLS.
-    pub(crate) fn acceptor(&self, port: Port) -> Option<Acceptor> {
+    pub fn acceptor(&self, port: Port) -> Option<Acceptor> {
         self.config.covers(port).then(|| Acceptor {
             files: Arc::clone(&self.files),
             port,
@@ -131,7 +132,7 @@ impl Certificates {
     }
 
     /// Keeps the metric of expiry in step with the files; never returns.
-    pub(crate) async fn follow(self) {
+    pub async fn follow(self) {
         loop {
             housekeeping::tick(REFRESH).await;
             self.measure();
@@ -148,7 +149,7 @@ impl Certificates {
 
 /// Performs the handshakes of one listener.
 #[derive(Debug, Clone)]
-pub(crate) struct Acceptor {
+pub struct Acceptor {
     files: Arc<Watched<Loaded>>,
     port: Port,
     is_anonymous: bool,
@@ -157,7 +158,7 @@ pub(crate) struct Acceptor {
 
 impl Acceptor {
     /// The same for HTTP clients that are not asked for a certificate.
-    pub(crate) fn anonymous(self) -> Self {
+    pub fn anonymous(self) -> Self {
         Self { is_anonymous: true, ..self }
     }
 

@@ -10,10 +10,8 @@ use opentelemetry::{KeyValue, trace::SpanKind};
 use tokio::time::Instant;
 use tracing::{Instrument as _, info_span};
 
-use crate::{
-    model::clock,
-    outbound::traces::{Parent, Span, Tracer},
-};
+use rollcall_model::clock;
+use rollcall_outbound::traces::{Parent, Span, Tracer};
 
 /// Traces the requests of a router, if there is a tracer. A span names the `route` and not the
 /// path, which may hold a key.

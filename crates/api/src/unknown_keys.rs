@@ -8,10 +8,8 @@ use std::collections::HashSet;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 
-use crate::{
-    definition::{DecodeError, Decoded, UnknownKey},
-    model::sync::Mutex,
-};
+use rollcall_definition::{DecodeError, Decoded, UnknownKey};
+use rollcall_model::sync::Mutex;
 
 /// Most keys that are logged. Forgetting the oldest instead would let a client flood the log.
 const MAX_LOGGED: usize = 256;
@@ -43,7 +41,7 @@ impl UnknownKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::CheckDefinition;
+    use rollcall_definition::CheckDefinition;
 
     #[test]
     fn ever_new_keys_take_no_more_memory() {

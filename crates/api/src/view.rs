@@ -6,74 +6,73 @@ use arcstr::ArcStr;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
-use crate::{
-    agent::{
-        Agent,
-        jobs::Jobs,
-        register::Refused,
-        upkeep::{TagExpiry, maintenance::Planner},
-    },
-    cluster::{Cluster, shared::SharedChecks},
-    judge::self_health::SelfHealth,
-    model::clock::Timestamp,
-    monitor::{checks::CheckTable, events, incidents::Incidents, services::Services},
-    outbound::datacenters::Datacenters,
-    runtime::{log::Streams, metrics},
-    store::{Store, Tables, expiry::Renewer},
+use rollcall_agent::{
+    Agent,
+    jobs::Jobs,
+    register::Refused,
+    upkeep::{TagExpiry, maintenance::Planner},
 };
+use rollcall_cluster::{Cluster, shared::SharedChecks};
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::{checks::CheckTable, events, incidents::Incidents, services::Services};
+use rollcall_outbound::datacenters::Datacenters;
+use rollcall_runtime::{log::Streams, metrics};
+use rollcall_store::{Store, Tables, expiry::Renewer};
+
+use super::{auth::Access, listen::Listeners, on_demand::OnDemand, reload::ReloadHandle};
 
 /// The state the API serves: handles to data that other modules own.
 #[derive(Debug, Clone)]
-pub(crate) struct DaemonView {
+pub struct DaemonView {
     /// The name of this node in the Consul API.
-    pub(crate) node_name: ArcStr,
+    pub node_name: ArcStr,
     /// The address of this node in the Consul API; never an unspecified one such as `0.0.0.0`.
-    pub(crate) node_address: IpAddr,
+    pub node_address: IpAddr,
     /// Manages what is registered with this daemon.
-    pub(crate) agent: Arc<Agent>,
+    pub agent: Arc<Agent>,
     /// What this daemon has on its disk. Unless it is in a cluster, that is also the catalog, as
     /// published to consumers.
-    pub(crate) store: Arc<Store>,
+    pub store: Arc<Store>,
     /// Renews sessions.
-    pub(crate) leases: Renewer,
+    pub leases: Renewer,
     /// The known instances and their observed statuses.
-    pub(crate) check_table: Arc<CheckTable>,
+    pub check_table: Arc<CheckTable>,
     /// Recent transitions.
-    pub(crate) events: events::Log,
-    pub(crate) incidents: Incidents,
-    pub(crate) services: Arc<Services>,
+    pub events: events::Log,
+    pub incidents: Incidents,
+    pub services: Arc<Services>,
     /// Live streams of the daemon's own log.
-    pub(crate) log: Streams,
+    pub log: Streams,
     /// Metrics about the daemon itself.
-    pub(crate) metrics: metrics::Daemon,
+    pub metrics: metrics::Daemon,
     /// How far the daemon trusts itself.
-    pub(crate) self_health: SelfHealth,
+    pub self_health: SelfHealth,
     /// Runs single probes requested through the API.
-    pub(crate) on_demand: OnDemand,
+    pub on_demand: OnDemand,
     /// Settings of `/metrics`.
-    pub(crate) metrics_config: metrics::Settings,
+    pub metrics_config: metrics::Settings,
     /// Whether the daemon is ready.
-    pub(crate) readiness: watch::Receiver<Readiness>,
+    pub readiness: watch::Receiver<Readiness>,
     /// Cancelled to stop the daemon.
-    pub(crate) leave: CancellationToken,
+    pub leave: CancellationToken,
     /// Requests a configuration reload.
-    pub(crate) reload: ReloadHandle,
+    pub reload: ReloadHandle,
     /// Who may do what.
-    pub(crate) access: Access,
+    pub access: Access,
     /// Traces requests, if traces are on.
-    pub(crate) tracer: Option<crate::outbound::traces::Tracer>,
+    pub tracer: Option<rollcall_outbound::traces::Tracer>,
     /// When the daemon started.
-    pub(crate) started: Timestamp,
+    pub started: Timestamp,
     /// Unknown if the API is served by another program.
-    pub(crate) listeners: Option<Listeners>,
-    pub(crate) datacenters: Arc<Datacenters>,
+    pub listeners: Option<Listeners>,
+    pub datacenters: Arc<Datacenters>,
     /// `None` if the daemon is alone.
-    pub(crate) cluster: Option<Cluster>,
-    pub(crate) shared: Option<Arc<SharedChecks>>,
-    pub(crate) tag_expiry: Arc<TagExpiry>,
-    pub(crate) maintenance: Arc<Planner>,
-    pub(crate) jobs: Arc<Jobs>,
+    pub cluster: Option<Cluster>,
+    pub shared: Option<Arc<SharedChecks>>,
+    pub tag_expiry: Arc<TagExpiry>,
+    pub maintenance: Arc<Planner>,
+    pub jobs: Arc<Jobs>,
 }
 
 impl DaemonView {

@@ -4,20 +4,19 @@
 
 use futures_util::future::BoxFuture;
 
+use rollcall_monitor::incidents::acknowledgements::Keeper;
+use rollcall_outbound::etcd::{self, compare, op, pb};
+
 use super::Connection;
-use crate::{
-    monitor::incidents::acknowledgements::Keeper,
-    outbound::etcd::{self, compare, op, pb},
-};
 
 #[derive(Debug)]
-pub(crate) struct Key {
+pub struct Key {
     client: etcd::Client,
     name: String,
 }
 
 impl Key {
-    pub(crate) fn new(connection: &Connection) -> Self {
+    pub fn new(connection: &Connection) -> Self {
         let name = format!("{}acknowledgements", connection.config.prefix());
         Self { client: connection.client.clone(), name }
     }

@@ -5,38 +5,46 @@ use std::{net::IpAddr, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{
-    model::{
-        duration::Period,
-        section::{Flaw, Section},
-    },
-    outbound::etcd,
+use rollcall_model::{
+    duration::Period,
+    section::{Flaw, Section},
 };
+use rollcall_outbound::etcd;
 
 /// Several daemons that form one registry in etcd.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Cluster")]
+// Tests in other crates write it as a literal.
+#[cfg_attr(not(feature = "testing"), non_exhaustive)]
 pub struct Config {
     /// How to reach etcd.
-    pub(crate) etcd: etcd::Config,
+    #[doc(hidden)]
+    pub etcd: etcd::Config,
     /// The prefix of all keys in etcd. Daemons with the same prefix form one cluster.
-    pub(crate) prefix: String,
+    #[doc(hidden)]
+    pub prefix: String,
     /// The failure domain of this daemon, such as an availability zone. Votes on a shared check come
     /// from different zones where there are any.
-    pub(crate) zone: String,
+    #[doc(hidden)]
+    pub zone: String,
     /// The address of this node in the catalog. Default: that of `listen.http`.
-    pub(crate) advertise: Option<IpAddr>,
+    #[doc(hidden)]
+    pub advertise: Option<IpAddr>,
     /// How long after its last contact with etcd a daemon counts as failed: whole seconds from 2s to
     /// 5m.
-    pub(crate) lease: Period,
+    #[doc(hidden)]
+    pub lease: Period,
     /// How long the node of a failed daemon stays in the catalog; at least 1m.
-    pub(crate) forget_after: Period,
+    #[doc(hidden)]
+    pub forget_after: Period,
     /// How many daemons must see a shared check fail before it is published as critical.
-    pub(crate) quorum: Quorum,
+    #[doc(hidden)]
+    pub quorum: Quorum,
     /// The services in `services` that the cluster probes together, each instance from one daemon, by
     /// name or by a pattern such as `api-*`. Every daemon needs the same definitions of them.
-    pub(crate) shared_services: Vec<String>,
+    #[doc(hidden)]
+    pub shared_services: Vec<String>,
 }
 
 impl Default for Config {
@@ -57,7 +65,7 @@ impl Default for Config {
 /// How many daemons probe a failing shared check, and how many of them must agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Quorum {
+pub struct Quorum {
     /// How many must see it fail; at least 1 and at most `of`.
     pub(crate) agree: u8,
     /// How many probe it, its owner included; at most 9.
@@ -72,7 +80,8 @@ impl Default for Quorum {
 
 impl Config {
     /// The prefix of all keys. It ends in a slash, so that `/a` does not include `/ab`.
-    pub(crate) fn prefix(&self) -> String {
+    #[doc(hidden)]
+    pub fn prefix(&self) -> String {
         format!("{}/", self.prefix.strip_suffix('/').unwrap_or(&self.prefix))
     }
 }

@@ -12,20 +12,19 @@ use arcstr::ArcStr;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use rollcall_agent::rows;
+use rollcall_model::duration::Period;
+use rollcall_outbound::proxy::Proxies;
+use rollcall_runtime::{metrics, tasks::Tasks};
+use rollcall_store::{
+    Key, Row, Store, Tables, Tx, WriteError,
+    etcd::Failure,
+    row::{Index, Node, Pair},
+};
+
 use super::{
     Cluster, Config, Connection,
     sync::{is_agents_check, is_agents_service},
-};
-use crate::{
-    agent::rows,
-    model::duration::Period,
-    outbound::proxy::Proxies,
-    runtime::{metrics, tasks::Tasks},
-    store::{
-        Key, Row, Store, Tables, Tx, WriteError,
-        etcd::Failure,
-        row::{Index, Node, Pair},
-    },
 };
 
 /// For this long after the move the node counts as alive, so that its sessions last until the daemon
@@ -40,7 +39,7 @@ const BATCH: usize = 60;
 
 /// Which of two different rows with the same name stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Keep {
+pub enum Keep {
     /// What the cluster has.
     Cluster,
     /// What the data directory has.
@@ -49,22 +48,22 @@ pub(crate) enum Keep {
 
 /// The result of a move.
 #[derive(Debug)]
-pub(crate) struct Moved {
-    pub(crate) keys: Vec<Key>,
+pub struct Moved {
+    pub keys: Vec<Key>,
     /// How many rows both sides had with different contents.
-    pub(crate) conflicts: usize,
+    pub conflicts: usize,
     /// The index of the catalog afterwards.
-    pub(crate) index: Index,
+    pub index: Index,
 }
 
 /// The node of the daemon that has written this store.
-pub(crate) fn own_node(tables: &Tables) -> Option<&Arc<Node>> {
+pub fn own_node(tables: &Tables) -> Option<&Arc<Node>> {
     tables.node_by_id(&tables.note(rows::NODE_ID)?.text)
 }
 
 /// The rows that a member of a cluster would not show. Those in one group are written together, and
 /// no group comes before one that it depends on.
-pub(crate) fn unshared(tables: &Tables) -> Vec<Vec<Row>> {
+pub fn unshared(tables: &Tables) -> Vec<Vec<Row>> {
     let own = own_node(tables).map(|node| &node.name);
     let mut groups = Vec::new();
     for node in tables.nodes() {
@@ -92,7 +91,7 @@ pub(crate) fn unshared(tables: &Tables) -> Vec<Vec<Row>> {
 
 /// Copies the own node and the [`unshared`] rows to the cluster, and then deletes the latter here.
 /// If it is interrupted, it can be run again.
-pub(crate) async fn join(
+pub async fn join(
     config: &Config,
     proxies: &Proxies,
     local: &Arc<Store>,

@@ -9,20 +9,19 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
-pub(crate) mod acknowledgements;
+pub mod acknowledgements;
 mod config;
-pub(crate) mod join;
-pub(crate) mod member;
-pub(crate) mod shared;
+pub mod join;
+pub mod member;
+pub mod shared;
 mod sync;
+
+use rollcall_outbound::{etcd, proxy::Proxies};
+use rollcall_runtime::{build, metrics, tasks::Tasks};
+use rollcall_store::{self as store, Store, etcd::Follower, row::Node};
 
 pub use self::config::Config;
 use self::member::{Member, Membership, State, lease::Holder};
-use crate::{
-    outbound::{etcd, proxy::Proxies},
-    runtime::{build, metrics, tasks::Tasks},
-    store::{self, Store, etcd::Follower, row::Node},
-};
 
 /// The longest wait for local changes to reach the catalog.
 const SYNC_WAIT: Duration = Duration::from_secs(2);
@@ -33,12 +32,12 @@ const SPACE_RETEST: Duration = Duration::from_secs(2);
 
 /// This daemon's part in a cluster. Clones share the same state.
 #[derive(Debug, Clone)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     pub(crate) config: Arc<Config>,
     pub(crate) client: etcd::Client,
     /// The mirror of the rows in etcd.
-    pub(crate) catalog: Arc<Store>,
-    pub(crate) members: Membership,
+    pub catalog: Arc<Store>,
+    pub members: Membership,
     local: Arc<Store>,
     metrics: metrics::cluster::Cluster,
     progress: watch::Sender<sync::Progress>,
@@ -46,15 +45,15 @@ pub(crate) struct Cluster {
 
 /// The way to the catalog of a cluster.
 #[derive(Debug, Clone)]
-pub(crate) struct Connection {
-    pub(crate) config: Arc<Config>,
-    pub(crate) client: etcd::Client,
-    pub(crate) catalog: Arc<Store>,
+pub struct Connection {
+    pub config: Arc<Config>,
+    pub client: etcd::Client,
+    pub catalog: Arc<Store>,
 }
 
 impl Connection {
     /// The catalog is empty and stale until the follower runs. Does not wait for etcd.
-    pub(crate) fn open(config: Config, proxies: &Proxies) -> Result<(Self, Follower), String> {
+    pub fn open(config: Config, proxies: &Proxies) -> Result<(Self, Follower), String> {
         let client = etcd::Client::through(&config.etcd, proxies)?;
         let (catalog, follower) = store::etcd::open(client.clone(), &config.prefix());
         Ok((Self { config: Arc::new(config), client, catalog }, follower))
@@ -63,7 +62,7 @@ impl Connection {
 
 impl Cluster {
     /// For the node in the `local` store, whose HTTP API listens at `http`.
-    pub(crate) fn new(
+    pub fn new(
         Connection { config, client, catalog }: Connection,
         local: &Arc<Store>,
         node: &str,
@@ -83,7 +82,7 @@ impl Cluster {
     }
 
     /// Makes the daemon a member until `stop`. Does not wait for etcd.
-    pub(crate) fn start(&self, tasks: &mut Tasks, stop: &CancellationToken) -> io::Result<()> {
+    pub fn start(&self, tasks: &mut Tasks, stop: &CancellationToken) -> io::Result<()> {
         // With a thread and connections of its own, so that no load of the API costs the lease.
         let holder = Holder {
             membership: self.members.clone(),
@@ -146,13 +145,13 @@ impl Cluster {
 
     /// Why this daemon cannot serve the cluster's clients. An outage of etcd is no reason: no other
     /// daemon has a better catalog then.
-    pub(crate) fn obstacle(&self) -> Option<String> {
+    pub fn obstacle(&self) -> Option<String> {
         let excluded = self.members.exclusion().map(|why| format!("not in the cluster: {why}"));
         excluded.or_else(|| self.catalog.obstacle())
     }
 
     /// Waits until what the local store has now is in this daemon's mirror, unless etcd is away.
-    pub(crate) async fn synced(&self) {
+    pub async fn synced(&self) {
         if self.catalog.is_stale() && self.catalog.read().index() > 0 {
             return;
         }
@@ -162,7 +161,7 @@ impl Cluster {
     }
 
     /// Begins a planned stop: hands the shared checks over, and writes what is pending.
-    pub(crate) async fn drain(&self, patience: Duration) {
+    pub async fn drain(&self, patience: Duration) {
         tokio::join!(self.members.drain(patience), self.synced());
     }
 }

@@ -23,17 +23,15 @@ mod absences;
 mod failures;
 pub(super) mod lease;
 
-use crate::{
-    model::sync::Mutex,
-    outbound::etcd::{Client, Update, compare, pb},
-    runtime::metrics,
-    store::folded,
-};
+use rollcall_model::sync::Mutex;
+use rollcall_outbound::etcd::{Client, Update, compare, pb};
+use rollcall_runtime::metrics;
+use rollcall_store::folded;
 
 /// Whether a daemon takes on shared checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum State {
+pub enum State {
     Active,
     /// It is about to stop.
     #[serde(other)]
@@ -42,22 +40,22 @@ pub(crate) enum State {
 
 /// A daemon of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Member {
-    pub(crate) name: ArcStr,
+pub struct Member {
+    pub name: ArcStr,
     /// The UUID of its node.
-    pub(crate) id: ArcStr,
-    pub(crate) address: IpAddr,
+    pub id: ArcStr,
+    pub address: IpAddr,
     /// The port of its HTTP API.
-    pub(crate) port: u16,
-    pub(crate) zone: ArcStr,
-    pub(crate) state: State,
-    pub(crate) version: ArcStr,
+    pub port: u16,
+    pub zone: ArcStr,
+    pub state: State,
+    pub version: ArcStr,
     /// Whether it has stopped for good, so that its node is to be removed.
     #[serde(default, rename = "left")]
-    pub(crate) has_left: bool,
+    pub has_left: bool,
     /// The lease of its key; zero if it has failed.
     #[serde(skip)]
-    pub(crate) lease: i64,
+    pub lease: i64,
 }
 
 impl Member {
@@ -70,11 +68,11 @@ impl Member {
 
 /// All daemons at one revision, each list sorted by name in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Members {
+pub struct Members {
     /// The revision of the last change among them, or of the list; zero before the first list.
-    pub(crate) revision: i64,
-    pub(crate) alive: Vec<Member>,
-    pub(crate) failed: Vec<Member>,
+    pub revision: i64,
+    pub alive: Vec<Member>,
+    pub failed: Vec<Member>,
 }
 
 /// The time for which this daemon holds its member key with one lease.
@@ -99,7 +97,7 @@ pub(crate) struct StopGuard {
 
 /// This daemon's membership and its view of the others. Clones share the same state.
 #[derive(Debug, Clone)]
-pub(crate) struct Membership(Arc<MembershipState>);
+pub struct Membership(Arc<MembershipState>);
 
 #[derive(Debug)]
 struct MembershipState {
@@ -132,18 +130,18 @@ impl Membership {
     }
 
     /// The name of this daemon.
-    pub(crate) fn name(&self) -> &ArcStr {
+    pub fn name(&self) -> &ArcStr {
         &self.0.own.name
     }
 
     /// This daemon, as it describes itself now.
-    pub(crate) fn own(&self) -> Member {
+    pub fn own(&self) -> Member {
         let state = if self.0.draining.is_cancelled() { State::Draining } else { State::Active };
         Member { state, has_left: self.0.is_leaving.load(Relaxed), ..self.0.own.clone() }
     }
 
     /// All daemons. While etcd is away, they stay as they were last seen.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Members>> {
+    pub fn watch(&self) -> watch::Receiver<Arc<Members>> {
         self.0.members.subscribe()
     }
 
@@ -154,7 +152,7 @@ impl Membership {
     }
 
     /// Why this daemon is kept out: another has its name, or etcd refuses it or is full.
-    pub(crate) fn exclusion(&self) -> Option<String> {
+    pub fn exclusion(&self) -> Option<String> {
         self.0.exclusion.lock().clone()
     }
 
@@ -180,7 +178,7 @@ impl Membership {
     }
 
     /// Makes the coming stop final: the other daemons will remove this node.
-    pub(crate) fn leave(&self) {
+    pub fn leave(&self) {
         self.0.is_leaving.store(true, Relaxed);
     }
 
@@ -275,7 +273,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbound::etcd::Listing;
+    use rollcall_outbound::etcd::Listing;
 
     fn member(name: &str) -> Member {
         Member {

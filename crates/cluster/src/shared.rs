@@ -20,16 +20,32 @@ mod board;
 mod driver;
 mod election;
 mod last_share;
-pub(crate) mod maintenance;
+pub mod maintenance;
 mod owner;
 mod population;
 mod slots;
 mod subject;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 mod unposted;
 mod view;
 mod voter;
+
+use rollcall_agent::{
+    Admission, Agent, Delegate, FileDefinitions, LocalNode, Setup,
+    publish::holds::{Holds, Scope},
+    upkeep::maintenance::Planner,
+};
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::{CheckKey, ServiceName, pattern, sync::Mutex};
+use rollcall_monitor::{
+    checks::{Check, CheckTable, DirtySet, Registration},
+    posts::Posts,
+};
+use rollcall_outbound::etcd;
+use rollcall_probe::Prober;
+use rollcall_runtime::{metrics::shared::SharedMetrics, tasks::Tasks};
+use rollcall_store::{Store, row};
 
 use self::{
     announcer::Announcer,
@@ -40,25 +56,8 @@ use self::{
     unposted::Unposted,
     voter::Voter,
 };
-pub(crate) use self::{population::Catalog, view::Ownership};
+pub use self::{population::Catalog, view::Ownership};
 use super::{Cluster, Config, Connection};
-use crate::{
-    agent::{
-        Admission, Agent, Delegate, FileDefinitions, LocalNode, Setup,
-        publish::holds::{Holds, Scope},
-        upkeep::maintenance::Planner,
-    },
-    judge::self_health::SelfHealth,
-    model::{CheckKey, ServiceName, pattern, sync::Mutex},
-    monitor::{
-        checks::{Check, CheckTable, DirtySet, Registration},
-        posts::Posts,
-    },
-    outbound::etcd,
-    probe::Prober,
-    runtime::{metrics::shared::SharedMetrics, tasks::Tasks},
-    store::{Store, row},
-};
 
 /// What the owner and the voter work with.
 #[derive(Debug)]
@@ -91,7 +90,7 @@ impl Context {
 
 /// What the tasks of shared probing, and those who show it, have in common.
 #[derive(Debug)]
-pub(crate) struct SharedChecks {
+pub struct SharedChecks {
     context: Arc<Context>,
     client: etcd::Client,
     catalog: Arc<Store>,
@@ -108,7 +107,7 @@ pub(crate) struct SharedChecks {
 
 impl SharedChecks {
     /// For the agent that is about to be created with this setup, and with the result as its delegate.
-    pub(crate) fn new(connection: &Connection, local: &LocalNode, agent: &Setup) -> Self {
+    pub fn new(connection: &Connection, local: &LocalNode, agent: &Setup) -> Self {
         Self {
             context: Arc::new(Context::new(&connection.config, local, agent)),
             client: connection.client.clone(),
@@ -124,7 +123,7 @@ impl SharedChecks {
     }
 
     /// Has a member take part in shared probing until `stop`. Its share is kept in `share_file`.
-    pub(crate) fn start(
+    pub fn start(
         self: &Arc<Self>,
         (cluster, agent, planner, share_file): (&Cluster, &Agent, Arc<Planner>, PathBuf),
         prober: impl Prober,

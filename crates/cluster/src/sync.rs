@@ -23,14 +23,15 @@ mod entry;
 #[cfg(test)]
 mod tests;
 
-use self::entry::{Difference, Entry};
-pub(super) use self::entry::{is_agents_check, is_agents_service};
-use super::Cluster;
-use crate::store::{
+use rollcall_store::{
     Change, Compacted, Deltas, Index, Key, Row, Subscription, WriteError,
     etcd::{Failure, Fence, Fenced},
     folded,
 };
+
+use self::entry::{Difference, Entry};
+pub(super) use self::entry::{is_agents_check, is_agents_service};
+use super::Cluster;
 
 /// Maximum number of instances in a transaction.
 const BATCH: usize = 60;

@@ -4,11 +4,12 @@ use std::{fmt::Display, path::PathBuf, str::FromStr};
 
 use url::Url;
 
-use super::{CheckDefinition, Invalid, Kind, Programs};
-use crate::probe::{
+use rollcall_probe::{
     Endpoint, Malformed, PrepareError, Probe, ProbeSpec, ProbeType, UrlError, egress::Origin, exec,
     http, parse_short, tls,
 };
+
+use super::{CheckDefinition, Invalid, Kind, Programs};
 
 /// The files that checks in Consul's form use for TLS, which their definitions cannot name: what
 /// Consul calls `enable_agent_tls_for_checks`. They are read again when they change. Every client that
@@ -31,10 +32,12 @@ pub struct CheckTls {
 
 impl CheckTls {
     /// No files.
-    pub(crate) const NONE: &'static Self = &Self { ca_file: None, cert_file: None, key_file: None };
+    #[doc(hidden)]
+    pub const NONE: &'static Self = &Self { ca_file: None, cert_file: None, key_file: None };
 
     /// Checks whether the files can be used.
-    pub(crate) fn validate(&self) -> Result<(), PrepareError> {
+    #[doc(hidden)]
+    pub fn validate(&self) -> Result<(), PrepareError> {
         if self == Self::NONE {
             return Ok(());
         }
@@ -50,11 +53,11 @@ impl CheckTls {
 
 /// What the daemon contributes to the meaning of a definition.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Context<'a> {
+pub struct Context<'a> {
     /// Who defined the check.
-    pub(crate) origin: Origin,
-    pub(crate) programs: Programs,
-    pub(crate) tls: &'a CheckTls,
+    pub origin: Origin,
+    pub programs: Programs,
+    pub tls: &'a CheckTls,
 }
 
 /// Maximum number of redirects, as in Consul. The egress policy may allow fewer.

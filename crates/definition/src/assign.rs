@@ -2,17 +2,16 @@
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{
+    CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
+    share::Share,
+};
+use rollcall_monitor::checks::{CheckSpec, Definition};
+use rollcall_probe::{Alias, ProbeSpec, egress::Origin};
+
 use super::{
     CheckDefinition, CheckTls, Context, Invalid, Kind, UniqueIds, ask, check::set, prepared,
-};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{
-        CheckId, InstanceId, MAX_ID_LEN, Pace, Schedule, ServiceName, Tripwire, duration::Period,
-        share::Share,
-    },
-    monitor::checks::{CheckSpec, Definition},
-    probe::{Alias, ProbeSpec, egress::Origin},
 };
 
 /// Consul's default timeout; ours is shorter.
@@ -66,21 +65,17 @@ impl Naming {
 
 impl CheckDefinition {
     /// Consul raises shorter intervals to this.
-    pub(crate) const MIN_INTERVAL: Duration = Duration::from_secs(1);
+    pub const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Determines what is probed, where, how often, and how many consecutive results decide.
     ///
     /// Reads no files, but sets up TLS if the check needs it.
-    pub(crate) fn assigned(
-        &self,
-        naming: &Naming,
-        programs: Programs,
-    ) -> Result<CheckSpec, Invalid> {
+    pub fn assigned(&self, naming: &Naming, programs: Programs) -> Result<CheckSpec, Invalid> {
         self.assigned_by(Origin::Configuration, naming, programs)
     }
 
     /// Like [`assigned`](Self::assigned), for a check that was defined by `origin`.
-    pub(crate) fn assigned_by(
+    pub fn assigned_by(
         &self,
         origin: Origin,
         naming: &Naming,
@@ -90,11 +85,7 @@ impl CheckDefinition {
     }
 
     /// Like [`assigned_by`](Self::assigned_by), with the daemon's files for TLS, which it may read.
-    pub(crate) fn assigned_in(
-        &self,
-        context: Context<'_>,
-        naming: &Naming,
-    ) -> Result<CheckSpec, Invalid> {
+    pub fn assigned_in(&self, context: Context<'_>, naming: &Naming) -> Result<CheckSpec, Invalid> {
         let Context { origin, programs, .. } = context;
         let kind = self.runnable(programs)?;
         let schedule = self.schedule(kind)?;

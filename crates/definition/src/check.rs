@@ -4,12 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+use rollcall_judge::Verdict;
+use rollcall_model::{CheckId, InstanceId, closed_set, share::Share};
+use rollcall_probe::{Dialect, ProbeType};
+
 use super::scalar::{Time, parsed, text};
-use crate::{
-    judge::Verdict,
-    model::{CheckId, InstanceId, closed_set, share::Share},
-    probe::{Dialect, ProbeType},
-};
 
 /// Maximum size of the output that Consul keeps, in bytes.
 const MAX_OUTPUT: u16 = 4096;
@@ -21,84 +20,84 @@ const MIN_DEREGISTER: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields are Consul's")]
-pub(crate) struct CheckDefinition {
+pub struct CheckDefinition {
     #[serde(alias = "check_id", with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) id: Option<CheckId>,
+    pub id: Option<CheckId>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) notes: Option<String>,
+    pub notes: Option<String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) service_id: Option<InstanceId>,
+    pub service_id: Option<InstanceId>,
     #[serde(deserialize_with = "status", skip_serializing_if = "Option::is_none")]
-    pub(crate) status: Option<Status>,
+    pub status: Option<Status>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ttl: Option<Time>,
+    pub ttl: Option<Time>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) http: Option<String>,
+    pub http: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) method: Option<String>,
+    pub method: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) header: BTreeMap<String, Vec<String>>,
+    pub header: BTreeMap<String, Vec<String>>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) body: Option<String>,
+    pub body: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) disable_redirects: bool,
+    pub disable_redirects: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) tcp: Option<String>,
+    pub tcp: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) tcp_use_tls: bool,
+    pub tcp_use_tls: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) udp: Option<String>,
+    pub udp: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) grpc: Option<String>,
+    pub grpc: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) grpc_use_tls: bool,
+    pub grpc_use_tls: bool,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) h2ping: Option<String>,
+    pub h2ping: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) h2ping_use_tls: Option<bool>,
+    pub h2ping_use_tls: Option<bool>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) docker_container_id: Option<String>,
+    pub docker_container_id: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) shell: Option<String>,
+    pub shell: Option<String>,
     #[serde(alias = "script_args", skip_serializing_if = "Vec::is_empty")]
-    pub(crate) args: Vec<String>,
+    pub args: Vec<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) os_service: Option<String>,
+    pub os_service: Option<String>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) alias_node: Option<String>,
+    pub alias_node: Option<String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) alias_service: Option<InstanceId>,
+    pub alias_service: Option<InstanceId>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) tls_server_name: Option<String>,
+    pub tls_server_name: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) tls_skip_verify: bool,
+    pub tls_skip_verify: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) interval: Option<Time>,
+    pub interval: Option<Time>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) timeout: Option<Time>,
+    pub timeout: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) success_before_passing: u32,
+    pub success_before_passing: u32,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) failures_before_warning: u32,
+    pub failures_before_warning: u32,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) failures_before_critical: u32,
+    pub failures_before_critical: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) deregister_critical_service_after: Option<Time>,
+    pub deregister_critical_service_after: Option<Time>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) output_max_size: i64,
+    pub output_max_size: i64,
     /// Not in Consul, which ignores it: the maximum number of extra probes that confirm the first
     /// failure of a healthy check.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) confirm_probes: u32,
+    pub confirm_probes: u32,
     /// Not in Consul either: whether to hold an idle connection to the target and probe it when the
     /// connection closes.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) tripwire: bool,
+    pub tripwire: bool,
     /// Not in Consul either: how far a run may move, as a share of the interval.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) jitter: Option<Share>,
+    pub jitter: Option<Share>,
 }
 
 /// The status a check starts with.
@@ -221,7 +220,7 @@ impl Kind {
 }
 
 /// Consul's check type for a protocol.
-pub(crate) const fn consul_type(protocol: ProbeType) -> &'static str {
+pub const fn consul_type(protocol: ProbeType) -> &'static str {
     if protocol.runs_program() { Kind::Script.as_str() } else { protocol.as_str() }
 }
 
@@ -233,12 +232,12 @@ impl CheckDefinition {
 
     /// The kind of the check; `None` if it has none. If several apply, it is the one Consul
     /// prefers.
-    pub(crate) fn kind(&self) -> Option<Kind> {
+    pub fn kind(&self) -> Option<Kind> {
         PREFERENCE.into_iter().find(|kind| self.is(*kind))
     }
 
     /// The `Type` that Consul shows; empty if there is none.
-    pub(crate) fn type_word(&self) -> &'static str {
+    pub fn type_word(&self) -> &'static str {
         SHOWN.into_iter().find(|kind| self.is(*kind)).map_or("", Kind::as_str)
     }
 
@@ -258,7 +257,7 @@ impl CheckDefinition {
     }
 
     /// Rejects what Consul's API rejects.
-    pub(crate) fn validate(&self) -> Result<(), InvalidCheck> {
+    pub fn validate(&self) -> Result<(), InvalidCheck> {
         let (interval, ttl) = (set(self.interval).is_some(), self.is(Kind::Ttl));
         let alias = self.is(Kind::Alias);
         let active = !self.args.is_empty()
@@ -280,12 +279,12 @@ impl CheckDefinition {
 
     /// How long the check must be critical before its service is deregistered, at least a minute;
     /// `None` if it never is.
-    pub(crate) fn deregister_after(&self) -> Option<Duration> {
+    pub fn deregister_after(&self) -> Option<Duration> {
         set(self.deregister_critical_service_after).map(|time| time.max(MIN_DEREGISTER))
     }
 
     /// Maximum size of the output that is kept, in bytes.
-    pub(crate) fn max_output(&self) -> u16 {
+    pub fn max_output(&self) -> u16 {
         match u16::try_from(self.output_max_size) {
             Ok(0) | Err(_) => MAX_OUTPUT,
             Ok(size) => size.min(MAX_OUTPUT),
@@ -298,13 +297,13 @@ impl CheckDefinition {
     }
 
     /// The status it starts with; critical if none is given.
-    pub(crate) fn initial_status(&self) -> Status {
+    pub fn initial_status(&self) -> Status {
         self.status.unwrap_or(Status::Critical)
     }
 }
 
 /// The duration, with zero treated as absent.
-pub(crate) fn set(time: Option<Time>) -> Option<Duration> {
+pub fn set(time: Option<Time>) -> Option<Duration> {
     time.filter(|time| !time.is_zero()).map(|time| time.0)
 }
 

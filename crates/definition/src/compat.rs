@@ -6,14 +6,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::Value;
 
+use rollcall_model::{CheckId, InstanceId, ServiceName, front};
+use rollcall_monitor::checks::CheckSpec;
+use rollcall_probe::{Endpoint, Host, Protocol, egress::Origin};
+
 use crate::{
-    definition::{
-        CheckDefinition as OwnCheck, DecodeError, Invalid, InvalidCheck, Kind, Naming, Programs,
-        ServiceAddress, ServiceDefinition as OwnService, Status, Time, Weights, consul_type,
-    },
-    model::{CheckId, InstanceId, ServiceName, front::front},
-    monitor::checks::CheckSpec,
-    probe::{Endpoint, Host, Protocol, egress::Origin},
+    CheckDefinition as OwnCheck, DecodeError, Invalid, InvalidCheck, Kind, Naming, Programs,
+    ServiceAddress, ServiceDefinition as OwnService, Status, Time, Weights, consul_type,
 };
 
 front! {

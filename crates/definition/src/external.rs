@@ -5,20 +5,20 @@ use std::time::Duration;
 use super::{CheckDefinition, Invalid, Time, check::set, decode_json};
 
 /// The metadata of a node, with the value `true`, whose checks are to be run by somebody else.
-pub(crate) const EXTERNAL_NODE: &str = "external-node";
+pub const EXTERNAL_NODE: &str = "external-node";
 
 /// The metadata of an external node, with the value `true`, that is to be pinged.
-pub(crate) const EXTERNAL_PROBE: &str = "external-probe";
+pub const EXTERNAL_PROBE: &str = "external-probe";
 
 /// The id of the check that shows the result of that.
-pub(crate) const NODE_CHECK: &str = "externalNodeHealth";
+pub const NODE_CHECK: &str = "externalNodeHealth";
 
 /// The interval of a definition without one, as in consul-esm.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reads the `Definition` of a check in a catalog, as JSON. Returns `None` unless it asks for a probe
 /// over the network: commands are never run, and TTLs and aliases are an agent's business.
-pub(crate) fn definition(json: &[u8]) -> Result<Option<CheckDefinition>, Invalid> {
+pub fn definition(json: &[u8]) -> Result<Option<CheckDefinition>, Invalid> {
     let given: CheckDefinition = match json {
         b"" | b"null" => return Ok(None),
         json => decode_json(json).map_err(|error| Invalid::new("", error.to_string(), ""))?,
@@ -44,7 +44,7 @@ pub(crate) fn definition(json: &[u8]) -> Result<Option<CheckDefinition>, Invalid
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::Kind;
+    use crate::Kind;
 
     #[test]
     fn only_probes_over_the_network_are_taken() {

@@ -16,11 +16,12 @@ use serde::{
     forward_to_deserialize_any,
 };
 
+use rollcall_model::limits;
+
 use super::{
     node::{Members, Node},
     unknown::UnknownKey,
 };
-use crate::model::limits;
 
 /// Aliases, each with the name that takes precedence over it.
 const ALIASES: &[(&str, &str)] = &[
@@ -91,14 +92,14 @@ pub fn decode_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
 
 /// A decoded body, and the first of its keys that were ignored for being unknown.
 #[derive(Debug)]
-pub(crate) struct Decoded<T> {
-    pub(crate) value: T,
-    pub(crate) unknown_keys: Vec<UnknownKey>,
+pub struct Decoded<T> {
+    pub value: T,
+    pub unknown_keys: Vec<UnknownKey>,
 }
 
 impl<T: DeserializeOwned> Decoded<T> {
     /// See [`decode_json`].
-    pub(crate) fn from_json(body: &[u8]) -> Result<Self, DecodeError> {
+    pub fn from_json(body: &[u8]) -> Result<Self, DecodeError> {
         let node: Result<Node<'_>, _> = match std::str::from_utf8(body) {
             // Checked as a whole, its strings need not be checked one by one.
             Ok(text) => serde_json::from_str(text),

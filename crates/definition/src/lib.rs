@@ -12,14 +12,14 @@
 
 mod ask;
 mod assign;
-pub(crate) mod check;
-pub(crate) mod compat;
-pub(crate) mod external;
+pub mod check;
+pub mod compat;
+pub mod external;
 mod json;
 pub mod mesh;
 mod meta;
 mod node;
-pub(crate) mod prepared;
+pub mod prepared;
 mod scalar;
 mod service;
 mod sidecar;
@@ -40,7 +40,7 @@ pub use self::{
     service::{ServiceAddress, Weights},
     sidecar::sidecar_id,
 };
-pub(crate) use self::{
+pub use self::{
     ask::Context,
     check::{CheckDefinition, consul_type},
     json::Decoded,

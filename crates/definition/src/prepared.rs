@@ -10,7 +10,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use crate::probe::{PrepareError, Probe, ProbeSpec, egress::Origin};
+use rollcall_probe::{PrepareError, Probe, ProbeSpec, egress::Origin};
 
 /// Number of probes that each thread caches.
 const KEPT: usize = 8;
@@ -22,7 +22,7 @@ thread_local! {
 
 /// Prepares a probe, or returns an identical one that is in use. A probe follows the changes of
 /// its files, so it is never out of date.
-pub(crate) fn probe(spec: ProbeSpec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
+pub fn probe(spec: ProbeSpec, origin: Origin) -> Result<Arc<Probe>, PrepareError> {
     LATEST.with_borrow_mut(|latest| {
         let same = latest.iter().position(|(held, by, _)| *by == origin && *held == spec);
         let same = same.and_then(|place| latest.remove(place));
@@ -40,7 +40,7 @@ pub(crate) fn probe(spec: ProbeSpec, origin: Origin) -> Result<Arc<Probe>, Prepa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::probe::parse_short;
+    use rollcall_probe::parse_short;
 
     fn spec(path: usize) -> ProbeSpec {
         parse_short(&format!("http://10.0.0.1/{path}")).unwrap().0

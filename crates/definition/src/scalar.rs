@@ -7,10 +7,8 @@ use serde::{
     de::{Error, Visitor},
 };
 
-use crate::{
-    model::{IdError, MAX_ID_LEN, duration::Period},
-    probe::Host,
-};
+use rollcall_model::{CheckId, IdError, InstanceId, MAX_ID_LEN, ServiceName, duration::Period};
+use rollcall_probe::Host;
 
 /// A duration, read from Go's notation or from a number of nanoseconds. Displayed as in Go: `10s`,
 /// `1m30s`, `1h0m0s`, `500ms`, `1.5s`.
@@ -107,7 +105,7 @@ pub(super) mod parsed {
     use super::{Deserializer, Serializer, Spelled, text};
 
     #[expect(clippy::ref_option, reason = "serde calls it so")]
-    pub(in crate::definition) fn serialize<T: Spelled, S: Serializer>(
+    pub(crate) fn serialize<T: Spelled, S: Serializer>(
         value: &Option<T>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
@@ -117,7 +115,7 @@ pub(super) mod parsed {
         }
     }
 
-    pub(in crate::definition) fn deserialize<'de, T: Spelled, D: Deserializer<'de>>(
+    pub(crate) fn deserialize<'de, T: Spelled, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<T>, D::Error> {
         text(deserializer)?.as_deref().map(T::read).transpose()
@@ -133,7 +131,14 @@ pub(super) trait Spelled: Sized {
     fn spelling(&self) -> String;
 }
 
-impl<T: FromStr<Err = IdError> + fmt::Display> Spelled for T {
+/// The ids that definitions have.
+trait Id: FromStr<Err = IdError> + fmt::Display {}
+
+impl Id for CheckId {}
+impl Id for InstanceId {}
+impl Id for ServiceName {}
+
+impl<T: Id> Spelled for T {
     fn read<E: Error>(text: &str) -> Result<Self, E> {
         text.parse().map_err(|error| E::custom(format_args!("invalid id: {error}")))
     }

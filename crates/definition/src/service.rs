@@ -5,55 +5,54 @@ use std::{collections::BTreeMap, net::Ipv4Addr};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use rollcall_model::{InstanceId, ServiceName};
+use rollcall_monitor::checks::CheckSpec;
+use rollcall_probe::{Endpoint, Host};
+
 use super::{
     CheckDefinition, Invalid, Naming, Programs, UniqueIds,
     check::is_default,
     mesh,
     scalar::{parsed, text},
 };
-use crate::{
-    model::{InstanceId, ServiceName},
-    monitor::checks::CheckSpec,
-    probe::{Endpoint, Host},
-};
 
 /// A service as Consul defines it, with only the fields that are set. Strings are never empty. Mesh
 /// settings are only kept to be shown.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ServiceDefinition {
+pub struct ServiceDefinition {
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) id: Option<InstanceId>,
+    pub id: Option<InstanceId>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<ServiceName>,
+    pub name: Option<ServiceName>,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) kind: Option<String>,
+    pub kind: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tags: Vec<String>,
+    pub tags: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) meta: BTreeMap<String, String>,
+    pub meta: BTreeMap<String, String>,
     #[serde(with = "parsed", skip_serializing_if = "Option::is_none")]
-    pub(crate) address: Option<Host>,
+    pub address: Option<Host>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) tagged_addresses: BTreeMap<String, ServiceAddress>,
+    pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) port: u16,
+    pub port: u16,
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
-    pub(crate) socket_path: Option<String>,
+    pub socket_path: Option<String>,
     #[serde(deserialize_with = "check", skip_serializing_if = "Option::is_none")]
-    pub(crate) check: Option<Box<CheckDefinition>>,
+    pub check: Option<Box<CheckDefinition>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) checks: Vec<CheckDefinition>,
+    pub checks: Vec<CheckDefinition>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) weights: Option<Weights>,
+    pub weights: Option<Weights>,
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) enable_tag_override: bool,
+    pub enable_tag_override: bool,
     #[serde(deserialize_with = "mesh::proxy", skip_serializing_if = "Option::is_none")]
-    pub(crate) proxy: Option<Value>,
+    pub proxy: Option<Value>,
     #[serde(deserialize_with = "mesh::connect", skip_serializing_if = "Option::is_none")]
-    pub(crate) connect: Option<Value>,
+    pub connect: Option<Value>,
     #[serde(deserialize_with = "mesh::locality", skip_serializing_if = "Option::is_none")]
-    pub(crate) locality: Option<Value>,
+    pub locality: Option<Value>,
 }
 
 /// A tagged address of a service.
@@ -87,7 +86,7 @@ impl Default for Weights {
 
 impl ServiceDefinition {
     /// The id of the instance, which defaults to the service's name.
-    pub(crate) fn instance_id(&self) -> Option<InstanceId> {
+    pub fn instance_id(&self) -> Option<InstanceId> {
         self.id.clone().or_else(|| self.name.as_ref()?.as_str().parse().ok())
     }
 
@@ -98,14 +97,14 @@ impl ServiceDefinition {
     }
 
     /// Its checks, `check` before `checks`.
-    pub(crate) fn all_checks(&self) -> impl Iterator<Item = &CheckDefinition> {
+    pub fn all_checks(&self) -> impl Iterator<Item = &CheckDefinition> {
         self.check.as_deref().into_iter().chain(&self.checks)
     }
 
     /// Determines what its own checks mean, and makes their ids unique.
     ///
     /// Reads no files, but sets up TLS if a check needs it.
-    pub(crate) fn assigned(&self, programs: Programs) -> Result<Vec<CheckSpec>, Invalid> {
+    pub fn assigned(&self, programs: Programs) -> Result<Vec<CheckSpec>, Invalid> {
         let missing = || Invalid::new("name", "a service needs a name", "has no `name`");
         let name = self.name.as_ref().ok_or_else(missing)?;
         let id = self.instance_id().ok_or_else(missing)?;

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use rollcall_model::{InstanceId, ServiceName};
+
 use super::{CheckDefinition, DecodeError, ServiceDefinition, Time, decode_json, same_key};
-use crate::model::{InstanceId, ServiceName};
 
 /// Suffix that turns a service's id into its proxy's.
 const SUFFIX: &str = "-sidecar-proxy";
@@ -29,7 +30,7 @@ impl ServiceDefinition {
     /// The proxy to register with the service, if it asks for one. Without a port of its own, it
     /// gets the one that `port` returns for its id. Without checks of its own, it gets two: that
     /// the proxy is listening, and that the service is passing.
-    pub(crate) fn sidecar(
+    pub fn sidecar(
         &self,
         port: impl FnOnce(&str) -> u16,
     ) -> Result<Option<ServiceDefinition>, DecodeError> {

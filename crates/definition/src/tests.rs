@@ -4,12 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use proptest::prelude::*;
 
+use rollcall_judge::Machine;
+use rollcall_model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire, share::Share};
+use rollcall_probe::{Alias, Passive, exec};
+
 use super::*;
-use crate::{
-    judge::Machine,
-    model::{InstanceId, Outcome, Pace, Reason, Status as Shown, Tripwire, share::Share},
-    probe::{Alias, Passive, exec},
-};
 
 mod ask;
 
@@ -415,8 +414,8 @@ prop_compose! {
         texts in prop::collection::vec(word(), 4),
         tags in words(),
         address in prop::option::of(prop_oneof![
-            any::<std::net::IpAddr>().prop_map(crate::probe::Host::Ip),
-            Just(crate::probe::Host::Name("db.example".into())),
+            any::<std::net::IpAddr>().prop_map(rollcall_probe::Host::Ip),
+            Just(rollcall_probe::Host::Name("db.example".into())),
         ]),
         check in prop::option::of(checks()),
         checks in prop::collection::vec(checks(), 0..3),

@@ -9,12 +9,13 @@ use std::{
 use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
+use rollcall_monitor::checks::CheckSpec;
+
 use super::numbered;
-use crate::monitor::checks::CheckSpec;
 
 /// The ids that are taken.
 #[derive(Debug, Default)]
-pub(crate) struct UniqueIds {
+pub struct UniqueIds {
     taken: HashSet<ArcStr, RandomState>,
     /// The last number that was appended to each id. No lower one is free.
     numbers: HashMap<ArcStr, usize, RandomState>,
@@ -28,12 +29,12 @@ impl FromIterator<ArcStr> for UniqueIds {
 
 impl UniqueIds {
     /// The ids of these checks.
-    pub(crate) fn of(checks: &[CheckSpec]) -> Self {
+    pub fn of(checks: &[CheckSpec]) -> Self {
         checks.iter().map(|check| check.definition.id.shared()).collect()
     }
 
     /// Takes `base`, with the lowest free number appended if necessary.
-    pub(crate) fn take(&mut self, base: ArcStr) -> ArcStr {
+    pub fn take(&mut self, base: ArcStr) -> ArcStr {
         if self.taken.insert(base.clone()) {
             return base;
         }
@@ -50,7 +51,7 @@ impl UniqueIds {
     }
 
     /// The check, with another id if its own is taken.
-    pub(crate) fn assign(&mut self, mut check: CheckSpec) -> CheckSpec {
+    pub fn assign(&mut self, mut check: CheckSpec) -> CheckSpec {
         if let Ok(id) = self.take(check.definition.id.shared()).try_into()
             && let Some(definition) = Arc::get_mut(&mut check.definition)
         {

@@ -1,7 +1,8 @@
 //! The keys of a request body that mean nothing, here or in Consul, and are probably misspelt.
 
+use rollcall_model::spelling;
+
 use super::json::same_key;
-use crate::model::spelling;
 
 /// Keys that Consul's clients send in registrations, and that have no effect here.
 const IGNORED: &[&str] = &[
@@ -31,9 +32,9 @@ const MAX_KEY: usize = 64;
 
 /// A key that is no field of the object that it is in.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct UnknownKey {
+pub struct UnknownKey {
     /// As it was written, but cut if it is long.
-    pub(crate) key: String,
+    pub key: String,
     fields: &'static [&'static str],
 }
 
@@ -45,7 +46,7 @@ impl UnknownKey {
     }
 
     /// The field that was probably meant.
-    pub(crate) fn likely(&self) -> Option<&'static str> {
+    pub fn likely(&self) -> Option<&'static str> {
         // Neither case nor underscores tell keys apart, so they must not count as slips.
         let letters = |key: &str| key.replace('_', "").to_lowercase();
         let candidates: Vec<_> = self.fields.iter().copied().map(letters).collect();
@@ -60,7 +61,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::definition::{Decoded, ServiceDefinition};
+    use crate::{Decoded, ServiceDefinition};
 
     fn unknown_keys(body: &Value) -> Vec<UnknownKey> {
         Decoded::<ServiceDefinition>::from_json(body.to_string().as_bytes()).unwrap().unknown_keys

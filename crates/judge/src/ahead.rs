@@ -1,7 +1,8 @@
 //! Predicts how many more results of one kind would change a verdict. Pure.
 
+use rollcall_model::closed_set;
+
 use super::{Counting, Machine, Thresholds, Verdict};
-use crate::model::closed_set;
 
 closed_set! {
     /// The kind of result that changes a verdict when enough of them occur in a row.

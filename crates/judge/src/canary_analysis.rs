@@ -23,7 +23,7 @@ use std::{
 
 use statrs::distribution::{ContinuousCDF as _, Normal, StudentsT};
 
-use crate::model::{CheckId, CheckKey, InstanceId, Outcome};
+use rollcall_model::{CheckId, CheckKey, InstanceId, Outcome};
 
 #[cfg(test)]
 mod tests;
@@ -48,14 +48,14 @@ const LEAST_WEIGHT: f64 = 1e-6;
 
 /// One side of the comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Group {
+pub enum Group {
     Canary,
     Baseline,
 }
 
 /// What to do with a release, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Decision {
+pub enum Decision {
     Go,
     Inconclusive,
     Rollback,
@@ -63,13 +63,13 @@ pub(crate) enum Decision {
 
 /// By how much a canary may be worse.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Tolerance {
+pub struct Tolerance {
     /// The difference of the error rates.
-    pub(crate) errors: f64,
+    pub errors: f64,
     /// The increase of the latency, as a share of the baseline's.
-    pub(crate) latency: f64,
+    pub latency: f64,
     /// An increase that is tolerated however fast the baseline is.
-    pub(crate) latency_floor: Duration,
+    pub latency_floor: Duration,
 }
 
 impl Default for Tolerance {
@@ -80,20 +80,20 @@ impl Default for Tolerance {
 
 /// The results of both groups. Its size does not depend on the number of probes.
 #[derive(Debug)]
-pub(crate) struct Samples {
+pub struct Samples {
     period: Duration,
     groups: [BTreeMap<CheckKey, Series>; 2],
 }
 
 /// A result of a probe.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sample<'a> {
-    pub(crate) key: &'a CheckKey,
-    pub(crate) protocol: &'static str,
+pub struct Sample<'a> {
+    pub key: &'a CheckKey,
+    pub protocol: &'static str,
     /// When it came, counted from the start of the period.
-    pub(crate) at: Duration,
-    pub(crate) outcome: Outcome,
-    pub(crate) duration: Duration,
+    pub at: Duration,
+    pub outcome: Outcome,
+    pub duration: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -123,36 +123,36 @@ struct Sum {
 
 /// The comparison of one check.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Comparison {
+pub struct Comparison {
     /// The id of the check, or a protocol for the checks whose ids only one group has.
-    pub(crate) check: String,
-    pub(crate) canary: Figures,
-    pub(crate) baseline: Figures,
+    pub check: String,
+    pub canary: Figures,
+    pub baseline: Figures,
     /// The canary's error rate less the baseline's; `None` if there are too few results.
-    pub(crate) errors: Option<Test>,
+    pub errors: Option<Test>,
     /// The canary's latency divided by the baseline's; `None` if there are too few answers.
-    pub(crate) latency: Option<Test>,
+    pub latency: Option<Test>,
 }
 
 /// What a group has shown. Each instance has the same weight in the rate and the latency.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Figures {
-    pub(crate) instances: usize,
-    pub(crate) probes: u32,
-    pub(crate) error_rate: Option<f64>,
+pub struct Figures {
+    pub instances: usize,
+    pub probes: u32,
+    pub error_rate: Option<f64>,
     /// The geometric mean in seconds.
-    pub(crate) latency: Option<f64>,
+    pub latency: Option<f64>,
 }
 
 /// An estimate with its confidence interval, and what follows from them.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Test {
-    pub(crate) estimate: f64,
-    pub(crate) low: f64,
-    pub(crate) high: f64,
+pub struct Test {
+    pub estimate: f64,
+    pub low: f64,
+    pub high: f64,
     /// The highest estimate that is tolerated.
-    pub(crate) tolerated: f64,
-    pub(crate) decision: Decision,
+    pub tolerated: f64,
+    pub decision: Decision,
 }
 
 /// One measure of one group.
@@ -217,19 +217,19 @@ fn slice(at: Duration, period: Duration) -> usize {
 
 impl Samples {
     /// No results yet, of a period of this length.
-    pub(crate) fn new(period: Duration) -> Self {
+    pub fn new(period: Duration) -> Self {
         Self { period, groups: Default::default() }
     }
 
     /// Leaves out the time from a check's last result to its next.
-    pub(crate) fn interrupt(&mut self, group: Group, key: &CheckKey) {
+    pub fn interrupt(&mut self, group: Group, key: &CheckKey) {
         if let Some(series) = self.groups[group as usize].get_mut(key) {
             series.last = None;
         }
     }
 
     /// Adds a result. A warning is an error, but has a latency.
-    pub(crate) fn add(&mut self, group: Group, sample: Sample<'_>) {
+    pub fn add(&mut self, group: Group, sample: Sample<'_>) {
         let Sample { key, protocol, at, outcome, duration } = sample;
         if matches!(outcome, Outcome::Inconclusive(_)) {
             return;
@@ -250,7 +250,7 @@ impl Samples {
     }
 
     /// Compares the groups check by check.
-    pub(crate) fn compare(&self, tolerance: Tolerance) -> Vec<Comparison> {
+    pub fn compare(&self, tolerance: Tolerance) -> Vec<Comparison> {
         let mut groups_of: BTreeMap<&CheckId, [bool; 2]> = BTreeMap::new();
         for (group, all) in self.groups.iter().enumerate() {
             for key in all.keys() {
@@ -288,7 +288,7 @@ impl Samples {
 }
 
 /// The worst decision of all tests. What could not be tested is inconclusive.
-pub(crate) fn decide(comparisons: &[Comparison]) -> Decision {
+pub fn decide(comparisons: &[Comparison]) -> Decision {
     let tests = comparisons.iter().flat_map(|one| [one.errors, one.latency]);
     let decisions = tests.map(|test| test.map_or(Decision::Inconclusive, |test| test.decision));
     decisions.max().unwrap_or(Decision::Inconclusive)

@@ -6,7 +6,7 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::model::Millis;
+use rollcall_model::Millis;
 
 /// So many failures in a row are an outage of their target. Further ones say nothing about a rate.
 const LONG_RUN: u32 = 3;
@@ -46,7 +46,7 @@ const FOLLOW_UP: u32 = 15;
 
 /// The results of a check since its failures began.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Test {
+pub struct Test {
     targets: u32,
     /// The failures beyond [`NOISE`] and beyond [`ONSET`], as cumulative sums.
     excess: f64,
@@ -65,7 +65,7 @@ pub(crate) struct Test {
 
 /// What a result has shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     Nothing,
     /// A failure that fits the errors so far, and is no stray one after their end.
     Error,
@@ -79,31 +79,31 @@ pub(crate) enum Step {
 /// default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Errors {
-    pub(crate) service: ArcStr,
-    pub(crate) check: ArcStr,
+pub struct Errors {
+    pub service: ArcStr,
+    pub check: ArcStr,
     /// Its targets that are alive, without those that another check of the service stands for.
-    pub(crate) targets: usize,
+    pub targets: usize,
     /// Zero while they are only suspected.
-    pub(crate) percent: u8,
-    pub(crate) since: Millis,
-    pub(crate) last_failed: Millis,
+    pub percent: u8,
+    pub since: Millis,
+    pub last_failed: Millis,
     /// Whether one of the latest results was a failure.
-    pub(crate) is_recent: bool,
+    pub is_recent: bool,
     /// Whether they are too few to be suspected.
     #[serde(skip)]
-    pub(crate) is_isolated: bool,
+    pub is_isolated: bool,
     /// See [`Test::wants_results`].
     #[serde(skip)]
-    pub(crate) wants_results: bool,
+    pub wants_results: bool,
     /// Such as `500` or `timeout_response`.
-    pub(crate) reason: ArcStr,
-    pub(crate) detail: ArcStr,
+    pub reason: ArcStr,
+    pub detail: ArcStr,
 }
 
 impl Test {
     /// Goes on with errors that were found before a restart.
-    pub(crate) fn resumed(percent: u8) -> Self {
+    pub fn resumed(percent: u8) -> Self {
         let (results, failures) = (100.0, f64::from(percent));
         Self {
             results,
@@ -115,26 +115,26 @@ impl Test {
     }
 
     /// Whether a result counts, after so many failures of its target in a row.
-    pub(crate) const fn counts(run: u32) -> bool {
+    pub const fn counts(run: u32) -> bool {
         run < LONG_RUN
     }
 
     /// Whether a target is dead after so many failures in a row, and has no errors any more.
-    pub(crate) const fn is_dead(run: u32) -> bool {
+    pub const fn is_dead(run: u32) -> bool {
         run >= 2 * LONG_RUN
     }
 
     /// One that is [resumed](Self::resumed) does not.
-    pub(crate) const fn knows_targets(&self) -> bool {
+    pub const fn knows_targets(&self) -> bool {
         self.targets > 0
     }
 
-    pub(crate) const fn set_targets(&mut self, targets: u32) {
+    pub const fn set_targets(&mut self, targets: u32) {
         self.targets = targets;
     }
 
     /// Takes a result that [counts](Self::counts), after a `run` of failures.
-    pub(crate) fn observe(&mut self, fails: bool, run: u32) -> Step {
+    pub fn observe(&mut self, fails: bool, run: u32) -> Step {
         let (scale, failure) = (f64::from(self.targets.max(MIN_TARGETS)), f64::from(fails));
         let kept = 1.0 - 1.0 / (MEMORY * scale);
         self.results = self.results.mul_add(kept, 1.0);
@@ -176,19 +176,19 @@ impl Test {
     }
 
     /// The percentage of failures in steps of ten, once errors are found.
-    pub(crate) fn percent(&self) -> Option<u8> {
+    pub fn percent(&self) -> Option<u8> {
         self.found.map(|(percent, _)| percent)
     }
 
     /// Whether errors are found, or have occurred more than once.
-    pub(crate) fn is_suspicious(&self) -> bool {
+    pub fn is_suspicious(&self) -> bool {
         self.found.is_some() || self.short_runs > 1.0
     }
 
     /// Whether errors may have just begun or ended, and its targets are too few for their schedule to show that in
     /// minutes. They are looked for only in about the first 80 results, so a target that keeps failing now and then does
     /// not keep getting extra probes.
-    pub(crate) fn wants_results(&self) -> bool {
+    pub fn wants_results(&self) -> bool {
         let is_undecided = match self.found {
             None => self.wanted > 0 && self.results < MEMORY,
             Some(_) => !self.is_recent(),
@@ -197,7 +197,7 @@ impl Test {
     }
 
     /// Takes a short run of failures that were inconclusive at first, and have turned out to be the target's.
-    pub(crate) fn add_withheld_failures(&mut self, count: u8) {
+    pub fn add_withheld_failures(&mut self, count: u8) {
         self.results += f64::from(count);
         self.failures += f64::from(count);
         self.excess += f64::from(count) * (1.0 - NOISE);
@@ -206,11 +206,11 @@ impl Test {
     }
 
     /// Wants no further results before the next failure, because only the extra probes fail.
-    pub(crate) const fn end_follow_ups(&mut self) {
+    pub const fn end_follow_ups(&mut self) {
         self.is_rate_limited = true;
     }
 
-    pub(crate) const fn is_recent(&self) -> bool {
+    pub const fn is_recent(&self) -> bool {
         self.since_failure < RECENT
     }
 
@@ -245,7 +245,7 @@ impl Errors {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::hash;
+    use rollcall_model::hash;
 
     /// Targets that are probed in turn, ten seconds apart each, and again at once after a failure.
     struct Fleet {

@@ -7,7 +7,7 @@ mod acknowledgement;
 mod bursts;
 mod cause;
 mod common_cause;
-pub(crate) mod dependencies;
+pub mod dependencies;
 mod firing;
 mod grouping;
 mod history;
@@ -16,16 +16,16 @@ mod outages;
 mod pages;
 mod place;
 mod record;
-pub(crate) mod sample;
+pub mod sample;
 mod standing;
 mod surroundings;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
-pub(crate) mod why;
+pub mod why;
 
-pub(crate) use self::{
+pub use self::{
     acknowledgement::{ANONYMOUS, Acknowledgement, Coverage},
     cause::{Fact, Kind as FactKind, list},
     firing::Agreement,
@@ -38,4 +38,4 @@ pub(crate) use self::{
     standing::{FailingService, FailingServices},
     surroundings::{Neighbour, PlaceReport},
 };
-pub(crate) use crate::model::Millis;
+pub use rollcall_model::Millis;

@@ -27,24 +27,23 @@
 
 use std::num::NonZeroU32;
 
-use crate::model::{Outcome, Status, closed_set};
+use rollcall_model::{Outcome, Status, closed_set};
 
 mod ahead;
-pub(crate) mod canary_analysis;
-pub(crate) mod error_rate;
-pub(crate) mod incident;
-pub(crate) mod page;
+pub mod canary_analysis;
+pub mod error_rate;
+pub mod incident;
+pub mod page;
 pub mod policy;
-pub(crate) mod quorum;
-pub(crate) mod quote;
+pub mod quorum;
+pub mod quote;
 mod reason;
 pub mod self_health;
-pub(crate) mod service;
-pub(crate) mod tally;
+pub mod service;
+pub mod tally;
 #[cfg(test)]
 mod tests;
-#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]
-pub(crate) mod workload;
+pub mod workload;
 
 pub use ahead::{Step, Turn};
 
@@ -115,20 +114,24 @@ impl Thresholds {
     }
 
     #[must_use]
-    pub(crate) const fn with_objective(self, has_objective: bool) -> Self {
+    #[doc(hidden)]
+    pub const fn with_objective(self, has_objective: bool) -> Self {
         Self { has_objective, ..self }
     }
 
-    pub(crate) const fn has_objective(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn has_objective(&self) -> bool {
         self.has_objective
     }
 
     #[must_use]
-    pub(crate) const fn of_job(self) -> Self {
+    #[doc(hidden)]
+    pub const fn of_job(self) -> Self {
         Self { is_of_job: true, ..self }
     }
 
-    pub(crate) const fn is_of_job(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_of_job(&self) -> bool {
         self.is_of_job
     }
 
@@ -301,7 +304,8 @@ impl Machine {
     }
 
     /// Ends maintenance, if there is any, and with it the verdict. Returns the status change.
-    pub(crate) fn reinstate(&mut self) -> Option<Change> {
+    #[doc(hidden)]
+    pub fn reinstate(&mut self) -> Option<Change> {
         if self.maintenance == Maintenance::On {
             // The next result is not the very first, even if those before the verdict are forgotten.
             let is_forgotten = self.streak.is_empty() && self.verdict != Verdict::Unknown;
@@ -312,7 +316,8 @@ impl Machine {
     }
 
     /// Whether there have been results, but none of them counts, as after maintenance.
-    pub(crate) fn awaits_results(&self) -> bool {
+    #[doc(hidden)]
+    pub fn awaits_results(&self) -> bool {
         self.status() == Status::Unknown && self.is_wavering() && self.streak.since_gap().is_empty()
     }
 

@@ -11,18 +11,19 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
 mod tests;
-pub(crate) mod timing;
+pub mod timing;
+
+use rollcall_model::{Millis, closed_set};
 
 use self::timing::{CLOSING, LOOK_AROUND, PROBE, PROBE_IF_DOWN, RELAPSE, has_passed};
 use super::service::{Condition, Counts};
-use crate::model::{Millis, closed_set};
 
 /// So many pages, each opened while the last was closing, are a crash loop.
 const CRASH_LOOP: u32 = 3;
 
 /// In the order of urgency.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Page {
+pub enum Page {
     #[default]
     Quiet,
     /// The verdict pages, but nobody is woken yet. The hold ends at `until` at the latest, if that is known.
@@ -41,7 +42,7 @@ closed_set! {
     /// Why a page does not open.
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
-    pub(crate) Hold {
+    pub Hold {
         Muted = "muted",
         /// Its latest probes have passed, though not enough of them to change the verdict.
         Recovering = "recovering",
@@ -61,7 +62,7 @@ closed_set! {
 
 impl Page {
     /// Whether a pager has it open.
-    pub(crate) const fn is_firing(self) -> bool {
+    pub const fn is_firing(self) -> bool {
         matches!(self, Self::Open | Self::Closing { .. })
     }
 }
@@ -87,7 +88,7 @@ pub(crate) struct Inputs {
 /// The page of a service, from one sample to the next.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Tracker {
+pub struct Tracker {
     #[serde(rename = "page")]
     phase: Phase,
     downtime: Downtime,
@@ -135,7 +136,7 @@ struct Downtime {
 }
 
 impl Tracker {
-    pub(crate) fn page(&self) -> Page {
+    pub fn page(&self) -> Page {
         match (self.downtime.is_firing, self.phase, self.recovered()) {
             (true, Phase::Due, _) => Page::Open,
             (true, _, Some(recovered)) => Page::Closing { until: recovered + CLOSING },
@@ -236,12 +237,12 @@ impl Tracker {
     }
 
     /// When the outage behind the last page ended.
-    pub(crate) fn recovered(&self) -> Option<Millis> {
+    pub fn recovered(&self) -> Option<Millis> {
         self.downtime.last_error.or(self.downtime.page_ended)
     }
 
     /// Whether the page is closing, and a recovery before has not lasted.
-    pub(crate) const fn is_recovery_in_doubt(&self) -> bool {
+    pub const fn is_recovery_in_doubt(&self) -> bool {
         self.downtime.is_firing && self.downtime.has_relapsed
     }
 

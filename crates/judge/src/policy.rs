@@ -20,14 +20,15 @@
 
 use std::time::Duration;
 
-use crate::{
-    judge::{Verdict, self_health::Confidence},
-    model::{CheckKey, InstanceId, Publication, Reason, ServiceName, closed_set, duration::Period},
+use rollcall_model::{
+    CheckKey, InstanceId, Publication, Reason, ServiceName, closed_set, duration::Period,
 };
+
+use crate::{Verdict, self_health::Confidence};
 
 pub mod damping;
 pub mod guard;
-pub(crate) mod survey;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 mod validate;
@@ -249,7 +250,8 @@ impl Policy {
     }
 
     /// Like [`Policy::decide`], with what is known about the results of other checks.
-    pub(crate) fn decide_in(
+    #[doc(hidden)]
+    pub fn decide_in(
         &mut self,
         now: Duration,
         input: &Input<'_>,
@@ -362,7 +364,8 @@ impl Policy {
 
     /// At most `most` held checks to probe now, because only their next result is missing for a
     /// decision. A check is not named again while the daemon keeps hearing from other instances.
-    pub(crate) fn overdue(&mut self, now: Duration, most: usize) -> Vec<CheckKey> {
+    #[doc(hidden)]
+    pub fn overdue(&mut self, now: Duration, most: usize) -> Vec<CheckKey> {
         self.guard.overdue(now, most)
     }
 
@@ -392,7 +395,8 @@ impl Policy {
 
     /// Stops counting an instance as taken out: another daemon has put it back, or taking it out has
     /// failed.
-    pub(crate) fn discount(&mut self, instance: &InstanceId) {
+    #[doc(hidden)]
+    pub fn discount(&mut self, instance: &InstanceId) {
         self.guard.discount(instance);
     }
 

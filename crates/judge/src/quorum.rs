@@ -5,14 +5,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::closed_set;
+
 use super::Verdict;
-use crate::model::closed_set;
 
 closed_set! {
     /// What one daemon says about a check.
     #[derive(Default, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    pub(crate) Vote {
+    pub Vote {
         Passing = "passing",
         Warning = "warning",
         Critical = "critical",
@@ -25,7 +26,7 @@ closed_set! {
 }
 
 impl Vote {
-    pub(crate) const fn of(verdict: Verdict) -> Self {
+    pub const fn of(verdict: Verdict) -> Self {
         match verdict {
             Verdict::Unknown => Self::Pending,
             Verdict::Passing => Self::Passing,
@@ -35,7 +36,7 @@ impl Vote {
     }
 
     /// Whether it contradicts a verdict on whether the target is usable.
-    pub(crate) fn dissents(self, verdict: Verdict) -> bool {
+    pub fn dissents(self, verdict: Verdict) -> bool {
         match self {
             Self::Passing | Self::Warning => verdict == Verdict::Critical,
             Self::Critical => matches!(verdict, Verdict::Passing | Verdict::Warning),
@@ -46,7 +47,7 @@ impl Vote {
 
 /// The verdict if `agree` votes make a check critical; `None` while pending votes could change it, or
 /// if all abstain. With fewer voters than `agree`, all of them must agree.
-pub(crate) fn decide(agree: usize, votes: &[Vote]) -> Option<Verdict> {
+pub fn decide(agree: usize, votes: &[Vote]) -> Option<Verdict> {
     let count = |wanted| votes.iter().filter(|vote| **vote == wanted).count();
     let needed = agree.min(votes.len() - count(Vote::Abstain));
     let critical = count(Vote::Critical);
@@ -62,7 +63,7 @@ pub(crate) fn decide(agree: usize, votes: &[Vote]) -> Option<Verdict> {
 }
 
 /// Like [`decide`], when the pending votes are not waited for any longer.
-pub(crate) fn decide_without_pending(agree: usize, votes: &[Vote]) -> Option<Verdict> {
+pub fn decide_without_pending(agree: usize, votes: &[Vote]) -> Option<Verdict> {
     let cast: Vec<_> = votes.iter().copied().filter(|vote| *vote != Vote::Pending).collect();
     decide(agree, &cast)
 }
@@ -70,9 +71,9 @@ pub(crate) fn decide_without_pending(agree: usize, votes: &[Vote]) -> Option<Ver
 /// What the owner of a check holds true, what the catalog has, and what has been reported. A
 /// transition is reported by the daemon that commits it, and so only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Agreement {
+pub struct Agreement {
     /// The verdict that metrics and alerts show.
-    pub(crate) agreed: Verdict,
+    pub agreed: Verdict,
     /// The verdict that the last event led to, whichever daemon reported it.
     reported: Verdict,
     /// The verdict last seen in the catalog.
@@ -90,13 +91,13 @@ enum Write {
 
 impl Agreement {
     /// Continues from the verdict in the catalog.
-    pub(crate) const fn new(stored: Verdict) -> Self {
+    pub const fn new(stored: Verdict) -> Self {
         Self { agreed: stored, reported: stored, stored, write: Write::None }
     }
 
     /// Takes note of the verdict in the catalog. Returns whether another daemon has changed it, which
     /// has then reported that, too.
-    pub(crate) fn follow(&mut self, stored: Verdict, has_claim: bool) -> bool {
+    pub fn follow(&mut self, stored: Verdict, has_claim: bool) -> bool {
         if self.write == Write::InFlight || stored == self.stored {
             return false;
         }
@@ -111,7 +112,7 @@ impl Agreement {
 
     /// The verdict from which a transition to the agreed one is to be reported now: the catalog has
     /// it, or that `is_overdue`.
-    pub(crate) fn take_report(&mut self, is_overdue: bool) -> Option<Verdict> {
+    pub fn take_report(&mut self, is_overdue: bool) -> Option<Verdict> {
         let is_due = self.write != Write::InFlight && (self.stored == self.agreed || is_overdue);
         (is_due && self.reported != self.agreed)
             .then(|| std::mem::replace(&mut self.reported, self.agreed))
@@ -119,7 +120,7 @@ impl Agreement {
 
     /// Has the agreed verdict reported as if there had been none, unless a write is in flight.
     /// Returns whether it will be.
-    pub(crate) fn report_afresh(&mut self) -> bool {
+    pub fn report_afresh(&mut self) -> bool {
         let is_possible = self.write != Write::InFlight;
         if is_possible {
             self.reported = Verdict::Unknown;
@@ -128,23 +129,23 @@ impl Agreement {
     }
 
     /// Whether the catalog has the agreed verdict.
-    pub(crate) fn is_stored(self) -> bool {
+    pub fn is_stored(self) -> bool {
         self.stored == self.agreed
     }
 
     /// Starts a write. Returns the verdict from which it is a transition.
-    pub(crate) const fn begin_write(&mut self) -> Verdict {
+    pub const fn begin_write(&mut self) -> Verdict {
         self.write = Write::InFlight;
         self.reported
     }
 
     /// A write of `verdict` has been committed, and its transition reported.
-    pub(crate) const fn committed(&mut self, verdict: Verdict, stored: Verdict) {
+    pub const fn committed(&mut self, verdict: Verdict, stored: Verdict) {
         (self.reported, self.stored, self.write) = (verdict, stored, Write::None);
     }
 
     /// A write has failed; if it may have been applied nevertheless, with its verdict.
-    pub(crate) fn failed(&mut self, unsure: Option<Verdict>) {
+    pub fn failed(&mut self, unsure: Option<Verdict>) {
         self.write = unsure.map_or(Write::None, Write::Unsure);
     }
 }

@@ -13,7 +13,7 @@ pub(crate) fn quoted(text: &str) -> String {
     }
 }
 
-pub(crate) fn without_quotes(mut cause: &str) -> String {
+pub fn without_quotes(mut cause: &str) -> String {
     let mut own = String::new();
     while let Some((before, quote)) = cause.split_once(OPENING) {
         own.push_str(before);

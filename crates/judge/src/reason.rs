@@ -1,6 +1,6 @@
 //! What the reason of a failure shows, and how it reads.
 
-use crate::model::Reason;
+use rollcall_model::Reason;
 
 /// Whether the target has answered, so that its host is up.
 pub(super) fn is_response(reason: Reason) -> bool {

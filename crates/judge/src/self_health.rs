@@ -44,7 +44,8 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
-use crate::model::{Outcome, closed_set, sync::Mutex};
+use rollcall_model::{Outcome, closed_set, sync::Mutex};
+
 use evidence::Evidence;
 pub use headroom::{Headroom, Taken};
 pub use score::{DEFAULT_ABSTAIN_AT, MAX_SCORE, Symptoms};
@@ -91,7 +92,8 @@ closed_set! {
 
 impl Symptom {
     /// As a clause about the daemon.
-    pub(crate) const fn in_words(self) -> &'static str {
+    #[doc(hidden)]
+    pub const fn in_words(self) -> &'static str {
         match self {
             Self::LateWakes => "its threads wake up late",
             Self::LateStarts => "probes start late",
@@ -263,13 +265,15 @@ impl SelfHealth {
 
     /// Whether a probe has failed since the last review, or more have begun than ended. Call it before
     /// each review.
-    pub(crate) fn take_unanswered(&self) -> bool {
+    #[doc(hidden)]
+    pub fn take_unanswered(&self) -> bool {
         self.shared.evidence.take_unanswered()
     }
 
     /// Records since when the uplink has been lost. Reports show that as abstention, though failures that
     /// it does not explain still count.
-    pub(crate) fn set_cut_off(&self, since: Option<Instant>) {
+    #[doc(hidden)]
+    pub fn set_cut_off(&self, since: Option<Instant>) {
         self.shared.state.lock().cut_off = since;
     }
 

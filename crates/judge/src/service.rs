@@ -5,12 +5,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Status, closed_set};
+use rollcall_model::{Status, closed_set};
 
 closed_set! {
     /// What a check or an instance contributes to the verdict. An instance has the last of its checks' states.
     #[derive(Default)]
-    pub(crate) State {
+    pub State {
         #[default]
         Passing = "passing",
         Warning = "warning",
@@ -31,7 +31,7 @@ closed_set! {
 impl State {
     /// That of a check, which `is_silent` if it has long been without a result. A critical one stays so,
     /// because no outage may end for lack of results.
-    pub(crate) const fn of(status: Status, is_silent: bool) -> Self {
+    pub const fn of(status: Status, is_silent: bool) -> Self {
         match (status, is_silent) {
             (Status::Passing, false) => Self::Passing,
             (Status::Warning, false) => Self::Warning,
@@ -45,7 +45,7 @@ impl State {
 
     /// Of the parts of one instance, the greatest by this stands for it. One that is in maintenance, or has long been
     /// without a result, hides neither the failure nor the recovery of another.
-    pub(crate) fn as_part(self) -> (bool, bool, Self) {
+    pub fn as_part(self) -> (bool, bool, Self) {
         let is_silent = matches!(self, Self::Stale | Self::Inconclusive);
         (self != Self::Maintenance, !is_silent, self)
     }
@@ -55,7 +55,7 @@ closed_set! {
     /// A service as a whole, most urgent first. The status page's history stores these names.
     #[derive(Default, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    pub(crate) Condition {
+    pub Condition {
         Down = "down",
         Degraded = "degraded",
         #[default]
@@ -67,7 +67,7 @@ closed_set! {
 
 impl Condition {
     /// `None` if time in this condition counts neither as up nor as down.
-    pub(crate) const fn is_available(self) -> Option<bool> {
+    pub const fn is_available(self) -> Option<bool> {
         match self {
             Self::Up | Self::Degraded => Some(true),
             Self::Down => Some(false),
@@ -77,17 +77,17 @@ impl Condition {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Verdict {
-    pub(crate) condition: Condition,
+pub struct Verdict {
+    pub condition: Condition,
     /// Whether somebody is to be woken. A service that is down always pages.
-    pub(crate) pages: bool,
+    pub pages: bool,
     /// The percentage of instances that should pass and do not, rounded down, or that of intermittent errors.
     pub(crate) impaired: u8,
 }
 
 impl Verdict {
     /// The condition for those who read "degraded" only from this percentage on.
-    pub(crate) fn condition_from(self, degraded_percent: u8) -> Condition {
+    pub fn condition_from(self, degraded_percent: u8) -> Condition {
         let is_slight = self.condition == Condition::Degraded && self.impaired < degraded_percent;
         if is_slight { Condition::Up } else { self.condition }
     }
@@ -95,7 +95,7 @@ impl Verdict {
 
 /// Numbers of instances by their state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Counts {
+pub struct Counts {
     states: [u32; State::COUNT],
     /// The percentage of intermittent errors at those that serve; zero unless `error_rate` has found them.
     errors: u8,
@@ -105,7 +105,7 @@ pub(crate) struct Counts {
 
 impl Counts {
     /// Of `total` instances, those that are not `failing` pass.
-    pub(crate) fn failing_of(failing: usize, total: usize) -> Self {
+    pub fn failing_of(failing: usize, total: usize) -> Self {
         let (mut counts, small) = (Self::default(), |n| u32::try_from(n).unwrap_or(u32::MAX));
         counts.states[State::Critical as usize] = small(failing);
         counts.states[State::Passing as usize] = small(total.saturating_sub(failing));
@@ -113,7 +113,7 @@ impl Counts {
     }
 
     /// One instance.
-    pub(crate) fn of(state: State) -> Self {
+    pub fn of(state: State) -> Self {
         let mut counts = Self::default();
         counts.count(state);
         counts
@@ -123,29 +123,29 @@ impl Counts {
         Self { is_minor: true, ..self }
     }
 
-    pub(crate) const fn count(&mut self, state: State) {
+    pub const fn count(&mut self, state: State) {
         self.states[state as usize] += 1;
     }
 
-    pub(crate) const fn with_errors(self, percent: u8) -> Self {
+    pub const fn with_errors(self, percent: u8) -> Self {
         Self { errors: percent, ..self }
     }
 
     /// The percentage of intermittent errors, if it pages only for them.
-    pub(crate) fn errors(&self) -> Option<u8> {
+    pub fn errors(&self) -> Option<u8> {
         (self.errors > 0 && !self.with_errors(0).pages()).then_some(self.errors)
     }
 
-    pub(crate) fn serving(&self) -> usize {
+    pub fn serving(&self) -> usize {
         self.sum(&[State::Passing, State::Warning])
     }
 
     /// Those that serve, and those of which that is likely.
-    pub(crate) fn may_serve(&self) -> usize {
+    pub fn may_serve(&self) -> usize {
         self.serving() + self.sum(&[State::Pending, State::Stale])
     }
 
-    pub(crate) fn failing(&self) -> usize {
+    pub fn failing(&self) -> usize {
         self.sum(&[State::Critical])
     }
 
@@ -154,17 +154,17 @@ impl Counts {
     }
 
     /// All but those in maintenance.
-    pub(crate) fn in_service(&self) -> usize {
+    pub fn in_service(&self) -> usize {
         self.serving() + self.failing() + self.without_result()
     }
 
     /// Whether more instances fail than serve or may serve, or there are intermittent errors.
-    pub(crate) fn pages(&self) -> bool {
+    pub fn pages(&self) -> bool {
         self.pages_without(0)
     }
 
     /// Whether it would page if the pending instances failed. Lack of news is no recovery.
-    pub(crate) fn may_page(&self) -> bool {
+    pub fn may_page(&self) -> bool {
         let mut worst = *self;
         worst.states[State::Critical as usize] +=
             std::mem::take(&mut worst.states[State::Pending as usize]);
@@ -178,7 +178,7 @@ impl Counts {
         self.errors > 0 || (is_outnumbered && !self.is_minor)
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
+    pub fn verdict(&self) -> Verdict {
         let bad = self.sum(&[State::Warning, State::Stale, State::Inconclusive, State::Critical]);
         let (serves, pages) = (self.serving() > 0, self.pages());
         let condition = match (serves, pages) {
@@ -199,14 +199,14 @@ impl Counts {
 
     /// The verdict for the public, who count the same instances as `public`. An announced window may hide
     /// from them the instances that serve.
-    pub(crate) fn public_verdict(&self, public: &Self) -> Verdict {
+    pub fn public_verdict(&self, public: &Self) -> Verdict {
         let Verdict { condition, impaired, .. } = public.verdict();
         let own = self.verdict();
         let is_overstated = condition == Condition::Down && own.condition != Condition::Down;
         if is_overstated { own } else { Verdict { condition, impaired, ..own } }
     }
 
-    pub(crate) fn sum(&self, states: &[State]) -> usize {
+    pub fn sum(&self, states: &[State]) -> usize {
         states.iter().map(|state| self.states[*state as usize] as usize).sum()
     }
 }

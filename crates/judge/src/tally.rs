@@ -3,12 +3,12 @@
 const TALLY_END: &str = " daemons see it fail)";
 
 /// An output that says how many daemons see the check fail.
-pub(crate) fn with_tally(output: &str, (critical, of): (usize, usize)) -> String {
+pub fn with_tally(output: &str, (critical, of): (usize, usize)) -> String {
     format!("{output} ({critical} of {of}{TALLY_END}").trim_start().to_owned()
 }
 
 /// The reverse of [`with_tally`]; any other output stays as it is.
-pub(crate) fn without_tally(output: &str) -> &str {
+pub fn without_tally(output: &str) -> &str {
     let cut = output.strip_suffix(TALLY_END).and_then(|rest| rest.rsplit_once('('));
     cut.map_or(output, |(own, _)| own.trim_end())
 }

@@ -2,8 +2,9 @@
 
 use proptest::prelude::*;
 
+use rollcall_model::Reason;
+
 use super::*;
-use crate::model::Reason;
 
 fn thresholds(passing: u32, warning: u32, critical: u32) -> Thresholds {
     let n = |n| NonZeroU32::new(n).unwrap();
@@ -170,7 +171,7 @@ fn thresholds_that_contradict_each_other_are_refused() {
 
 #[test]
 fn the_worst_of_none_is_passing_and_maintenance_is_worse_than_critical() {
-    use crate::model::Status::{Critical, Maintenance, Passing, Unknown, Warning};
+    use rollcall_model::Status::{Critical, Maintenance, Passing, Unknown, Warning};
     assert_eq!(worst([]), Passing);
     assert_eq!(worst([Passing, Warning]), Warning);
     assert_eq!(worst([Warning, Unknown, Passing]), Unknown);
@@ -182,7 +183,7 @@ fn the_worst_of_none_is_passing_and_maintenance_is_worse_than_critical() {
 /// thresholds of two successes, two failures to warning, three to critical.
 #[test]
 fn the_transition_table() {
-    use crate::judge::Verdict::{Critical, Passing, Unknown, Warning};
+    use crate::Verdict::{Critical, Passing, Unknown, Warning};
     let levels = thresholds(2, 2, 3);
     #[rustfmt::skip]
     let table = [

@@ -12,20 +12,21 @@ use serde::{Deserialize, Serialize};
 mod baseline;
 mod cause;
 mod circumstances;
-pub(crate) mod node;
-pub(crate) mod pod;
-pub(crate) mod probe;
+pub mod node;
+pub mod pod;
+pub mod probe;
 mod reason;
 mod stopwatch;
 mod survey;
-pub(crate) mod target;
+pub mod target;
 #[cfg(test)]
 mod tests;
-pub(crate) mod warning;
+pub mod warning;
 
-#[cfg(feature = "kubernetes")]
-pub(crate) use self::circumstances::Need;
-pub(crate) use self::circumstances::Ties;
+use rollcall_model::{Millis, closed_set};
+
+pub use self::circumstances::Need;
+pub use self::circumstances::Ties;
 use self::{
     baseline::Baseline,
     circumstances::Circumstances,
@@ -36,18 +37,17 @@ use self::{
     warning::{Inquiry, Warning},
 };
 use super::service::{self, Counts};
-use crate::model::{Millis, closed_set};
 
-pub(crate) const MINUTE: Millis = 60_000;
+pub const MINUTE: Millis = 60_000;
 
 /// How long pods must serve, or a node be ready, to count as recovered.
-pub(crate) const STEADY: Millis = 10_000;
+pub const STEADY: Millis = 10_000;
 
 /// How long agents take to probe all pods of a workload: a default interval, and its jitter.
 const ROUND: Millis = 11_000;
 
 /// For how long a Job that has failed is degraded.
-pub(crate) const FAILED_JOB: Millis = 60 * MINUTE;
+pub const FAILED_JOB: Millis = 60 * MINUTE;
 
 /// What has been down for so long when the hub is installed pages nobody.
 const LONG_AGO: Millis = 60 * MINUTE;
@@ -58,7 +58,7 @@ const PRECISION: Millis = 2000;
 closed_set! {
     #[derive(Default, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    pub(crate) Condition {
+    pub Condition {
         #[default]
         Fine = "fine",
         Degraded = "degraded",
@@ -68,7 +68,7 @@ closed_set! {
 
 /// Which rules apply to a workload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     #[default]
     Replicas,
     /// Its pods come and go with their nodes.
@@ -81,7 +81,7 @@ pub(crate) enum Kind {
 
 /// What the objects around a workload say about who relies on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Demand {
+pub enum Demand {
     /// It takes requests, or may.
     #[default]
     Requests,
@@ -95,130 +95,130 @@ pub(crate) enum Demand {
 
 /// What the controller of a workload says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Controller {
-    pub(crate) kind: Kind,
+pub struct Controller {
+    pub kind: Kind,
     /// `None` if only its pods tell.
-    pub(crate) wanted: Option<usize>,
+    pub wanted: Option<usize>,
     /// How many of them are meant to serve, if the others stand by.
-    pub(crate) active: Option<usize>,
-    pub(crate) demand: Demand,
-    pub(crate) created: Millis,
-    pub(crate) is_deleted: bool,
+    pub active: Option<usize>,
+    pub demand: Demand,
+    pub created: Millis,
+    pub is_deleted: bool,
     /// Since when pods cannot be created, and why.
-    pub(crate) replica_failure: Option<(Millis, ArcStr)>,
-    pub(crate) is_past_deadline: bool,
+    pub replica_failure: Option<(Millis, ArcStr)>,
+    pub is_past_deadline: bool,
     /// The Job, or the newest that has finished.
-    pub(crate) run: Option<Run>,
+    pub run: Option<Run>,
     /// The answer to the last [`Evidence::inquiry`].
-    pub(crate) warning: Option<Warning>,
+    pub warning: Option<Warning>,
 }
 
 /// A Job that has finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Run {
-    pub(crate) name: ArcStr,
-    pub(crate) ended: Millis,
-    pub(crate) failure: Option<ArcStr>,
+pub struct Run {
+    pub name: ArcStr,
+    pub ended: Millis,
+    pub failure: Option<ArcStr>,
 }
 
 /// What holds for all workloads at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Setting<'a> {
-    pub(crate) nodes: &'a Nodes,
+pub struct Setting<'a> {
+    pub nodes: &'a Nodes,
     /// How long pods may take to start, unless they say otherwise.
-    pub(crate) grace: Millis,
+    pub grace: Millis,
     /// Whether no hub has judged this cluster before.
-    pub(crate) is_installation: bool,
+    pub is_installation: bool,
     /// When the API server last came back.
-    pub(crate) outage_ended: Option<Millis>,
-    pub(crate) now: Millis,
+    pub outage_ended: Option<Millis>,
+    pub now: Millis,
 }
 
 /// Numbers of pods. Those that are missing count as starting or blocked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
-    pub(crate) wanted: usize,
-    pub(crate) serving: usize,
-    pub(crate) starting: usize,
-    pub(crate) failing: usize,
-    pub(crate) blocked: usize,
+pub struct Tally {
+    pub wanted: usize,
+    pub serving: usize,
+    pub starting: usize,
+    pub failing: usize,
+    pub blocked: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Verdict {
-    pub(crate) condition: Condition,
+pub struct Verdict {
+    pub condition: Condition,
     /// Since when it is not fine.
-    pub(crate) since: Millis,
+    pub since: Millis,
     /// Why it is not, or why no pod serves. While it recovers, this stays as it was.
-    pub(crate) evidence: Evidence,
+    pub evidence: Evidence,
     #[serde(skip)]
-    pub(crate) is_recovering: bool,
+    pub is_recovering: bool,
     /// Whether it is meant to have no pod.
     #[serde(skip)]
-    pub(crate) is_scaled_to_zero: bool,
+    pub is_scaled_to_zero: bool,
     /// Whether it has served, and now no pod does. People see that at once, but it is fine while pods may yet start.
     #[serde(skip)]
-    pub(crate) is_interrupted: bool,
+    pub is_interrupted: bool,
     /// Whether it pages nobody although no pod may serve: nobody relies on it, it is new, or it has been down since
     /// long before the hub.
     #[serde(skip)]
-    pub(crate) is_exempt: bool,
+    pub is_exempt: bool,
     #[serde(skip)]
-    pub(crate) pods: Tally,
+    pub pods: Tally,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Evidence {
+pub struct Evidence {
     /// It may [quote](super::quote) other people.
-    pub(crate) cause: String,
+    pub cause: String,
     /// The first of the pods that do not serve, and the nodes of those that have one.
-    pub(crate) pods: Vec<ArcStr>,
+    pub pods: Vec<ArcStr>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) nodes: BTreeMap<ArcStr, ArcStr>,
+    pub nodes: BTreeMap<ArcStr, ArcStr>,
     /// The lost node that has taken pods with it.
-    pub(crate) node: Option<ArcStr>,
-    pub(crate) serving: usize,
-    pub(crate) failing: usize,
+    pub node: Option<ArcStr>,
+    pub serving: usize,
+    pub failing: usize,
     /// Whether agents have found a failure of it.
-    pub(crate) is_reported: bool,
+    pub is_reported: bool,
     /// Whether its newest revision fails in another way than an older one.
-    pub(crate) has_failed_fix: bool,
+    pub has_failed_fix: bool,
     /// Whether the outage of something that it needs could explain it.
-    pub(crate) may_follow: bool,
-    pub(crate) example: Option<Example>,
+    pub may_follow: bool,
+    pub example: Option<Example>,
     /// Where to look next. This and the link are only in reports.
     #[serde(skip)]
-    pub(crate) hint: String,
+    pub hint: String,
     #[serde(skip)]
-    pub(crate) link: Option<Link>,
+    pub link: Option<Link>,
     #[serde(skip)]
-    pub(crate) inquiry: Option<Inquiry>,
+    pub inquiry: Option<Inquiry>,
 }
 
 /// The pod that a cause is said of.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Example {
-    pub(crate) pod: ArcStr,
-    pub(crate) node: Option<ArcStr>,
+pub struct Example {
+    pub pod: ArcStr,
+    pub node: Option<ArcStr>,
     /// The container whose log says more, and whether that is the log of its previous run.
-    pub(crate) log: Option<(ArcStr, bool)>,
+    pub log: Option<(ArcStr, bool)>,
 }
 
 /// Ties an outage to others, which are then one incident if they are close in time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Link {
+pub struct Link {
     /// The service that has gone down first, which may be its own, or else a name that no service has.
-    pub(crate) group: ArcStr,
+    pub group: ArcStr,
     /// Such as `redis.shop went down`, if it only follows the others.
-    pub(crate) summary: Option<ArcStr>,
+    pub summary: Option<ArcStr>,
 }
 
 /// A verdict, with what the next one needs to know. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Memory {
-    pub(crate) verdict: Verdict,
+pub struct Memory {
+    pub verdict: Verdict,
     has_served: bool,
     /// Whether its outage is far older than the hub.
     is_old_news: bool,
@@ -260,7 +260,7 @@ impl Tally {
 
 impl Verdict {
     /// The counts by which it is shown, and its availability is measured.
-    pub(crate) fn shown_counts(&self) -> Counts {
+    pub fn shown_counts(&self) -> Counts {
         let wanted = self.pods.wanted;
         if self.is_interrupted { Counts::failing_of(wanted, wanted) } else { self.counts() }
     }
@@ -281,7 +281,7 @@ impl Verdict {
 
 impl Memory {
     /// The next verdict on a workload. There is no `last` one when it is first seen.
-    pub(crate) fn judge(
+    pub fn judge(
         last: Option<Self>,
         controller: &Controller,
         pods: &[&Pod],
@@ -341,12 +341,12 @@ impl Memory {
     }
 
     /// Since when nothing of it serves, if that is so or has just been.
-    pub(crate) const fn out_since(&self) -> Option<Millis> {
+    pub const fn out_since(&self) -> Option<Millis> {
         self.out.since()
     }
 
     /// The verdict, with what happened shortly before it in its cause.
-    pub(crate) fn explained(&mut self, mut ties: Ties) -> Verdict {
+    pub fn explained(&mut self, mut ties: Ties) -> Verdict {
         ties.needs.retain(|_| self.verdict.evidence.may_follow);
         self.circumstances.add_ties(ties);
         let mut verdict = self.verdict.clone();
@@ -360,17 +360,17 @@ impl Memory {
     }
 
     /// Whether it has only just failed, so that the outage of a Service may yet turn out to explain that.
-    pub(crate) fn awaits_needs(&self, now: Millis) -> bool {
+    pub fn awaits_needs(&self, now: Millis) -> bool {
         self.circumstances.awaits_needs(now)
     }
 
     /// Whether a successor has to know it.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.verdict.condition != Condition::Fine || self.circumstances.rollout.is_some()
     }
 
     /// Takes over what another hub has told people, unless this one knows of worse.
-    pub(crate) fn adopt(&mut self, mut told: Self) {
+    pub fn adopt(&mut self, mut told: Self) {
         let is_news = told.verdict.condition != Condition::Fine || *self == Self::default();
         if is_news && (self.verdict.condition <= told.verdict.condition || told.is_old_news) {
             *self = told;
@@ -380,12 +380,12 @@ impl Memory {
     }
 
     /// Whether a successor would page for it if it did not know this verdict.
-    pub(crate) fn is_outage(&self) -> bool {
+    pub fn is_outage(&self) -> bool {
         self.verdict.condition == Condition::Down || self.is_old_news
     }
 
     /// Takes a time in which nothing was seen off the clocks.
-    pub(crate) fn skip(&mut self, time: Millis) {
+    pub fn skip(&mut self, time: Millis) {
         for stopwatch in
             [&mut self.vacancy, &mut self.shortfall, &mut self.stuck, &mut self.trouble]
         {

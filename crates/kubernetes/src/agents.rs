@@ -8,24 +8,23 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::hash;
+use rollcall_monitor::checks::discovered::{KIND, PEER_NODE, SOURCE_NODE, UID};
+use rollcall_probe::{
+    Host,
+    kubernetes::{Action, Destination, HttpGet},
+};
+use rollcall_source::{
+    Discovered,
+    kubernetes::{AGENTS, PEERS, REPORT_LEASE},
+    sharding::Sharding,
+};
+
 use super::{
     annotations::Tuning,
     check::{self, Draft, Timing},
     gate,
     service::Shared,
-};
-use crate::{
-    model::hash,
-    monitor::checks::discovered::{KIND, PEER_NODE, SOURCE_NODE, UID},
-    probe::{
-        Host,
-        kubernetes::{Action, Destination, HttpGet},
-    },
-    source::{
-        Discovered,
-        kubernetes::{AGENTS, PEERS, REPORT_LEASE},
-        sharding::Sharding,
-    },
 };
 
 /// An agent probes at most this many times as many peers as it should, if some are not ready.

@@ -7,16 +7,15 @@ use std::{collections::BTreeMap, num::NonZeroU32, ops::RangeInclusive, time::Dur
 
 use serde::de::{Visitor as _, value};
 
-use super::profile::PartialProfile;
-use crate::{
-    judge::incident::dependencies::MAX_DEPENDENCIES,
-    model::{closed_set, duration::Period, redact, share, spelling},
-    monitor::profiles,
-    probe::{
-        http::StatusSet,
-        kubernetes::{Action, HttpGet, Transport},
-    },
+use rollcall_judge::incident::dependencies::MAX_DEPENDENCIES;
+use rollcall_model::{closed_set, duration::Period, redact, share, spelling};
+use rollcall_monitor::profiles;
+use rollcall_probe::{
+    http::StatusSet,
+    kubernetes::{Action, HttpGet, Transport},
 };
+
+use super::profile::PartialProfile;
 
 const PREFIX: &str = "rollcall.dev/";
 

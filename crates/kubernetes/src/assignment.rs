@@ -9,6 +9,13 @@ use kube::{Api, Client, ResourceExt as _, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
+use rollcall_runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count};
+use rollcall_source::{
+    Discovered, SourceId,
+    kubernetes::{AGENTS, Config},
+    sharding::Share,
+};
+
 use super::{
     agents::{self, Agent, Peer, Ring},
     events::Problems,
@@ -17,14 +24,6 @@ use super::{
     targets::{Lists, Targets},
     watch::{Cache, Watch},
     work::{ANNOTATION, Work},
-};
-use crate::{
-    runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    source::{
-        Discovered, SourceId,
-        kubernetes::{AGENTS, Config},
-        sharding::Share,
-    },
 };
 
 /// The watch of an agent's Lease, which has metrics like a source.

@@ -5,20 +5,19 @@ use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::annotations::{Annotations, Family, Tuning};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{Pace, Schedule, Tripwire, duration::Period},
-    monitor::checks::{
-        CheckSpec, Definition, Instance, Registration,
-        discovered::{REPORTED, SOURCE},
-    },
-    probe::{
-        Endpoint, Host,
-        kubernetes::{Action, Destination},
-    },
-    source::{Discovered, SourceId},
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{Pace, Schedule, Tripwire, duration::Period};
+use rollcall_monitor::checks::{
+    CheckSpec, Definition, Instance, Registration,
+    discovered::{REPORTED, SOURCE},
 };
+use rollcall_probe::{
+    Endpoint, Host,
+    kubernetes::{Action, Destination},
+};
+use rollcall_source::{Discovered, SourceId};
+
+use super::annotations::{Annotations, Family, Tuning};
 
 /// A check before the annotations have tuned it.
 #[derive(Debug, Clone)]

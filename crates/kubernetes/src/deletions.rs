@@ -25,16 +25,15 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use super::gateway::{GrpcMethod, HttpMethod, Route};
-use crate::{
-    judge::incident::Millis,
-    model::{Outcome, Status, clock, compact::Pairs},
-    monitor::checks::{
-        CheckTable,
-        discovered::{self, NAMESPACE, PEER_NODE, UID, WORKLOAD},
-    },
-    source::kubernetes::{AGENTS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, SERVICES},
+use rollcall_judge::incident::Millis;
+use rollcall_model::{Outcome, Status, clock, compact::Pairs};
+use rollcall_monitor::checks::{
+    CheckTable,
+    discovered::{self, NAMESPACE, PEER_NODE, UID, WORKLOAD},
 };
+use rollcall_source::kubernetes::{AGENTS, GRPC_ROUTES, HTTP_ROUTES, INGRESSES, SERVICES};
+
+use super::gateway::{GrpcMethod, HttpMethod, Route};
 
 /// How often failures are looked for while any check is critical. Only then may the agent be telling people itself,
 /// so that it has to know of a deletion before a further check turns critical.
@@ -48,12 +47,12 @@ const MAX_LEASE_AGE: Millis = 20_000;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) struct Deletions {
-    pub(crate) client: Client,
-    pub(crate) hub_lease: String,
-    pub(crate) check_table: Arc<CheckTable>,
+pub struct Deletions {
+    pub client: Client,
+    pub hub_lease: String,
+    pub check_table: Arc<CheckTable>,
     /// Gets the UIDs of the instances that are not to be probed until a hub is back.
-    pub(crate) deleted: watch::Sender<BTreeSet<ArcStr>>,
+    pub deleted: watch::Sender<BTreeSet<ArcStr>>,
 }
 
 /// The object that an instance stands for. For a peer that is its node, which has no namespace.
@@ -81,7 +80,7 @@ impl Object {
 
 impl Deletions {
     /// Never returns.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let mut changes = self.check_table.changes();
         let (mut next_look, mut has_hub) = (Instant::now(), None);
         let mut asked = BTreeMap::<ArcStr, Instant>::new();

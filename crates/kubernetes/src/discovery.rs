@@ -8,6 +8,16 @@ use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_monitor::{checks::discovered::UID, node_report::Coverage};
+use rollcall_runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count};
+use rollcall_source::{
+    Discovered, SourceId,
+    feed::{Reading, Source},
+    kubernetes::{AGENTS, Config, PODS},
+    sharding::Share,
+};
+
 use super::{
     assignment::{Assigner, Assignment},
     check,
@@ -18,22 +28,11 @@ use super::{
     pod::{Pod, Site},
     watch::{Cache, WATCH_SECONDS, Watch},
 };
-use crate::{
-    model::clock::{self, Timestamp},
-    monitor::{checks::discovered::UID, node_report::Coverage},
-    runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    source::{
-        Discovered, SourceId,
-        feed::{Reading, Source},
-        kubernetes::{AGENTS, Config, PODS},
-        sharding::Share,
-    },
-};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Makes a client of the cluster that the environment names. It does not connect yet.
-pub(crate) async fn client() -> Result<(Client, ClusterId), Box<dyn Error + Send + Sync>> {
+pub async fn client() -> Result<(Client, ClusterId), Box<dyn Error + Send + Sync>> {
     let mut config = kube::Config::infer().await?;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(Duration::from_secs(WATCH_SECONDS.into()) + CONNECT_TIMEOUT);
@@ -44,22 +43,22 @@ pub(crate) async fn client() -> Result<(Client, ClusterId), Box<dyn Error + Send
 }
 
 /// Discovers what the agent of one node probes.
-pub(crate) struct Discovery {
-    pub(crate) config: Config,
-    pub(crate) client: Client,
-    pub(crate) node: ArcStr,
+pub struct Discovery {
+    pub config: Config,
+    pub client: Client,
+    pub node: ArcStr,
     /// The port at which agents answer each other.
-    pub(crate) peer_port: Option<u16>,
-    pub(crate) metrics: Metrics,
+    pub peer_port: Option<u16>,
+    pub metrics: Metrics,
     /// Gets this agent's share of the targets that belong to no node.
-    pub(crate) sharding: watch::Sender<Option<Share>>,
+    pub sharding: watch::Sender<Option<Share>>,
     /// Gets the pods that have the readiness gate, after their instances have been applied.
-    pub(crate) gated: watch::Sender<Vec<Gated>>,
-    pub(crate) coverage: watch::Receiver<Coverage>,
+    pub gated: watch::Sender<Vec<Gated>>,
+    pub coverage: watch::Receiver<Coverage>,
     /// The UIDs of assigned instances that are not to be probed.
-    pub(crate) deleted: watch::Receiver<BTreeSet<ArcStr>>,
+    pub deleted: watch::Receiver<BTreeSet<ArcStr>>,
     /// Gets the lists of the sources that are on.
-    pub(crate) lists: Vec<(SourceId, watch::Sender<List>)>,
+    pub lists: Vec<(SourceId, watch::Sender<List>)>,
 }
 
 /// The instances of one source, and for that of the pods, those with the readiness gate.
@@ -67,7 +66,7 @@ type List = (Vec<Discovered>, Vec<Gated>);
 
 /// One of the sources of a [`Discovery`].
 #[derive(Debug)]
-pub(crate) struct Objects {
+pub struct Objects {
     list: watch::Receiver<List>,
     /// The pods with the gate among the last instances, and who gets them.
     gated: (Vec<Gated>, Option<watch::Sender<Vec<Gated>>>),
@@ -123,13 +122,13 @@ struct Findings {
 
 impl Discovery {
     /// Has a source's instances listed from the start of [`Discovery::run`].
-    pub(crate) fn source(&mut self, id: SourceId) -> Objects {
+    pub fn source(&mut self, id: SourceId) -> Objects {
         let (sender, list) = watch::channel(List::default());
         self.lists.push((id, sender));
         Objects { list, gated: (Vec::new(), (id == PODS).then(|| self.gated.clone())) }
     }
 
-    pub(crate) async fn run(self) -> Infallible {
+    pub async fn run(self) -> Infallible {
         let (config, client) = (&self.config, &self.client);
         let metrics = &self.metrics;
         let (pods, of_pods) = Watch::new(PODS, |pod: &core::Pod| Pod::of(pod, config), metrics);

@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use tokio::{sync::mpsc, time::timeout};
 use tracing::warn;
 
+use rollcall_runtime::metrics::set_count;
+
 use super::annotations::Kind;
-use crate::runtime::metrics::set_count;
 
 /// Events that may wait to be sent. Further ones are only logged.
 const DEPTH: usize = 128;

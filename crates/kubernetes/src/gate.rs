@@ -3,15 +3,16 @@
 use k8s_openapi::api::core::v1::{Pod, PodCondition};
 use kube::ResourceExt as _;
 
+use rollcall_model::{InstanceId, closed_set};
+
 use super::workload::{self, Workload};
-use crate::model::{InstanceId, closed_set};
 
 /// The type of the condition.
 pub(crate) const CONDITION: &str = "rollcall.dev/ready";
 
 closed_set! {
     /// The states of the condition, by its reason.
-    pub(crate) Condition {
+    pub Condition {
         /// No check is critical.
         Passing = "Passing",
         /// The pod has no check.
@@ -29,7 +30,7 @@ closed_set! {
 
 /// A pod that has the gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Gated {
+pub struct Gated {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) uid: String,

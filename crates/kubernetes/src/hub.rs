@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-pub(crate) mod acknowledgements;
+pub mod acknowledgements;
 mod caches;
 mod configured;
 mod defaults;
@@ -23,8 +23,8 @@ mod filters;
 mod inbox;
 mod instances;
 mod jobs;
-pub(crate) mod lease;
-pub(crate) mod maintenance;
+pub mod lease;
+pub mod maintenance;
 mod messages;
 mod networks;
 mod node_leases;
@@ -33,7 +33,7 @@ mod pods;
 mod references;
 mod selections;
 mod services;
-pub(crate) mod state;
+pub mod state;
 mod summary;
 mod targets;
 #[cfg(test)]
@@ -43,6 +43,23 @@ mod verdicts;
 mod warnings;
 mod workloads;
 
+use rollcall_judge::{incident::Millis, workload::warning::Warning};
+use rollcall_model::{clock, sync::Mutex};
+use rollcall_monitor::{
+    blind_spots::{Cause, State},
+    checks::CheckTable,
+    hub::{Reports, Subject},
+    node_report::Flaw,
+};
+use rollcall_runtime::{
+    cpu::Stopwatch,
+    metrics::{kubernetes::Kubernetes as Metrics, set_count},
+    tasks::blocking,
+};
+use rollcall_source::kubernetes::{Config, HubConfig};
+
+pub(crate) use self::instances::Instances;
+pub use self::verdicts::Verdicts;
 use self::{
     caches::Caches,
     inbox::Inbox,
@@ -51,23 +68,6 @@ use self::{
     summary::{Key, millis_of},
     verdicts::{Objects, Setting},
     warnings::Warnings,
-};
-pub(crate) use self::{instances::Instances, verdicts::Verdicts};
-use crate::{
-    judge::{incident::Millis, workload::warning::Warning},
-    model::{clock, sync::Mutex},
-    monitor::{
-        blind_spots::{Cause, State},
-        checks::CheckTable,
-        hub::{Reports, Subject},
-        node_report::Flaw,
-    },
-    runtime::{
-        cpu::Stopwatch,
-        metrics::{kubernetes::Kubernetes as Metrics, set_count},
-        tasks::blocking,
-    },
-    source::kubernetes::{Config, HubConfig},
 };
 
 /// The time between two looks for changes.
@@ -84,19 +84,19 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 const MAX_FREEZE: Duration = Duration::from_secs(60);
 
 /// Follows and judges a cluster.
-pub(crate) struct Hub {
-    pub(crate) config: Config,
-    pub(crate) own: HubConfig,
-    pub(crate) client: Client,
-    pub(crate) metrics: Metrics,
+pub struct Hub {
+    pub config: Config,
+    pub own: HubConfig,
+    pub client: Client,
+    pub metrics: Metrics,
     /// Gets the reports.
-    pub(crate) check_table: Arc<CheckTable>,
+    pub check_table: Arc<CheckTable>,
     /// `None` until the state of the last leader has been read.
-    pub(crate) verdicts: Arc<Mutex<Option<Verdicts>>>,
-    pub(crate) contact: watch::Receiver<Contact>,
-    pub(crate) subjects: watch::Sender<Vec<Arc<Subject>>>,
+    pub verdicts: Arc<Mutex<Option<Verdicts>>>,
+    pub contact: watch::Receiver<Contact>,
+    pub subjects: watch::Sender<Vec<Arc<Subject>>>,
     /// Turns true once these have been registered.
-    pub(crate) listed: watch::Receiver<bool>,
+    pub listed: watch::Receiver<bool>,
 }
 
 /// What a hub has whose agents take work from it and report to it.
@@ -162,11 +162,11 @@ impl Freeze {
 
 impl Hub {
     /// The instances that [`Self::run`] finds.
-    pub(crate) fn source(&self) -> Instances {
+    pub fn source(&self) -> Instances {
         Instances::new(self.subjects.subscribe())
     }
 
-    pub(crate) async fn run(self) -> Infallible {
+    pub async fn run(self) -> Infallible {
         let plan = watch::Sender::default();
         let (caches, watches) = Caches::watch(&self, plan.subscribe());
         tokio::join!(self.follow(caches, self.agents(plan)), watches).0

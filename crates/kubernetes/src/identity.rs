@@ -4,7 +4,7 @@ use arcstr::ArcStr;
 use ring::digest::{Context, SHA256};
 
 /// A digest of the authority that a cluster's API server is trusted by, and of the daemon's namespace.
-pub(crate) struct ClusterId(Context);
+pub struct ClusterId(Context);
 
 impl ClusterId {
     pub(super) fn of(config: &kube::Config) -> Self {
@@ -19,7 +19,7 @@ impl ClusterId {
     }
 
     /// What all replicas of the hub with this name have in common, and no other hub.
-    pub(crate) fn hub(mut self, name: &str) -> ArcStr {
+    pub fn hub(mut self, name: &str) -> ArcStr {
         self.0.update(format!("/{name}").as_bytes());
         let digest = self.0.finish();
         let first = digest.as_ref().first_chunk().expect("a digest has 32 bytes");

@@ -7,15 +7,16 @@
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressRule, IngressSpec};
 use kube::ResourceExt as _;
 
+use rollcall_probe::{
+    Host,
+    kubernetes::{Action, Transport},
+};
+
 use super::{
     annotations::{Annotations, MAX_CHECKS},
     check::{Draft, Prepared, Timing},
     pattern,
     service::{self, ANY_HOST, Backends},
-};
-use crate::probe::{
-    Host,
-    kubernetes::{Action, Transport},
 };
 
 /// With either of these, ingress-nginx takes paths of any type for regular expressions.

@@ -10,16 +10,15 @@ use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, ResourceExt as _, runtime::watcher};
 use tokio::sync::watch;
 
+use rollcall_monitor::profiles::Profile;
+use rollcall_runtime::metrics::{Daemon, kubernetes::Kubernetes as Metrics};
+use rollcall_source::{SourceId, kubernetes::Config};
+
 use super::{
     annotations::{Annotations, Kind, Tuning},
     events::Problems,
     profile::PartialProfile,
     watch::{Cache, Watch},
-};
-use crate::{
-    monitor::profiles::Profile,
-    runtime::metrics::{Daemon, kubernetes::Kubernetes as Metrics},
-    source::{SourceId, kubernetes::Config},
 };
 
 /// A watch that has metrics like a source.

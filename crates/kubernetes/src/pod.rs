@@ -25,6 +25,25 @@ use std::{
 use k8s_openapi::api::core::v1::{self as core, ContainerStatus};
 use kube::ResourceExt as _;
 
+use rollcall_judge::{incident::dependencies, workload::probe::Role};
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::{
+    checks::{
+        CheckSpec,
+        discovered::{
+            KIND, LEFT_TO_HUB, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD,
+            WORKLOAD_KIND,
+        },
+        grace::Grace,
+    },
+    node_report::Coverage,
+};
+use rollcall_probe::{Host, kubernetes::Destination};
+use rollcall_source::{
+    Discovered,
+    kubernetes::{Config, PODS, Pods},
+};
+
 pub(super) use self::expected::Expected;
 use self::probes::Inherited;
 use super::{
@@ -35,26 +54,6 @@ use super::{
     namespaces::Namespaces,
     profile::PartialProfile,
     workload::Workload,
-};
-use crate::{
-    judge::{incident::dependencies, workload::probe::Role},
-    model::clock::Timestamp,
-    monitor::{
-        checks::{
-            CheckSpec,
-            discovered::{
-                KIND, LEFT_TO_HUB, MAINTENANCE_UNTIL, NAMESPACE, NODE, POD, UID, WORKLOAD,
-                WORKLOAD_KIND,
-            },
-            grace::Grace,
-        },
-        node_report::Coverage,
-    },
-    probe::{Host, kubernetes::Destination},
-    source::{
-        Discovered,
-        kubernetes::{Config, PODS, Pods},
-    },
 };
 
 /// What is kept of a pod that has not ended.

@@ -3,8 +3,11 @@
 use arcstr::ArcStr;
 use kube::api::ObjectMeta;
 
+use rollcall_model::compact::Pairs;
+use rollcall_monitor::profiles::Profile;
+use rollcall_source::kubernetes::Config;
+
 use super::annotations::Annotations;
-use crate::{model::compact::Pairs, monitor::profiles::Profile, source::kubernetes::Config};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PartialProfile {

@@ -21,14 +21,13 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+use rollcall_model::InstanceId;
+use rollcall_monitor::checks::{CheckTable, discovered::UID};
+use rollcall_runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count};
+use rollcall_store::{Store, Topic, folded, row::Health};
+
 use self::api::{Error, Pods};
-use crate::{
-    kubernetes::gate::{Checks, Condition, Gated},
-    model::InstanceId,
-    monitor::checks::{CheckTable, discovered::UID},
-    runtime::metrics::{kubernetes::Kubernetes as Metrics, set_count},
-    store::{Store, Topic, folded, row::Health},
-};
+use crate::gate::{Checks, Condition, Gated};
 
 /// How often pods are looked at whose gate is not settled. No request is made for that.
 const POLL: Duration = Duration::from_secs(1);
@@ -44,12 +43,12 @@ const MAX_MESSAGE: usize = 256;
 const MAX_ECHOES: usize = 16;
 
 /// The readiness gates of one node.
-pub(crate) struct ReadinessGate<P> {
-    pub(crate) pods: P,
-    pub(crate) node: ArcStr,
-    pub(crate) store: Arc<Store>,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) metrics: Metrics,
+pub struct ReadinessGate<P> {
+    pub pods: P,
+    pub node: ArcStr,
+    pub store: Arc<Store>,
+    pub check_table: Arc<CheckTable>,
+    pub metrics: Metrics,
 }
 
 /// What is known about a pod beyond what the watch says, by its UID.
@@ -100,7 +99,7 @@ impl Progress {
 
 impl<P: Pods> ReadinessGate<P> {
     /// Runs for ever.
-    pub(crate) async fn run(self, mut gated: watch::Receiver<Vec<Gated>>) -> Infallible {
+    pub async fn run(self, mut gated: watch::Receiver<Vec<Gated>>) -> Infallible {
         for result in ["success", "failure"] {
             self.metrics.gate_updates.with_label_values(&[result]);
         }

@@ -22,27 +22,26 @@ use tracing::{info, warn};
 
 mod isolation;
 mod notices;
-pub(crate) mod paths;
+pub mod paths;
 mod presence;
 #[cfg(test)]
 mod tests;
 
-use self::{isolation::Outside, paths::Paths, presence::Presence};
-use crate::{
-    judge::{incident::dependencies, workload::probe::is_unconnected},
-    model::{Answer, Outcome, Reason, Status, clock},
-    monitor::{
-        checks::{Check, CheckTable, discovered},
-        node_report::{
-            ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, Path,
-            RENEW_EVERY, is_component,
-        },
-        profiles::{LabelKeys, Profile},
-        services::NOTIFY_AFTER,
+use rollcall_judge::{incident::dependencies, workload::probe::is_unconnected};
+use rollcall_model::{Answer, Outcome, Reason, Status, clock};
+use rollcall_monitor::{
+    checks::{Check, CheckTable, discovered},
+    node_report::{
+        ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, Path,
+        RENEW_EVERY, is_component,
     },
-    probe::http::reported_components,
-    runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
+    profiles::{LabelKeys, Profile},
+    services::NOTIFY_AFTER,
 };
+use rollcall_probe::http::reported_components;
+use rollcall_runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES};
+
+use self::{isolation::Outside, paths::Paths, presence::Presence};
 
 /// So many new failures are written at once. After that, and for recoveries, there is this time between two writes,
 /// which is that between kubelet's heartbeats.
@@ -60,17 +59,17 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// By the object's UID and the id of the check.
 type Entries = BTreeMap<(ArcStr, ArcStr), Entry>;
 
-pub(crate) struct Reporter {
-    pub(crate) client: Client,
+pub struct Reporter {
+    pub client: Client,
     /// The name of the Lease, in the agent's namespace.
-    pub(crate) lease: String,
+    pub lease: String,
     /// That of the one which the hub renews.
-    pub(crate) hub_lease: Option<String>,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) label_keys: LabelKeys,
-    pub(crate) metrics: Metrics,
+    pub hub_lease: Option<String>,
+    pub check_table: Arc<CheckTable>,
+    pub label_keys: LabelKeys,
+    pub metrics: Metrics,
     /// Is less than all while failures do not reach the Lease, or no hub reads it.
-    pub(crate) coverage: watch::Sender<Coverage>,
+    pub coverage: watch::Sender<Coverage>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -116,7 +115,7 @@ impl Progress {
 
 impl Reporter {
     /// Never returns. `has_listed` says whether a check that the agent lacks is gone.
-    pub(crate) async fn run(self, mut paths: Paths, has_listed: impl Fn() -> bool) {
+    pub async fn run(self, mut paths: Paths, has_listed: impl Fn() -> bool) {
         let mut changes = self.check_table.changes();
         let mut progress = Progress {
             stored: None,

@@ -8,6 +8,15 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use regex::RegexBuilder;
 use serde::de::DeserializeOwned;
 
+use rollcall_probe::{
+    Host,
+    kubernetes::{Action, HttpGet, Transport},
+};
+use rollcall_source::{
+    Discovered, SourceId,
+    kubernetes::{Config, GRPC_ROUTES, HTTP_ROUTES},
+};
+
 use super::{
     annotations::{Annotations, Kind, MAX_CHECKS},
     check::{self, Draft, Prepared, Timing, Tuned},
@@ -17,16 +26,6 @@ use super::{
     },
     pattern,
     service::{self, ANY_HOST, Backends, PROBE, Shared},
-};
-use crate::{
-    probe::{
-        Host,
-        kubernetes::{Action, HttpGet, Transport},
-    },
-    source::{
-        Discovered, SourceId,
-        kubernetes::{Config, GRPC_ROUTES, HTTP_ROUTES},
-    },
 };
 
 /// The largest compiled pattern of a gRPC method, in bytes.

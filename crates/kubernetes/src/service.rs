@@ -16,6 +16,18 @@ use k8s_openapi::{
 };
 use kube::{Resource, ResourceExt as _};
 
+use rollcall_judge::incident::{Millis, dependencies};
+use rollcall_model::InstanceId;
+use rollcall_monitor::checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND};
+use rollcall_probe::{
+    Host,
+    kubernetes::{Action, Destination, HttpGet, Transport},
+};
+use rollcall_source::{
+    Discovered, SourceId,
+    kubernetes::{Config, INGRESSES, SERVICES},
+};
+
 use super::{
     annotations::{Annotations, Kind, MAX_CHECKS, Tuning},
     check::{self, Draft, Prepared, Timing, Tuned},
@@ -24,19 +36,6 @@ use super::{
     ingress,
     namespaces::Namespaces,
     profile::PartialProfile,
-};
-use crate::{
-    judge::incident::{Millis, dependencies},
-    model::InstanceId,
-    monitor::checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD, WORKLOAD_KIND},
-    probe::{
-        Host,
-        kubernetes::{Action, Destination, HttpGet, Transport},
-    },
-    source::{
-        Discovered, SourceId,
-        kubernetes::{Config, INGRESSES, SERVICES},
-    },
 };
 
 pub(super) const PROBE: &str = "rollcall.dev/probe";

@@ -15,6 +15,12 @@ use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice, networki
 use kube::{Api, Client, ResourceExt as _, api::ObjectMeta, runtime::watcher};
 use tokio::sync::watch;
 
+use rollcall_runtime::metrics::kubernetes::Kubernetes as Metrics;
+use rollcall_source::{
+    SourceId,
+    kubernetes::{Config, GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
+};
+
 use super::{
     annotations,
     endpoints::{SERVICE_NAME, Slice},
@@ -23,13 +29,6 @@ use super::{
     route::{self, Gateways, Method},
     service::{self, Shared},
     watch::{Cache, Watch},
-};
-use crate::{
-    runtime::metrics::kubernetes::Kubernetes as Metrics,
-    source::{
-        SourceId,
-        kubernetes::{Config, GATEWAYS, HTTP_ROUTES, INGRESSES, SERVICES, SLICES},
-    },
 };
 
 /// The targets of each source that has listed.

@@ -3,10 +3,8 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::{
-    model::duration::Period,
-    source::{Discovered, kubernetes::Config},
-};
+use rollcall_model::duration::Period;
+use rollcall_source::{Discovered, kubernetes::Config};
 
 mod agents;
 pub(super) mod api;
@@ -61,9 +59,9 @@ fn checks(instance: Option<&Discovered>) -> Vec<String> {
 }
 
 /// The HTTP settings of an instance's check.
-fn http(instance: Option<&Discovered>, index: usize) -> crate::probe::http::HttpSpec {
+fn http(instance: Option<&Discovered>, index: usize) -> rollcall_probe::http::HttpSpec {
     let spec = instance.unwrap().registration.checks[index].definition.probe.to_spec();
-    let crate::probe::ProbeSpec::Http(spec) = spec else { panic!("{spec:?}") };
+    let rollcall_probe::ProbeSpec::Http(spec) = spec else { panic!("{spec:?}") };
     spec
 }
 

@@ -29,8 +29,11 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
+use rollcall_model::clock;
+use rollcall_runtime::metrics::kubernetes::Kubernetes as Metrics;
+use rollcall_source::SourceId;
+
 use super::retry;
-use crate::{model::clock, runtime::metrics::kubernetes::Kubernetes as Metrics, source::SourceId};
 
 /// After how many seconds the API server ends a watch, which then continues on a new request. A
 /// server that has gone silent is noticed only when that time is over.

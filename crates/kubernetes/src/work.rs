@@ -14,17 +14,16 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::hash;
+use rollcall_monitor::checks::discovered::SOURCE;
+use rollcall_probe::kubernetes::Destination;
+use rollcall_source::{Discovered, SourceId, sharding::Slot};
+
 use super::{
     agents::Peer,
     check::{self, Tuned},
     events::Problems,
     service::Shared,
-};
-use crate::{
-    model::hash,
-    monitor::checks::discovered::SOURCE,
-    probe::kubernetes::Destination,
-    source::{Discovered, SourceId, sharding::Slot},
 };
 
 pub(super) const ANNOTATION: &str = "rollcall.dev/work";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Observation;
-use crate::model::clock::Timestamp;
+use crate::clock::Timestamp;
 
 /// Information from a target's certificate chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,41 +25,42 @@ pub struct Certificate {
 
 /// The period in which a certificate is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Validity {
-    pub(crate) start: Timestamp,
-    pub(crate) expiry: Timestamp,
+pub struct Validity {
+    pub start: Timestamp,
+    pub expiry: Timestamp,
 }
 
 impl Validity {
-    pub(crate) fn lifetime(self) -> Duration {
+    pub fn lifetime(self) -> Duration {
         self.expiry.since(self.start)
     }
 
     /// With less time left, renewal is overdue: it is usual with a third of the lifetime left. The
     /// shipped alert rules have the same bound.
-    pub(crate) fn overdue_within(self) -> Duration {
+    pub fn overdue_within(self) -> Duration {
         Self::overdue_within_of(self.lifetime())
     }
 
     /// [`Self::overdue_within`] for a lifetime.
-    pub(crate) fn overdue_within_of(lifetime: Duration) -> Duration {
+    pub fn overdue_within_of(lifetime: Duration) -> Duration {
         (lifetime / 4).min(Duration::from_secs(14 * 86_400))
     }
 
     /// With less time left, renewal is urgent. The shipped alert rules page from then on.
-    pub(crate) fn urgent_within(self) -> Duration {
+    pub fn urgent_within(self) -> Duration {
         (self.lifetime() / 10).min(Duration::from_secs(3 * 86_400))
     }
 
     /// The time that is left, in units of [`Self::overdue_within`].
-    pub(crate) fn slack(self, now: Timestamp) -> f64 {
+    pub fn slack(self, now: Timestamp) -> f64 {
         self.expiry.since(now).div_duration_f64(self.overdue_within().max(Duration::from_secs(1)))
     }
 }
 
 impl Certificate {
     /// That of the target's own certificate.
-    pub(crate) const fn validity(&self) -> Validity {
+    #[doc(hidden)]
+    pub const fn validity(&self) -> Validity {
         Validity { start: self.start, expiry: self.expiry }
     }
 }

@@ -24,7 +24,8 @@ impl Timestamp {
     }
 
     /// Reads a time in RFC 3339.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn parse(text: &str) -> Option<Self> {
         Some(Self(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()))
     }
 
@@ -84,7 +85,7 @@ impl From<Timestamp> for ShortTimestamp {
 
 /// Reads the wall clock.
 pub fn now() -> Timestamp {
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     if let Some(moment) = played::now() {
         return moment;
     }
@@ -172,8 +173,8 @@ impl Ages {
 
 /// A simulated wall clock for the test's thread. It advances with the monotonic clock, which may be
 /// paused, and can be set at will.
-#[cfg(test)]
-pub(crate) mod played {
+#[cfg(any(test, feature = "testing"))]
+pub mod played {
     use std::cell::Cell;
 
     use super::{Instant, Timestamp};
@@ -184,7 +185,7 @@ pub(crate) mod played {
 
     /// Restores the real clock when dropped.
     #[derive(Debug)]
-    pub(crate) struct Played;
+    pub struct Played;
 
     impl Drop for Played {
         fn drop(&mut self) {
@@ -192,7 +193,7 @@ pub(crate) mod played {
         }
     }
 
-    pub(crate) fn is_on() -> bool {
+    pub fn is_on() -> bool {
         CLOCK.get().is_some()
     }
 
@@ -203,13 +204,13 @@ pub(crate) mod played {
     }
 
     /// Sets the clock to `wall`, until the guard is dropped.
-    pub(crate) fn begin(wall: Timestamp) -> Played {
+    pub fn begin(wall: Timestamp) -> Played {
         CLOCK.set(Some((Instant::now(), wall.0)));
         Played
     }
 
     /// Moves the clock by this many milliseconds, forwards or backwards.
-    pub(crate) fn jump(by: i64) {
+    pub fn jump(by: i64) {
         let (since, wall) = CLOCK.get().expect("it has begun");
         CLOCK.set(Some((since, wall + by)));
     }

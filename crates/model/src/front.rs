@@ -6,6 +6,7 @@
 /// `struct Front { fields } from Own: traits`. A field whose type is a front too names its conversion.
 /// The traits are among `Into`, `Default`, `Deserialize` (with the schema) and `Serde` (both directions,
 /// without a schema), all by way of `Own`.
+#[macro_export]
 macro_rules! front {
     (
         $(#[$meta:meta])*
@@ -17,20 +18,20 @@ macro_rules! front {
 
         impl From<$own> for $name {
             fn from(own: $own) -> Self {
-                Self { $($field: $($crate::model::front::$convert)?(own.$field),)+ }
+                Self { $($field: $($crate::front::$convert)?(own.$field),)+ }
             }
         }
 
-        $crate::model::front::front!(@each [$($trait)*] $name $own { $($field $($convert)?,)+ });
+        $crate::front!(@each [$($trait)*] $name $own { $($field $($convert)?,)+ });
     };
     (@each [$($trait:ident)*] $name:ident $own:ident $fields:tt) => {
-        $($crate::model::front::front!(@$trait $name $own $fields);)*
+        $($crate::front!(@$trait $name $own $fields);)*
     };
     (@Into $name:ident $own:ident { $($field:ident $($convert:ident)?,)+ }) => {
         impl From<$name> for $own {
             #[allow(clippy::needless_update, reason = "it is for the fields to come")]
             fn from(front: $name) -> Self {
-                Self { $($field: $($crate::model::front::$convert)?(front.$field),)+ ..Self::default() }
+                Self { $($field: $($crate::front::$convert)?(front.$field),)+ ..Self::default() }
             }
         }
     };
@@ -72,20 +73,19 @@ macro_rules! front {
         }
     };
 }
-pub(crate) use front;
 
-pub(crate) fn one<A: Into<B>, B>(value: A) -> B {
+pub fn one<A: Into<B>, B>(value: A) -> B {
     value.into()
 }
 
-pub(crate) fn option<A: Into<B>, B>(value: Option<A>) -> Option<B> {
+pub fn option<A: Into<B>, B>(value: Option<A>) -> Option<B> {
     value.map(A::into)
 }
 
-pub(crate) fn boxed<A: Into<B>, B>(value: Option<Box<A>>) -> Option<Box<B>> {
+pub fn boxed<A: Into<B>, B>(value: Option<Box<A>>) -> Option<Box<B>> {
     value.map(|value| Box::new((*value).into()))
 }
 
-pub(crate) fn list<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
+pub fn list<A: Into<B>, B>(values: Vec<A>) -> Vec<B> {
     values.into_iter().map(A::into).collect()
 }

@@ -11,29 +11,29 @@ pub mod clock;
 pub mod compact;
 mod compat;
 pub mod duration;
-pub(crate) mod error;
-pub(crate) mod front;
+pub mod error;
+pub mod front;
 pub mod hash;
-pub(crate) mod limits;
-pub(crate) mod pattern;
-pub(crate) mod redact;
-pub(crate) mod schema;
-pub(crate) mod section;
+pub mod limits;
+pub mod pattern;
+pub mod redact;
+pub mod schema;
+pub mod section;
 pub mod share;
 pub mod spelling;
-pub(crate) mod sync;
-pub(crate) mod verbatim;
+pub mod sync;
+pub mod verbatim;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
 pub use self::certificate::Certificate;
-pub(crate) use self::certificate::Validity;
-use crate::model::clock::Timestamp;
+pub use self::certificate::Validity;
+use crate::clock::Timestamp;
 
 /// A moment in milliseconds since the Unix epoch, or a time in milliseconds.
-pub(crate) type Millis = i64;
+pub type Millis = i64;
 
 /// Maximum length of an id or name in bytes. Consul has no limit, and programs such as Nomad that
 /// build ids from other names reach 200 bytes and more. But ids become metric labels, so there must
@@ -146,9 +146,10 @@ impl fmt::Display for CheckKey {
 }
 
 /// Defines a fieldless enum in which each variant has a name.
+#[macro_export]
 macro_rules! closed_set {
     ($(#[$doc:meta])* $name:ident { $($variants:tt)+ }) => {
-        $crate::model::closed_set! { $(#[$doc])* pub $name { $($variants)+ } }
+        $crate::closed_set! { $(#[$doc])* pub $name { $($variants)+ } }
     };
     ($(#[$doc:meta])* $vis:vis $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal,)+ }) => {
         $(#[$doc])*
@@ -198,7 +199,6 @@ macro_rules! closed_set {
 
 mod schedule;
 
-pub(crate) use closed_set;
 pub use schedule::{Extra, Pace, Schedule, TimeError, Tripwire, Turn};
 
 closed_set! {

@@ -6,13 +6,13 @@
 //! instance or node with too many checks gets no further one.
 
 /// Most checks of one instance, and of one node itself.
-pub(crate) const MAX_CHECKS: usize = 1000;
+pub const MAX_CHECKS: usize = 1000;
 
 /// Most aliases among them. Each may depend on all others.
-pub(crate) const MAX_ALIASES: usize = 128;
+pub const MAX_ALIASES: usize = 128;
 
 /// Most aliases that are resolved to find the status of one.
-pub(crate) const MAX_ALIASES_RESOLVED: usize = 256;
+pub const MAX_ALIASES_RESOLVED: usize = 256;
 
 /// Most entries of a list or map, such as tags, metadata or headers.
 pub(crate) const MAX_ENTRIES: usize = 1000;
@@ -22,29 +22,29 @@ pub(crate) const MAX_ENTRIES_SIZE: usize = 64 << 10;
 
 /// Most bytes of an address, or of a name that is no id. A check's default id and name, which contain
 /// an id, fit.
-pub(crate) const MAX_NAME: usize = 1024;
+pub const MAX_NAME: usize = 1024;
 
 /// Most bytes of a key in the key-value store.
-pub(crate) const MAX_KEY: usize = 8 << 10;
+pub const MAX_KEY: usize = 8 << 10;
 
 /// Most items of any list in a request body. An item of two bytes can take a kilobyte when decoded.
-pub(crate) const MAX_JSON_ITEMS: usize = 10_000;
+pub const MAX_JSON_ITEMS: usize = 10_000;
 
 /// Most `tag` parameters of a query, and most `node-meta` parameters.
-pub(crate) const MAX_SELECTORS: usize = 64;
+pub const MAX_SELECTORS: usize = 64;
 
 /// Most bytes that a response repeats: a node and its checks with each instance, an instance's tags
 /// with each check.
-pub(crate) const MAX_REPEATED: usize = 256 << 20;
+pub const MAX_REPEATED: usize = 256 << 20;
 
 /// What each instance or check may repeat without counting towards [`MAX_REPEATED`], in bytes. So no
 /// number of ordinary instances reaches it.
-pub(crate) const FREELY_REPEATED: usize = 4 << 10;
+pub const FREELY_REPEATED: usize = 4 << 10;
 
 /// Something is beyond its limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("too many {unit}{what}: {found}; the limit is {limit}")]
-pub(crate) struct Exceeded {
+pub struct Exceeded {
     unit: &'static str,
     what: &'static str,
     found: usize,
@@ -52,17 +52,17 @@ pub(crate) struct Exceeded {
 }
 
 /// Checks a number of things.
-pub(crate) fn count(what: &'static str, found: usize, limit: usize) -> Result<(), Exceeded> {
+pub fn count(what: &'static str, found: usize, limit: usize) -> Result<(), Exceeded> {
     if found > limit { Err(Exceeded { unit: "", what, found, limit }) } else { Ok(()) }
 }
 
 /// Checks a size in bytes.
-pub(crate) fn size(what: &'static str, found: usize, limit: usize) -> Result<(), Exceeded> {
+pub fn size(what: &'static str, found: usize, limit: usize) -> Result<(), Exceeded> {
     count(what, found, limit).map_err(|exceeded| Exceeded { unit: "bytes in ", ..exceeded })
 }
 
 /// Checks the number of strings in a list, and their total size.
-pub(crate) fn list(
+pub fn list(
     what: &'static str,
     items: impl IntoIterator<Item: AsRef<str>>,
 ) -> Result<(), Exceeded> {
@@ -70,7 +70,7 @@ pub(crate) fn list(
 }
 
 /// Checks the number of entries in a map, and their total size.
-pub(crate) fn map<K: AsRef<str>, V: AsRef<str>>(
+pub fn map<K: AsRef<str>, V: AsRef<str>>(
     what: &'static str,
     entries: impl IntoIterator<Item = (K, V)>,
 ) -> Result<(), Exceeded> {

@@ -1,18 +1,18 @@
 //! Patterns of service names, as every setting takes them that chooses services.
 
 /// Whether a name is the pattern, or matches its wildcards `*`, `?` and `[]`.
-pub(crate) fn matches(pattern: &str, name: &str) -> bool {
+pub fn matches(pattern: &str, name: &str) -> bool {
     // A name may itself contain what is a wildcard.
     pattern == name
         || pattern.strip_suffix('*').is_some_and(|prefix| name.starts_with(prefix))
         || (has_wildcard(pattern) && glob::Pattern::new(pattern).is_ok_and(|it| it.matches(name)))
 }
 
-pub(crate) fn any_matches(patterns: &[String], name: &str) -> bool {
+pub fn any_matches(patterns: &[String], name: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, name))
 }
 
-pub(crate) fn has_wildcard(pattern: &str) -> bool {
+pub fn has_wildcard(pattern: &str) -> bool {
     pattern.contains(['*', '?', '['])
 }
 

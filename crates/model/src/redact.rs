@@ -23,7 +23,7 @@ static QUOTATION: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// The message, with each quotation from `input` cut off where a secret may begin.
-pub(crate) fn quotations(message: &str, input: &str) -> String {
+pub fn quotations(message: &str, input: &str) -> String {
     let mut lower = None;
     let hide = |found: &Captures<'_>| {
         let whole = &found[0];

@@ -2,7 +2,7 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
-use crate::model::duration::Period;
+use crate::duration::Period;
 
 /// The schedule of a check.
 #[derive(Debug, Clone, Copy, PartialEq)]

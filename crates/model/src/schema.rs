@@ -1,6 +1,7 @@
 //! What settings that are parsed by hand need for serde and for their JSON schemas.
 
 /// Implements `JsonSchema` for a type whose schema is written out wherever it is used.
+#[macro_export]
 macro_rules! inline_schema {
     ($type:ty, $name:literal, |$generator:pat_param| $schema:expr) => {
         impl schemars::JsonSchema for $type {
@@ -20,6 +21,7 @@ macro_rules! inline_schema {
 }
 
 /// Implements `TryFrom<String>` through `FromStr`, for `#[serde(try_from = "String")]`.
+#[macro_export]
 macro_rules! try_from_string {
     ($($type:ty),+) => { $(
         impl TryFrom<String> for $type {
@@ -31,5 +33,3 @@ macro_rules! try_from_string {
         }
     )+ };
 }
-
-pub(crate) use {inline_schema, try_from_string};

@@ -19,7 +19,8 @@ impl Share {
     }
 
     /// The share as a number from 0 to 1.
-    pub(crate) const fn fraction(self) -> f64 {
+    #[doc(hidden)]
+    pub const fn fraction(self) -> f64 {
         self.0
     }
 

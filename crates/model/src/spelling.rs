@@ -11,10 +11,7 @@ pub fn distance(a: &str, b: &str) -> usize {
 }
 
 /// The candidate that `word` is most likely a misspelling of, if any is close enough.
-pub(crate) fn nearest<'a>(
-    word: &str,
-    candidates: impl IntoIterator<Item = &'a str>,
-) -> Option<&'a str> {
+pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase().replace('-', "_");
     // Up to a third of the letters may differ: a higher limit would match other words, a lower one
     // would miss swapped letters.

@@ -13,24 +13,22 @@ use serde::{
 use serde_json::{Map, Value};
 
 /// Parses a document in which no key has a special meaning.
-pub(crate) fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
+pub fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
     serde_json::from_slice(json.as_ref()).map(|Verbatim(value)| value)
 }
 
 /// Deserialises such a value.
-pub(crate) fn value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+pub fn value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
     deserializer.deserialize_any(Any)
 }
 
 /// Deserialises such a value, or `null`.
-pub(crate) fn optional<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Value>, D::Error> {
+pub fn optional<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Ok(Option::deserialize(deserializer)?.map(|Verbatim(value)| value))
 }
 
 /// Such a value, as a type.
-pub(crate) struct Verbatim(pub(crate) Value);
+pub struct Verbatim(pub Value);
 
 impl<'de> Deserialize<'de> for Verbatim {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -9,15 +9,13 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    judge::service::Condition,
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    runtime::housekeeping,
+use rollcall_judge::service::Condition;
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+    sync::Mutex,
 };
+use rollcall_runtime::housekeeping;
 
 mod file;
 mod history;
@@ -40,7 +38,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// A time span that ends now. It consists of buckets that are aligned to UTC, the last of which is
 /// not over yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Window {
+pub enum Window {
     /// 24 buckets of an hour.
     #[default]
     Day,
@@ -51,7 +49,7 @@ pub(crate) enum Window {
 }
 
 impl Window {
-    pub(crate) const ALL: [Self; 3] = [Self::Day, Self::Week, Self::Month];
+    pub const ALL: [Self; 3] = [Self::Day, Self::Week, Self::Month];
 
     /// The first hour of each bucket, counted from the Unix epoch.
     pub(super) fn starts(self, now: Timestamp) -> impl Iterator<Item = i64> {
@@ -67,17 +65,17 @@ impl Window {
 
 /// How a service spent a time span, in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Bucket {
-    pub(crate) start: Timestamp,
-    pub(crate) up: u32,
-    pub(crate) down: u32,
+pub struct Bucket {
+    pub start: Timestamp,
+    pub up: u32,
+    pub down: u32,
     /// The daemon was not running, or the service was absent, in maintenance or without a verdict.
-    pub(crate) unknown: u32,
+    pub unknown: u32,
 }
 
 /// The availability of all services. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Availability(Arc<Mutex<Ledger>>);
+pub struct Availability(Arc<Mutex<Ledger>>);
 
 #[derive(Debug, Default)]
 struct Ledger {
@@ -106,7 +104,7 @@ impl Availability {
     }
 
     /// Counts the time since the last call, in which all services stayed as they were.
-    pub(crate) fn advance(&self, now: Timestamp) {
+    pub fn advance(&self, now: Timestamp) {
         let Ledger { uptime, services, .. } = &mut *self.0.lock();
         if uptime.advance(now) {
             let oldest = uptime.oldest();
@@ -171,7 +169,7 @@ impl Availability {
 
     /// When the history of a service begins, or without one that of the daemon, if that is within the
     /// window.
-    pub(crate) fn counted_since(
+    pub fn counted_since(
         &self,
         service: Option<&ServiceName>,
         window: Window,
@@ -187,12 +185,7 @@ impl Availability {
     }
 
     /// The buckets of a window, oldest first.
-    pub(crate) fn buckets(
-        &self,
-        service: &ServiceName,
-        window: Window,
-        now: Timestamp,
-    ) -> Vec<Bucket> {
+    pub fn buckets(&self, service: &ServiceName, window: Window, now: Timestamp) -> Vec<Bucket> {
         let ledger = self.0.lock();
         let (uptime, history) = (&ledger.uptime, ledger.services.get(service));
         let edge = |wall, at| (wall, history.map(|history| history.at(at)).unwrap_or_default());

@@ -16,12 +16,13 @@ mod tests;
 mod watch;
 mod wording;
 
-pub(crate) use self::{watch::Watch, wording::Statement};
+use rollcall_model::{Reason, closed_set, sync::Mutex};
+
+pub use self::{watch::Watch, wording::Statement};
 use super::{
     checks::CheckTable,
     notices::{CUT_OFF, Notice, Notices, Topic},
 };
-use crate::model::{Reason, closed_set, sync::Mutex};
 
 /// Most restarts, reloads and changes of a route take less.
 const TICKET_AFTER: Duration = Duration::from_secs(60);
@@ -31,7 +32,7 @@ const PAGE_AFTER: Duration = Duration::from_secs(5 * 60);
 
 closed_set! {
     /// Why rollcall cannot see. The names are stored as the reasons of [`Topic::NoResult`], and are values of labels.
-    pub(crate) Cause {
+    pub Cause {
         /// The uplink is lost.
         CutOff = "cut_off",
         /// The daemon doubts itself, and ignores failures.
@@ -49,24 +50,24 @@ closed_set! {
 
 /// How it stands with one cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct State {
-    pub(crate) since: Instant,
+pub struct State {
+    pub since: Instant,
     /// Since when outages cannot be noticed. `None` while there is a way around.
-    pub(crate) hides_since: Option<Instant>,
+    pub hides_since: Option<Instant>,
     /// What has been found, in a sentence without its full stop. It may be empty.
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 /// Those of this daemon, however young.
 #[derive(Debug, Default)]
-pub(crate) struct BlindSpots(Mutex<BTreeMap<Cause, State>>);
+pub struct BlindSpots(Mutex<BTreeMap<Cause, State>>);
 
 impl Cause {
     pub(crate) fn topic(self) -> Topic {
         Topic::NoResult(self.as_str().into())
     }
 
-    pub(crate) fn of(topic: &Topic) -> Option<Self> {
+    pub fn of(topic: &Topic) -> Option<Self> {
         match topic {
             Topic::NoResult(reason) => Self::named(reason),
             Topic::Certificate(_) => None,
@@ -87,7 +88,7 @@ impl Cause {
 
 impl State {
     /// One that hides outages from its beginning.
-    pub(crate) const fn hiding(since: Instant, detail: String) -> Self {
+    pub const fn hiding(since: Instant, detail: String) -> Self {
         Self { since, hides_since: Some(since), detail }
     }
 
@@ -107,7 +108,7 @@ impl State {
 
 impl BlindSpots {
     /// Replaces the state of a cause. `None` ends it.
-    pub(crate) fn set(&self, cause: Cause, state: Option<State>) {
+    pub fn set(&self, cause: Cause, state: Option<State>) {
         let mut all = self.0.lock();
         match state {
             Some(state) => all.insert(cause, state),
@@ -116,7 +117,7 @@ impl BlindSpots {
     }
 
     /// When a cause began; now, if it is new.
-    pub(crate) fn since(&self, cause: Cause) -> Instant {
+    pub fn since(&self, cause: Cause) -> Instant {
         self.0.lock().get(&cause).map_or_else(Instant::now, |it| it.since)
     }
 
@@ -126,13 +127,13 @@ impl BlindSpots {
     }
 
     /// One that has hidden outages for a minute.
-    pub(crate) fn hiding_outages(&self) -> Option<Cause> {
+    pub fn hiding_outages(&self) -> Option<Cause> {
         let all = self.0.lock();
         all.iter().find(|(_, it)| it.has_hidden_for(TICKET_AFTER)).map(|(cause, _)| *cause)
     }
 
     /// Adds them to the notices of a survey. They take the place of those that they explain, and get their services.
-    pub(crate) fn add_to(&self, notices: &mut Notices) {
+    pub fn add_to(&self, notices: &mut Notices) {
         for (&cause, state) in self.0.lock().iter() {
             notices.lasting.insert(cause);
             let own = state.notice(cause);
@@ -154,7 +155,7 @@ impl BlindSpots {
 }
 
 /// What is to be said of the blind spots of this daemon and, at a hub, of its agents.
-pub(crate) fn statements(check_table: &CheckTable) -> Vec<Statement> {
+pub fn statements(check_table: &CheckTable) -> Vec<Statement> {
     let of_agents = check_table.hub().and_then(|hub| hub.notices.clone());
     let (own, of_agents) = (check_table.blind_spots().due(), of_agents.unwrap_or_default());
     let all: Notices = own.iter().chain(of_agents.due.values()).collect();

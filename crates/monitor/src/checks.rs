@@ -18,9 +18,9 @@ mod check;
 pub mod checkpoint;
 mod command;
 mod dirty;
-pub(crate) mod discovered;
+pub mod discovered;
 mod errors;
-pub(crate) mod grace;
+pub mod grace;
 mod instances;
 mod merge;
 mod output;
@@ -30,18 +30,17 @@ mod tests;
 mod visit;
 mod walk;
 
+use rollcall_judge::{self as judge, Thresholds, Verdict};
+use rollcall_model::{
+    CheckId, CheckKey, InstanceId, Pace, Schedule, ServiceName, Status,
+    compact::Pairs,
+    sync::{Mutex, RwLock},
+};
+use rollcall_probe::{Endpoint, Probe, ProbeSpec};
+
 use crate::{
-    judge::{self, Thresholds, Verdict},
-    model::{
-        CheckId, CheckKey, InstanceId, Pace, Schedule, ServiceName, Status,
-        compact::Pairs,
-        sync::{Mutex, RwLock},
-    },
-    monitor::{
-        blind_spots::BlindSpots, checks::checkpoint::log::Recent, hub::Hub, latency::Latencies,
-        recording::Recorder, state::ClassState, uplink::Uplink,
-    },
-    probe::{Endpoint, Probe, ProbeSpec},
+    blind_spots::BlindSpots, checks::checkpoint::log::Recent, hub::Hub, latency::Latencies,
+    recording::Recorder, state::ClassState, uplink::Uplink,
 };
 use arcstr::ArcStr;
 pub use changes::Changes;
@@ -54,8 +53,8 @@ pub use dirty::DirtySet;
 use grace::Graces;
 use instances::InstanceChecks;
 use merge::State;
-pub(crate) use part::Part;
-pub(crate) use visit::InstanceRef;
+pub use part::Part;
+pub use visit::InstanceRef;
 pub use walk::Walk;
 
 /// One registered endpoint of a service.
@@ -74,7 +73,7 @@ pub struct Instance {
 }
 
 /// The id and the service of the instance that has the checks of the node itself.
-pub(crate) const NODE_INSTANCE: &str = "_node";
+pub const NODE_INSTANCE: &str = "_node";
 
 /// What is probed, how, how often and with which thresholds. Shared by all instances it applies to.
 #[derive(Debug, PartialEq)]
@@ -102,10 +101,12 @@ impl Definition {
     pub const DEFAULT_OBJECTIVE: f64 = 0.99;
 
     /// A time to live that never ends.
-    pub(crate) const ENDLESS: Duration = Duration::from_secs(100 * 365 * 86_400);
+    #[doc(hidden)]
+    pub const ENDLESS: Duration = Duration::from_secs(100 * 365 * 86_400);
 
     /// A TTL check that the daemon defines itself. Its interval and timeout are only shown.
-    pub(crate) fn of_ttl(
+    #[doc(hidden)]
+    pub fn of_ttl(
         id: &'static str,
         name: ArcStr,
         ttl: Duration,
@@ -132,12 +133,8 @@ impl Definition {
     }
 
     /// The check of a scheduled job.
-    pub(crate) fn of_job(
-        id: &'static str,
-        name: ArcStr,
-        ttl: Duration,
-        shown: [Duration; 2],
-    ) -> Self {
+    #[doc(hidden)]
+    pub fn of_job(id: &'static str, name: ArcStr, ttl: Duration, shown: [Duration; 2]) -> Self {
         // Passing for the registry: nothing is overdue yet, and the first run may be a month away.
         let plain = Self::of_ttl(id, name, ttl, shown, Verdict::Passing);
         Self { thresholds: plain.thresholds.of_job(), ..plain }
@@ -145,7 +142,8 @@ impl Definition {
 
     /// Whether it is that of a scheduled job. No probe can confirm or replace what a job has reported, so
     /// neither maintenance nor a restart casts doubt on its verdict.
-    pub(crate) const fn is_job(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_job(&self) -> bool {
         self.thresholds.is_of_job()
     }
 
@@ -285,7 +283,8 @@ impl CheckTable {
     }
 
     /// Whether there was no saved state of any check to continue from.
-    pub(crate) fn is_first_run(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_first_run(&self) -> bool {
         *self.is_first_run.lock()
     }
 
@@ -330,7 +329,8 @@ impl CheckTable {
 
     /// Like [`CheckTable::replace`], but removes only instances for whose id and metadata `contains`
     /// holds.
-    pub(crate) async fn replace_within(
+    #[doc(hidden)]
+    pub async fn replace_within(
         &self,
         contains: impl Fn(&str, &Pairs) -> bool,
         registrations: impl IntoIterator<Item = Registration>,
@@ -339,7 +339,8 @@ impl CheckTable {
     }
 
     /// Like [`CheckTable::replace_within`]. If `only` is given, no other instance is looked at.
-    pub(crate) async fn replace_among(
+    #[doc(hidden)]
+    pub async fn replace_among(
         &self,
         only: Option<&InstanceId>,
         contains: impl Fn(&str, &Pairs) -> bool,
@@ -373,7 +374,8 @@ impl CheckTable {
 
     /// Like [`CheckTable::put`], for shared checks. Nobody sees a new one before it is marked as such,
     /// and so nobody takes its remembered status for this daemon's finding.
-    pub(crate) fn put_shared(&self, registration: Registration) {
+    #[doc(hidden)]
+    pub fn put_shared(&self, registration: Registration) {
         let id = registration.instance.id.clone();
         let mut remembered = self.remembered.lock();
         let mut state = self.state.write();
@@ -387,7 +389,8 @@ impl CheckTable {
     }
 
     /// Like [`CheckTable::put`], for one check of an instance that is registered.
-    pub(crate) fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
+    #[doc(hidden)]
+    pub fn put_check(&self, instance: &InstanceId, check_spec: CheckSpec) {
         let mut remembered = self.remembered.lock();
         let mut state = self.state.write();
         let commands = state.put_check(instance, check_spec, &mut remembered);
@@ -396,7 +399,8 @@ impl CheckTable {
     }
 
     /// Like [`CheckTable::remove`], for one check.
-    pub(crate) fn remove_check(&self, key: &CheckKey) {
+    #[doc(hidden)]
+    pub fn remove_check(&self, key: &CheckKey) {
         let mut state = self.state.write();
         self.outbox.leave(state.remove_check(key));
     }
@@ -429,35 +433,42 @@ impl CheckTable {
     }
 
     /// How long the probes of each service have taken.
-    pub(crate) const fn latencies(&self) -> &Latencies {
+    #[doc(hidden)]
+    pub const fn latencies(&self) -> &Latencies {
         &self.latencies
     }
 
     /// The single results of chosen services.
-    pub(crate) const fn recorder(&self) -> &Recorder {
+    #[doc(hidden)]
+    pub const fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
     /// The checks whose failures do not count yet.
-    pub(crate) const fn graces(&self) -> &Graces {
+    #[doc(hidden)]
+    pub const fn graces(&self) -> &Graces {
         &self.graces
     }
 
     /// Whether the daemon is cut off from its remote targets.
-    pub(crate) const fn uplink(&self) -> &Uplink {
+    #[doc(hidden)]
+    pub const fn uplink(&self) -> &Uplink {
         &self.uplink
     }
 
-    pub(crate) const fn blind_spots(&self) -> &BlindSpots {
+    #[doc(hidden)]
+    pub const fn blind_spots(&self) -> &BlindSpots {
         &self.blind_spots
     }
 
     /// The verdicts on workloads and nodes, if this daemon is a hub.
-    pub(crate) fn hub(&self) -> Option<Arc<Hub>> {
+    #[doc(hidden)]
+    pub fn hub(&self) -> Option<Arc<Hub>> {
         self.hub.lock().clone()
     }
 
-    pub(crate) fn change_hub(&self, change: impl FnOnce(&mut Hub)) {
+    #[doc(hidden)]
+    pub fn change_hub(&self, change: impl FnOnce(&mut Hub)) {
         let mut hub = self.hub.lock();
         let mut next = hub.as_deref().cloned().unwrap_or_default();
         change(&mut next);
@@ -498,7 +509,8 @@ impl CheckTable {
 
     /// Sets the maintenance of several instances, even of those that are still to be registered. An
     /// empty id stands for the node.
-    pub(crate) async fn maintain_each(&self, reasons: &[(ArcStr, Option<ArcStr>)]) {
+    #[doc(hidden)]
+    pub async fn maintain_each(&self, reasons: &[(ArcStr, Option<ArcStr>)]) {
         {
             let mut state = self.state.write();
             let mut commands = Vec::new();
@@ -524,7 +536,8 @@ impl CheckTable {
 
     /// Sets the maintenance of a shared instance, even if it is still to be registered. Call
     /// [`CheckTable::flush`] afterwards.
-    pub(crate) fn maintain_shared(&self, id: &InstanceId, reason: Option<ArcStr>) {
+    #[doc(hidden)]
+    pub fn maintain_shared(&self, id: &InstanceId, reason: Option<ArcStr>) {
         let mut state = self.state.write();
         let before = match &reason {
             Some(reason) => state.maintenance.shared.insert(id.clone(), reason.clone()),
@@ -536,7 +549,8 @@ impl CheckTable {
 
     /// The ids of the own instances that are in maintenance themselves, and an empty one if the node is,
     /// with the reasons.
-    pub(crate) fn in_maintenance(&self) -> Vec<(ArcStr, ArcStr)> {
+    #[doc(hidden)]
+    pub fn in_maintenance(&self) -> Vec<(ArcStr, ArcStr)> {
         self.read().maintenance.each().collect()
     }
 
@@ -553,7 +567,8 @@ impl CheckTable {
     }
 
     /// Like [`CheckTable::recheck`], for many checks that are probed. Call [`CheckTable::flush`] afterwards.
-    pub(crate) fn recheck_all(&self, keys: impl Iterator<Item = CheckKey>) {
+    #[doc(hidden)]
+    pub fn recheck_all(&self, keys: impl Iterator<Item = CheckKey>) {
         self.outbox.leave(keys.map(Command::Recheck).collect());
     }
 
@@ -619,7 +634,8 @@ impl CheckTable {
         self.read().instances.get(id.as_str()).is_some()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
         self.read().instances.is_empty()
     }
 
@@ -629,7 +645,8 @@ impl CheckTable {
     }
 
     /// The number of checks that an instance has; zero if there is no such instance.
-    pub(crate) fn count_checks(&self, id: &InstanceId) -> usize {
+    #[doc(hidden)]
+    pub fn count_checks(&self, id: &InstanceId) -> usize {
         self.read().instances.get(id.as_str()).map_or(0, |entry| entry.checks().len())
     }
 

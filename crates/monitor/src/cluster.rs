@@ -2,27 +2,28 @@
 
 use std::{collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
+use rollcall_model::{CheckId, InstanceId, ServiceName, Status, clock::Timestamp};
+
 use super::posts::Posts;
-use crate::model::{CheckId, InstanceId, ServiceName, Status, clock::Timestamp};
 
 /// How long a daemon has to confirm the status of a shared check. Without a result by then, the status
 /// counts as it is, since an alert must not end for lack of results.
-pub(crate) const CONFIRMATION: Duration = Duration::from_secs(60);
+pub const CONFIRMATION: Duration = Duration::from_secs(60);
 
 /// A shared check according to the catalog.
 #[derive(Debug, Clone)]
-pub(crate) struct SharedCheck {
-    pub(crate) instance: InstanceId,
+pub struct SharedCheck {
+    pub instance: InstanceId,
     /// `None` until it has a status.
-    pub(crate) check: Option<CheckId>,
+    pub check: Option<CheckId>,
     /// What the daemons agree on, unless the instance is in maintenance.
-    pub(crate) status: Status,
+    pub status: Status,
     /// When the status of its row last changed.
-    pub(crate) since: Timestamp,
+    pub since: Timestamp,
 }
 
 /// The shared checks of a cluster. A daemon that is alone has none.
-pub(crate) trait ClusterChecks: Debug + Send + Sync {
+pub trait ClusterChecks: Debug + Send + Sync {
     /// Those of a service, whichever daemon owns them.
     fn of_service(&self, service: &ServiceName) -> Vec<SharedCheck>;
 

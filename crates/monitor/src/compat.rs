@@ -2,12 +2,11 @@
 
 #![allow(missing_docs, reason = "a deprecated method names its successor")]
 
+use rollcall_model::CheckKey;
+
 use crate::{
-    model::CheckKey,
-    monitor::{
-        checks::{Check, CheckTable, DirtySet, checkpoint::log::Recent},
-        state::{CheckState, Sample, Stats},
-    },
+    checks::{Check, CheckTable, DirtySet, checkpoint::log::Recent},
+    state::{CheckState, Sample, Stats},
 };
 
 impl CheckTable {

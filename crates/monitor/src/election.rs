@@ -5,13 +5,13 @@ use std::{fmt::Debug, sync::Arc};
 use serde_json::Value;
 
 /// Where a daemon campaigns. One that is alone needs no election.
-pub(crate) trait Elections: Debug + Send + Sync {
+pub trait Elections: Debug + Send + Sync {
     /// Makes this daemon a candidate for `name`, which has no slash, until the result is dropped.
     fn campaign(&self, name: &str) -> Box<dyn Candidacy>;
 }
 
 /// A candidate in one election. The oldest leads, also among those of one daemon.
-pub(crate) trait Candidacy: Debug + Send + Sync {
+pub trait Candidacy: Debug + Send + Sync {
     /// Whether to do the work now. It is cheap.
     ///
     /// A daemon that has been unable to tell for some seconds leads, since work that is done twice is

@@ -9,8 +9,9 @@ use tokio::sync::broadcast;
 
 mod stored;
 
-pub(crate) use self::stored::Stored;
-use crate::model::{CheckKey, Transition, sync::Mutex};
+use rollcall_model::{CheckKey, Transition, sync::Mutex};
+
+pub use self::stored::Stored;
 
 /// How many events a subscriber may lag behind before it misses some.
 const SUBSCRIBER_DEPTH: usize = 1024;
@@ -131,7 +132,8 @@ impl Ring {
 
 impl Subscription {
     /// Like [`Subscription::next`], but `None` instead of waiting.
-    pub(crate) fn try_next(&mut self) -> Option<Result<Arc<Event>, Missed>> {
+    #[doc(hidden)]
+    pub fn try_next(&mut self) -> Option<Result<Arc<Event>, Missed>> {
         use broadcast::error::TryRecvError::{Closed, Empty, Lagged};
         match self.receiver.try_recv() {
             Ok(event) => Some(Ok(event)),
@@ -153,7 +155,7 @@ impl Subscription {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Cause, Status, clock::Timestamp};
+    use rollcall_model::{Cause, Status, clock::Timestamp};
 
     fn transition(instance: &str) -> Transition {
         Transition {

@@ -7,38 +7,37 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
+use rollcall_judge::workload::{Condition, Example, Tally, Verdict, node};
+use rollcall_model::{InstanceId, ServiceName};
+
 use super::{notices::Latest, profiles::Profile};
-use crate::{
-    judge::workload::{Condition, Example, Tally, Verdict, node},
-    model::{InstanceId, ServiceName},
-};
 
 /// The source of these instances, and the id of their check.
-pub(crate) const SOURCE: &str = "kubernetes-workloads";
-pub(crate) const CHECK: &str = "available";
+pub const SOURCE: &str = "kubernetes-workloads";
+pub const CHECK: &str = "available";
 
 /// The verdicts by service, each with the worst first. Workloads of different kinds may have the same name.
-pub(crate) type Reports = BTreeMap<ArcStr, Vec<Report>>;
+pub type Reports = BTreeMap<ArcStr, Vec<Report>>;
 
 /// A hub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Hub {
+pub struct Hub {
     /// The same for all its replicas, and their successors. A hub of another cluster has another.
-    pub(crate) id: ArcStr,
+    pub id: ArcStr,
     /// `None` until it has judged the cluster.
-    pub(crate) reports: Option<Arc<Reports>>,
+    pub reports: Option<Arc<Reports>>,
     /// Those of all agents, from then on.
-    pub(crate) notices: Latest,
+    pub notices: Latest,
     /// Whether it has long been unable to renew them.
-    pub(crate) is_outdated: bool,
-    pub(crate) role: Role,
+    pub is_outdated: bool,
+    pub role: Role,
     /// What the API server says when it refuses a watch or the Lease, and the state.
-    pub(crate) refusal: Option<String>,
-    pub(crate) state_refusal: Option<String>,
+    pub refusal: Option<String>,
+    pub state_refusal: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Role {
+pub enum Role {
     #[default]
     Standby,
     Leader,
@@ -48,67 +47,62 @@ pub(crate) enum Role {
 
 /// What a report is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Subject {
-    pub(crate) id: InstanceId,
-    pub(crate) service: ServiceName,
-    pub(crate) kind: ArcStr,
+pub struct Subject {
+    pub id: InstanceId,
+    pub service: ServiceName,
+    pub kind: ArcStr,
     /// Empty for a node, a network, and a configured service.
-    pub(crate) namespace: ArcStr,
-    pub(crate) name: ArcStr,
+    pub namespace: ArcStr,
+    pub name: ArcStr,
     /// Whether it is a Service, an Ingress, a route, a network or a configured service.
-    pub(crate) is_target: bool,
-    pub(crate) depends_on: Option<String>,
+    pub is_target: bool,
+    pub depends_on: Option<String>,
     /// Empty for a node and a network.
-    pub(crate) profile: Profile,
+    pub profile: Profile,
     /// Only a configured service has these.
-    pub(crate) tags: Vec<ArcStr>,
-    pub(crate) notify_after: Option<String>,
+    pub tags: Vec<ArcStr>,
+    pub notify_after: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Report {
-    pub(crate) subject: Arc<Subject>,
-    pub(crate) verdict: Verdict,
+pub struct Report {
+    pub subject: Arc<Subject>,
+    pub verdict: Verdict,
     /// Only for a node.
-    pub(crate) node: Option<node::Condition>,
+    pub node: Option<node::Condition>,
     /// For a target, the services behind it whose outages explain its own.
-    pub(crate) follows: Vec<ArcStr>,
+    pub follows: Vec<ArcStr>,
 }
 
 impl Hub {
     /// How the leader's answer at `/-/ready` ends. A replica that has lost the API server looks for it.
-    pub(crate) const LEADS: &str = ", and leads";
+    pub const LEADS: &str = ", and leads";
 
     /// Why it cannot work.
-    pub(crate) fn obstacle(&self) -> Option<&str> {
+    pub fn obstacle(&self) -> Option<&str> {
         self.refusal.as_deref().or(self.state_refusal.as_deref())
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Report> {
+    pub fn all(&self) -> impl Iterator<Item = &Report> {
         self.reports.iter().flat_map(|all| all.values().flatten())
     }
 
-    pub(crate) fn of(&self, service: &str) -> &[Report] {
+    pub fn of(&self, service: &str) -> &[Report] {
         self.reports.as_ref().and_then(|all| all.get(service)).map_or(&[], Vec::as_slice)
     }
 }
 
 impl Subject {
     /// The kind of one of the `services` in the agents' configuration.
-    pub(crate) const CONFIGURED: &str = "Configured";
+    pub const CONFIGURED: &str = "Configured";
 
     /// The kind of what agents find of DNS and Services: on the node of its name, or else in the whole cluster.
-    pub(crate) const NETWORK: &str = "Network";
-    pub(crate) const CLUSTER_DNS: &str = "dns.cluster";
-    pub(crate) const CLUSTER_SERVICES: &str = "services.cluster";
+    pub const NETWORK: &str = "Network";
+    pub const CLUSTER_DNS: &str = "dns.cluster";
+    pub const CLUSTER_SERVICES: &str = "services.cluster";
 
     /// `None` if the id or the service is no valid name.
-    #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) fn new(
-        id: &str,
-        service: &str,
-        [kind, namespace, name]: [ArcStr; 3],
-    ) -> Option<Self> {
+    pub fn new(id: &str, service: &str, [kind, namespace, name]: [ArcStr; 3]) -> Option<Self> {
         Some(Self {
             id: id.parse().ok()?,
             service: service.parse().ok()?,
@@ -124,14 +118,13 @@ impl Subject {
     }
 
     /// The owner of a pod may have a kind of the same name.
-    pub(crate) fn is_network(&self) -> bool {
+    pub fn is_network(&self) -> bool {
         self.is_target && self.kind == Self::NETWORK
     }
 }
 
 impl Report {
-    #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
+    pub fn new(subject: Arc<Subject>, verdict: Verdict) -> Self {
         let mut report = Self { subject, verdict, node: None, follows: Vec::new() };
         if let Some(command) = report.command() {
             let evidence = &mut report.verdict.evidence;
@@ -146,7 +139,7 @@ impl Report {
     }
 
     /// The `kubectl` line that shows more, unless it is fine.
-    pub(crate) fn command(&self) -> Option<String> {
+    pub fn command(&self) -> Option<String> {
         let (Subject { kind, namespace, name, service, .. }, Verdict { condition, evidence, .. }) =
             (&*self.subject, &self.verdict);
         // People paste it into a shell, and Kubernetes does not check the owner that a pod names.
@@ -176,7 +169,7 @@ impl Report {
     }
 
     /// The output of its check.
-    pub(crate) fn output(&self) -> String {
+    pub fn output(&self) -> String {
         let Verdict { condition, evidence, is_recovering, is_scaled_to_zero, pods, .. } =
             &self.verdict;
         let Tally { wanted, serving, starting, .. } = *pods;

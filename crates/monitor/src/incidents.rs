@@ -17,35 +17,34 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-pub(crate) mod acknowledgements;
-pub(crate) mod rechecks;
+pub mod acknowledgements;
+pub mod rechecks;
 mod standby;
 
+use rollcall_judge::{
+    incident::{
+        Acknowledgement, Coverage, FailingServices, History, Incident, Pages, Sample,
+        dependencies::Problem,
+    },
+    page::Page,
+};
+use rollcall_model::{
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_runtime::{
+    files::StateFile,
+    metrics::{incidents::IncidentMetrics, set_count},
+    tasks::blocking,
+};
+
 use crate::{
-    judge::{
-        incident::{
-            Acknowledgement, Coverage, FailingServices, History, Incident, Pages, Sample,
-            dependencies::Problem,
-        },
-        page::Page,
-    },
-    model::{
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    monitor::{
-        mutes::Mutes,
-        profiles::{self, Profiles},
-    },
-    runtime::{
-        files::StateFile,
-        metrics::{incidents::IncidentMetrics, set_count},
-        tasks::blocking,
-    },
+    mutes::Mutes,
+    profiles::{self, Profiles},
 };
 
 /// How often the sampler and the senders look at what falls due by time.
-pub(crate) const TICK: Duration = Duration::from_secs(1);
+pub const TICK: Duration = Duration::from_secs(1);
 
 /// How often services are sampled if nothing changes and no page waits. Incidents change with time, and results grow stale.
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
@@ -68,39 +67,36 @@ fn file(directory: &Path) -> StateFile {
 
 /// The incidents at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct IncidentState {
-    pub(crate) history: Arc<History>,
-    pub(crate) standings: Arc<FailingServices>,
-    pub(crate) pages: Arc<Pages>,
+pub struct IncidentState {
+    pub history: Arc<History>,
+    pub standings: Arc<FailingServices>,
+    pub pages: Arc<Pages>,
     /// Those of all services. One whose page fires has the labels with which that began.
-    pub(crate) profiles: Arc<Profiles>,
-    pub(crate) problems: Vec<Problem>,
-    pub(crate) acknowledgements: Arc<[Acknowledgement]>,
+    pub profiles: Arc<Profiles>,
+    pub problems: Vec<Problem>,
+    pub acknowledgements: Arc<[Acknowledgement]>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
-    pub(crate) is_starting: bool,
+    pub is_starting: bool,
     /// Whether what other daemons have found may be missing, because the catalog is out of date.
-    pub(crate) is_stale: bool,
+    pub is_stale: bool,
     /// Whether it comes from a sample. Before the first, it has no pages.
-    pub(crate) is_sampled: bool,
+    pub is_sampled: bool,
 }
 
 impl IncidentState {
     /// The acknowledgements that hold for services of a whole incident.
-    pub(crate) fn coverage<'a>(&'a self, incident: &'a Incident) -> Coverage<'a> {
+    pub fn coverage<'a>(&'a self, incident: &'a Incident) -> Coverage<'a> {
         Coverage::of(incident, &self.acknowledgements)
     }
 
     /// The latest of them, if together they cover all that pages in it.
-    pub(crate) fn acknowledgement_of<'a>(
-        &'a self,
-        incident: &'a Incident,
-    ) -> Option<&'a Acknowledgement> {
+    pub fn acknowledgement_of<'a>(&'a self, incident: &'a Incident) -> Option<&'a Acknowledgement> {
         let coverage = self.coverage(incident);
         coverage.touching(incident).last().filter(|_| coverage.is_complete(incident))
     }
 
     /// Whether a service without a page is known to need none.
-    pub(crate) const fn has_all_pages(&self) -> bool {
+    pub const fn has_all_pages(&self) -> bool {
         self.is_sampled && !self.is_starting && !self.is_stale
     }
 
@@ -127,7 +123,7 @@ impl IncidentState {
 
 /// A handle to the incidents. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Incidents {
+pub struct Incidents {
     present: watch::Sender<Arc<IncidentState>>,
     /// The incidents of another daemon, from which the next sample goes on.
     adopted: watch::Sender<Option<Arc<History>>>,
@@ -135,36 +131,36 @@ pub(crate) struct Incidents {
     /// Apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
     storage: Arc<acknowledgements::Storage>,
-    pub(crate) mutes: Mutes,
+    pub mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
 }
 
 impl Incidents {
-    pub(crate) fn new(mutes: Mutes, is_partial: bool) -> Self {
+    pub fn new(mutes: Mutes, is_partial: bool) -> Self {
         Self { mutes, is_partial, ..Self::default() }
     }
 
-    pub(crate) fn present(&self) -> Arc<IncidentState> {
+    pub fn present(&self) -> Arc<IncidentState> {
         Arc::clone(&self.present.borrow())
     }
 
     /// Whether the sampler is stuck, so that an outage would not show in [`Self::present`].
-    pub(crate) fn is_outdated(&self) -> bool {
+    pub fn is_outdated(&self) -> bool {
         self.sampled_at.lock().is_some_and(|at| clock::now().since(at) >= MAX_SAMPLE_AGE)
     }
 
-    pub(crate) fn set_sampled_at(&self, began: Timestamp) {
+    pub fn set_sampled_at(&self, began: Timestamp) {
         *self.sampled_at.lock() = Some(began);
     }
 
     /// Tells whenever [`Self::present`] has changed. A slow reader skips states.
-    pub(crate) fn changes(&self) -> watch::Receiver<Arc<IncidentState>> {
+    pub fn changes(&self) -> watch::Receiver<Arc<IncidentState>> {
         self.present.subscribe()
     }
 
     /// Continues from the incidents and acknowledgements in a data directory.
-    pub(crate) async fn load(&self, directory: &Path) {
+    pub async fn load(&self, directory: &Path) {
         let file = file(directory);
         let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
         let history = Arc::new(saved.unwrap_or_default());
@@ -173,13 +169,12 @@ impl Incidents {
     }
 
     /// Replaces the incidents by those that another daemon has told people of, with the next sample.
-    #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) fn adopt(&self, history: Arc<History>) {
+    pub fn adopt(&self, history: Arc<History>) {
         self.adopted.send_replace(Some(history));
     }
 
     /// Waits for that sample.
-    pub(crate) async fn adopted(&self) {
+    pub async fn adopted(&self) {
         drop(self.adopted.subscribe().wait_for(Option::is_none).await);
     }
 
@@ -193,7 +188,7 @@ impl Incidents {
     }
 
     /// Writes every change to a data directory, until `stop`.
-    pub(crate) async fn save(&self, directory: &Path, stop: &CancellationToken) {
+    pub async fn save(&self, directory: &Path, stop: &CancellationToken) {
         let save = |file: &StateFile, history: &History| file.save(Saved { history });
         file(directory).save_changes(self.changes(), stop, |it| &it.history, save).await;
     }
@@ -251,7 +246,7 @@ impl Incidents {
         });
     }
 
-    pub(crate) fn publish(&self, new: IncidentState) {
+    pub fn publish(&self, new: IncidentState) {
         self.present.send_if_modified(|present| replace(present, new));
     }
 }

@@ -19,17 +19,16 @@ use std::{
 use tokio::{task::yield_now, time::Instant};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_runtime::{housekeeping, tasks::blocking};
+
 use super::{
     availability::Window,
     checks::{CheckTable, InstanceRef},
-};
-use crate::{
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    runtime::{housekeeping, tasks::blocking},
 };
 
 mod file;
@@ -55,15 +54,15 @@ pub(crate) struct Pending {
 
 /// A number of probes and their durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Summary {
-    pub(crate) probes: u64,
+pub struct Summary {
+    pub probes: u64,
     pub(crate) total: Duration,
-    pub(crate) slowest: Duration,
+    pub slowest: Duration,
 }
 
 /// The latency of all services.
 #[derive(Debug, Default)]
-pub(crate) struct Latencies(Mutex<Services>);
+pub struct Latencies(Mutex<Services>);
 
 type Services = BTreeMap<ServiceName, History>;
 
@@ -101,7 +100,7 @@ impl Pending {
 
 impl Summary {
     /// The probes of both.
-    pub(crate) fn with(self, other: Self) -> Self {
+    pub fn with(self, other: Self) -> Self {
         Self {
             probes: self.probes.saturating_add(other.probes),
             total: self.total.saturating_add(other.total),
@@ -110,7 +109,7 @@ impl Summary {
     }
 
     /// `None` without a probe.
-    pub(crate) fn mean(self) -> Option<Duration> {
+    pub fn mean(self) -> Option<Duration> {
         let nanos = self.total.as_nanos().checked_div(self.probes.into())?;
         Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
     }
@@ -163,7 +162,7 @@ impl Latencies {
     }
 
     /// The buckets of a window with their starts, oldest first.
-    pub(crate) fn buckets(
+    pub fn buckets(
         &self,
         service: &ServiceName,
         window: Window,
@@ -181,7 +180,7 @@ impl Latencies {
     }
 
     /// Takes over what the classes of an instance have counted.
-    pub(crate) fn collect(&self, instance: InstanceRef<'_>, now: Timestamp) {
+    pub fn collect(&self, instance: InstanceRef<'_>, now: Timestamp) {
         let checks = instance.checks().iter();
         for check in checks.filter(|check| check.definition.probe.probe_type().is_probed()) {
             if let Some(summary) = check.class.slot.latency.take() {
@@ -202,7 +201,7 @@ fn begin(buckets: &mut Vec<Bucket>, new: Bucket, window: Window, now: Timestamp)
 }
 
 /// Continues the latencies that are saved in a data directory, until `stop`.
-pub(crate) async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
+pub async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
     let (latencies, file) = (check_table.latencies(), file::at(&directory));
     let saved = blocking(move || file::load(&file::at(&directory))).await;
     latencies.0.lock().extend(saved);

@@ -13,45 +13,42 @@ use std::{sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use tracing::{debug, info};
 
+use rollcall_judge::{Change, Machine, Maintenance, Verdict};
+use rollcall_model::{
+    Cause, CheckKey, Observation, Outcome, Status, Transition,
+    clock::{self, Timestamp},
+};
+use rollcall_outbound::traces::Tracer;
+use rollcall_probe::ProbeType;
+use rollcall_runtime::metrics::Daemon;
+
 use crate::{
-    judge::{Change, Machine, Maintenance, Verdict},
-    model::{
-        Cause, CheckKey, Observation, Outcome, Status, Transition,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{Check, CheckTable, checkpoint::log::Recording},
-        events::Log,
-        recording::{Entry, Input},
-        state::{Extras, Kept},
-    },
-    outbound::traces::Tracer,
-    probe::ProbeType,
-    runtime::metrics::Daemon,
+    checks::{Check, CheckTable, checkpoint::log::Recording},
+    events::Log,
+    recording::{Entry, Input},
+    state::{Extras, Kept},
 };
 
-pub(crate) mod availability;
-pub(crate) mod blind_spots;
+pub mod availability;
+pub mod blind_spots;
 pub mod checks;
-pub(crate) mod cluster;
+pub mod cluster;
 mod compat;
-pub(crate) mod election;
+pub mod election;
 pub mod events;
-#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "only the hub has workloads"))]
-pub(crate) mod hub;
-pub(crate) mod incidents;
-pub(crate) mod latency;
-pub(crate) mod mutes;
-#[cfg(feature = "kubernetes")]
-pub(crate) mod node_report;
-pub(crate) mod notices;
-pub(crate) mod posts;
-pub(crate) mod profiles;
+pub mod hub;
+pub mod incidents;
+pub mod latency;
+pub mod mutes;
+pub mod node_report;
+pub mod notices;
+pub mod posts;
+pub mod profiles;
 pub mod recording;
-pub(crate) mod services;
+pub mod services;
 pub mod state;
-pub(crate) mod status_page;
-pub(crate) mod uplink;
+pub mod status_page;
+pub mod uplink;
 
 /// Processes observations and maintenance, and reports changes of status.
 #[derive(Debug, Clone)]
@@ -84,30 +81,36 @@ impl Monitor {
     }
 
     /// Sets whether durations are also counted in native histograms.
-    pub(crate) fn with_native_histograms(self, native_histograms: bool) -> Self {
+    #[doc(hidden)]
+    pub fn with_native_histograms(self, native_histograms: bool) -> Self {
         Self { native_histograms, ..self }
     }
 
     /// Has the probes that are reported to this monitor traced.
-    pub(crate) fn with_tracer(self, tracer: Option<Tracer>) -> Self {
+    #[doc(hidden)]
+    pub fn with_tracer(self, tracer: Option<Tracer>) -> Self {
         Self { tracer, ..self }
     }
 
-    pub(crate) fn tracer(&self) -> Option<Tracer> {
+    #[doc(hidden)]
+    pub fn tracer(&self) -> Option<Tracer> {
         self.tracer.clone()
     }
 
-    pub(crate) fn uplink(&self) -> &uplink::Uplink {
+    #[doc(hidden)]
+    pub fn uplink(&self) -> &uplink::Uplink {
         self.check_table.uplink()
     }
 
     /// See [`CheckTable::take_follow_up`].
-    pub(crate) fn take_follow_up(&self, key: &CheckKey) -> bool {
+    #[doc(hidden)]
+    pub fn take_follow_up(&self, key: &CheckKey) -> bool {
         self.check_table.take_follow_up(key)
     }
 
     /// Makes a check stale at once that the daemon is cut off from, so that this time is unknown to the public.
-    pub(crate) fn cut_off_from(&self, check: &Check, machine: &Machine) {
+    #[doc(hidden)]
+    pub fn cut_off_from(&self, check: &Check, machine: &Machine) {
         self.uplink().missed(check);
         if machine.verdict() != Verdict::Unknown && check.slot.grow_stale() {
             self.check_table.touch();
@@ -122,7 +125,8 @@ impl Monitor {
     }
 
     /// Like [`Self::observe`], without moving the result, which is large.
-    pub(crate) fn observe_in_place(
+    #[doc(hidden)]
+    pub fn observe_in_place(
         &self,
         check: &Check,
         machine: &mut Machine,

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 
-use crate::model::pattern;
+use rollcall_model::pattern;
 
 /// The instances of a window, by their service and tags. An empty list stands for any.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Selector {
-    pub(crate) window: String,
+pub struct Selector {
+    pub window: String,
     /// Names, and patterns such as `shop-*`.
-    pub(crate) services: Vec<String>,
-    pub(crate) tags: Vec<String>,
+    pub services: Vec<String>,
+    pub tags: Vec<String>,
 }
 
 /// A handle to the selectors in force. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Mutes(Arc<ArcSwap<Vec<Selector>>>);
+pub struct Mutes(Arc<ArcSwap<Vec<Selector>>>);
 
 /// The muting windows that are open at one moment.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,12 +29,12 @@ pub(crate) struct Windows {
 }
 
 impl Mutes {
-    pub(crate) fn set(&self, selectors: Vec<Selector>) {
+    pub fn set(&self, selectors: Vec<Selector>) {
         self.0.store(selectors.into());
     }
 
     /// Whether all instances of a service are muted, whatever their tags.
-    pub(crate) fn cover(&self, service: &str) -> bool {
+    pub fn cover(&self, service: &str) -> bool {
         self.0.load().iter().any(|selector| selector.covers(service, Vec::new))
     }
 

@@ -8,42 +8,44 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::profiles::Profile;
-use crate::{judge::incident::Millis, model::closed_set};
+use rollcall_judge::incident::Millis;
+use rollcall_model::closed_set;
 
-pub(crate) const ANNOTATION: &str = "rollcall.dev/report";
+use super::profiles::Profile;
+
+pub const ANNOTATION: &str = "rollcall.dev/report";
 
 /// Most bytes of one. All annotations of an object together may have twice as many.
-pub(crate) const MAX_SIZE: usize = 128 << 10;
+pub const MAX_SIZE: usize = 128 << 10;
 
 /// How often one that is not empty is written again, and after how long the hub ignores it.
-pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
-pub(crate) const MAX_AGE: Millis = 3 * 60_000;
+pub const RENEW_EVERY: Duration = Duration::from_secs(60);
+pub const MAX_AGE: Millis = 3 * 60_000;
 
 /// The [`Entry::uid`] of the checks that are a [`Path`].
-pub(crate) const OWN_NODE: &str = "(node)";
+pub const OWN_NODE: &str = "(node)";
 
 /// Most components of an entry, and most bytes of the name of one.
-pub(crate) const MAX_COMPONENTS: usize = 3;
+pub const MAX_COMPONENTS: usize = 3;
 const MAX_COMPONENT: usize = 40;
 
 closed_set! {
     /// What every agent checks for the pods of its node. The first explains the second.
-    pub(crate) Path {
+    pub Path {
         Services = "services",
         Dns = "dns",
     }
 }
 
 /// Whether this is only a name, and so may be in a report.
-pub(crate) fn is_component(name: &str) -> bool {
+pub fn is_component(name: &str) -> bool {
     (1..=MAX_COMPONENT).contains(&name.len())
         && name.chars().all(|it| it.is_alphanumeric() || " ./_-".contains(it))
 }
 
 /// Of which failures of an agent a hub tells people. The agent tells of the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Coverage {
+pub enum Coverage {
     None,
     /// Those of kubelet's probes, which the hub sees without a report.
     KubeletsProbes,
@@ -52,7 +54,7 @@ pub(crate) enum Coverage {
 
 closed_set! {
     /// Why a report is ignored, or an entry of it.
-    pub(crate) Flaw {
+    pub Flaw {
         Malformed = "malformed",
         Oversized = "oversized",
         Old = "old",
@@ -64,55 +66,55 @@ closed_set! {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeReport {
+pub struct NodeReport {
     /// When it was written.
-    pub(crate) at: Millis,
-    pub(crate) critical: Vec<Entry>,
+    pub at: Millis,
+    pub critical: Vec<Entry>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// That of the pod, Service, Ingress or route; the id of a configured instance; or [`OWN_NODE`].
-    pub(crate) uid: ArcStr,
-    pub(crate) check: ArcStr,
-    pub(crate) since: Millis,
+    pub uid: ArcStr,
+    pub check: ArcStr,
+    pub since: Millis,
     /// The name of a `Reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reason: Option<ArcStr>,
+    pub reason: Option<ArcStr>,
     /// The status of an HTTP response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) code: Option<u16>,
+    pub code: Option<u16>,
     /// Whether the check has ever passed for an agent of this node.
     #[serde(default)]
-    pub(crate) has_passed: bool,
+    pub has_passed: bool,
     /// Those that the response calls failing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) components: Vec<ArcStr>,
+    pub components: Vec<ArcStr>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) configured: Option<Configured>,
+    pub configured: Option<Configured>,
 }
 
 /// What the hub has to know of an instance from the agents' configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Configured {
-    pub(crate) service: ArcStr,
+pub struct Configured {
+    pub service: ArcStr,
     /// How many instances of that service the agents share.
-    pub(crate) instances: u16,
+    pub instances: u16,
     /// That of the check, in milliseconds.
-    pub(crate) interval: u32,
+    pub interval: u32,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tags: Vec<ArcStr>,
+    pub tags: Vec<ArcStr>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) depends_on: Option<String>,
+    pub depends_on: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) notify_after: Option<String>,
+    pub notify_after: Option<String>,
     #[serde(skip_serializing_if = "Profile::is_empty")]
-    pub(crate) profile: Profile,
+    pub profile: Profile,
 }
 
 impl NodeReport {
-    pub(crate) fn parse(text: &str) -> Result<Self, Flaw> {
+    pub fn parse(text: &str) -> Result<Self, Flaw> {
         if text.len() > MAX_SIZE {
             return Err(Flaw::Oversized);
         }
@@ -120,7 +122,7 @@ impl NodeReport {
     }
 
     /// Leaves out descriptions and runbooks, and then the latest failures, until it fits.
-    pub(crate) fn into_text(mut self) -> String {
+    pub fn into_text(mut self) -> String {
         self.critical.sort_by_key(|it| it.since);
         loop {
             let text = serde_json::to_string(&self).expect("it is JSON");
@@ -140,7 +142,7 @@ impl NodeReport {
     }
 
     /// One from the future would never become old.
-    pub(crate) const fn is_old(&self, now: Millis) -> bool {
+    pub const fn is_old(&self, now: Millis) -> bool {
         self.at.abs_diff(now) > MAX_AGE.unsigned_abs()
     }
 }

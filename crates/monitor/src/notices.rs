@@ -11,30 +11,30 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::incident::Millis;
+use rollcall_model::compact::Pairs;
+
 use super::blind_spots::Cause;
-use crate::{judge::incident::Millis, model::compact::Pairs};
 
 /// Where an agent lists its notices for the hub, among the annotations of its node's Lease.
-#[cfg(feature = "kubernetes")]
-pub(crate) const ANNOTATION: &str = "rollcall.dev/notices";
+pub const ANNOTATION: &str = "rollcall.dev/notices";
 
 /// Most bytes of that list.
-#[cfg(feature = "kubernetes")]
-pub(crate) const MAX_SIZE: usize = 6 << 10;
+pub const MAX_SIZE: usize = 6 << 10;
 
 /// The reason in [`Topic::NoResult`] if the daemon is cut off.
-pub(crate) const CUT_OFF: &str = Cause::CutOff.as_str();
+pub const CUT_OFF: &str = Cause::CutOff.as_str();
 
 /// The same if the targets answer nothing but 429.
-pub(crate) const THROTTLED: &str = "throttled";
+pub const THROTTLED: &str = "throttled";
 
 /// `None` until all checks are known, or there is a blind spot.
-pub(crate) type Latest = Option<Arc<Notices>>;
+pub type Latest = Option<Arc<Notices>>;
 
 /// What a notice is about. It is stored in outboxes, etcd and Leases.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Topic {
+pub enum Topic {
     /// The one that expires then.
     Certificate(Millis),
     /// With the name of the `Reason` of their probes or of a blind spot's [`Cause`], or with none if there are no probes.
@@ -42,53 +42,53 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
-    pub(crate) fn is_cut_off(&self) -> bool {
+    pub fn is_cut_off(&self) -> bool {
         matches!(self, Self::NoResult(reason) if reason == CUT_OFF)
     }
 }
 
 /// Agents and hubs of different releases read each other's: a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Notice {
-    pub(crate) topic: Topic,
-    pub(crate) services: BTreeSet<ArcStr>,
+pub struct Notice {
+    pub topic: Topic,
+    pub services: BTreeSet<ArcStr>,
     /// Whether the certificate is in its last days, or the blind spot is a page.
-    pub(crate) is_urgent: bool,
+    pub is_urgent: bool,
     /// Whether it is one of the `blind_spots`. It then concerns all services, and names those that lack a result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_blind_spot: bool,
+    pub is_blind_spot: bool,
     /// At a hub, the nodes of the agents that have that blind spot.
     #[serde(skip)]
-    pub(crate) agents: BTreeSet<ArcStr>,
+    pub agents: BTreeSet<ArcStr>,
     /// Whether it is that of an authority, and not the target's own.
-    pub(crate) is_of_issuer: bool,
+    pub is_of_issuer: bool,
     /// An address that presents it, or what a probe without a result has said.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) example: String,
+    pub example: String,
     /// Those of the services that a hub may not know, as an agent reports them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) labels: BTreeMap<ArcStr, Pairs>,
+    pub labels: BTreeMap<ArcStr, Pairs>,
 }
 
 /// The notices at one moment, and what is needed to tell whether an earlier one is over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Notices {
-    pub(crate) due: BTreeMap<Topic, Notice>,
+pub struct Notices {
+    pub due: BTreeMap<Topic, Notice>,
     /// The expiries of all certificates that checks have seen last.
-    pub(crate) expiries: BTreeSet<Millis>,
+    pub expiries: BTreeSet<Millis>,
     /// The services that have presented a certificate since the daemon started.
-    pub(crate) certified: BTreeSet<ArcStr>,
+    pub certified: BTreeSet<ArcStr>,
     /// The services with a check that has no present result.
-    pub(crate) unheard: BTreeSet<ArcStr>,
+    pub unheard: BTreeSet<ArcStr>,
     /// The blind spots that may go on, also if they are too young to be due.
-    pub(crate) lasting: BTreeSet<Cause>,
+    pub lasting: BTreeSet<Cause>,
     /// Whether checks are still unknown, so that it has nothing but blind spots.
-    pub(crate) is_incomplete: bool,
+    pub is_incomplete: bool,
 }
 
 impl Notice {
     /// One that is not urgent.
-    pub(crate) const fn new(topic: Topic, services: BTreeSet<ArcStr>, example: String) -> Self {
+    pub const fn new(topic: Topic, services: BTreeSet<ArcStr>, example: String) -> Self {
         Self {
             topic,
             services,
@@ -103,7 +103,7 @@ impl Notice {
 }
 
 impl Notices {
-    pub(crate) fn add(&mut self, notice: &Notice) {
+    pub fn add(&mut self, notice: &Notice) {
         let known = self.due.entry(notice.topic.clone()).or_insert_with(|| notice.clone());
         known.services.extend(notice.services.iter().cloned());
         known.labels.extend(notice.labels.clone());
@@ -113,7 +113,7 @@ impl Notices {
     }
 
     /// Whether there is no evidence yet that an earlier notice about these services is over.
-    pub(crate) fn may_last<'a>(
+    pub fn may_last<'a>(
         &self,
         topic: &Topic,
         mut services: impl Iterator<Item = &'a ArcStr>,

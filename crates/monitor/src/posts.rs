@@ -9,28 +9,29 @@ use std::{collections::VecDeque, sync::Arc};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use rollcall_model::{Transition, sync::Mutex};
+
 use super::events::Event;
-use crate::model::{Transition, sync::Mutex};
 
 /// How many posts can wait for a webhook's task, which takes them as they come. With more, one of this
 /// daemon is made from its event, with another number, and an adopted one is dropped.
 const WAITING: usize = 65_536;
 
 /// Held as long as a post has not been made.
-pub(crate) type Pending = Arc<DropGuard>;
+pub type Pending = Arc<DropGuard>;
 
 /// A post about a committed transition.
 #[derive(Debug, Clone)]
-pub(crate) struct Post {
+pub struct Post {
     /// Its `sequence` is that of the post.
-    pub(crate) event: Arc<Event>,
-    pub(crate) origin: Origin,
-    pub(crate) pending: Pending,
+    pub event: Arc<Event>,
+    pub origin: Origin,
+    pub pending: Pending,
 }
 
 /// Who has committed a transition, and who posts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// This daemon does both.
     Own,
     /// This daemon has committed it, but was away for so long that another has posted it.
@@ -40,7 +41,7 @@ pub(crate) enum Origin {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Posts(Mutex<State>);
+pub struct Posts(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -58,7 +59,7 @@ struct Webhook {
 
 /// The posts for one webhook.
 #[derive(Debug)]
-pub(crate) struct Inbox {
+pub struct Inbox {
     /// Each comes before its event, and in the order of the events.
     committed: Receiver<Post>,
     before_their_events: VecDeque<Post>,
@@ -67,7 +68,7 @@ pub(crate) struct Inbox {
 
 impl Posts {
     /// Adds a webhook that has used the numbers up to `serial`.
-    pub(crate) fn subscribe(&self, serial: u64) -> Inbox {
+    pub fn subscribe(&self, serial: u64) -> Inbox {
         let (committed, adopted) = (channel(WAITING), channel(WAITING));
         let mut state = self.0.lock();
         state.used = state.used.max(serial);
@@ -75,7 +76,7 @@ impl Posts {
         Inbox { committed: committed.1, before_their_events: VecDeque::new(), adopted: adopted.1 }
     }
 
-    pub(crate) fn has_webhooks(&self) -> bool {
+    pub fn has_webhooks(&self) -> bool {
         let mut state = self.0.lock();
         state.webhooks.retain(|webhook| !webhook.committed.is_closed());
         !state.webhooks.is_empty()
@@ -83,14 +84,14 @@ impl Posts {
 
     /// Reserves a number that no webhook has used or will use for anything else, and that is higher
     /// than that of the last event.
-    pub(crate) fn reserve(&self, last_event: u64) -> u64 {
+    pub fn reserve(&self, last_event: u64) -> u64 {
         let mut state = self.0.lock();
         state.reserved = state.reserved.max(state.used).max(last_event) + 1;
         state.reserved
     }
 
     /// The number for any other post of a webhook that has used the numbers up to `serial`.
-    pub(crate) fn number_after(&self, serial: u64) -> u64 {
+    pub fn number_after(&self, serial: u64) -> u64 {
         let mut state = self.0.lock();
         let number = serial.max(state.reserved) + 1;
         state.used = state.used.max(number);
@@ -98,7 +99,7 @@ impl Posts {
     }
 
     /// Gives transitions to all webhooks. The token is cancelled once they have been posted.
-    pub(crate) fn offer(&self, events: Vec<Event>, origin: Origin) -> CancellationToken {
+    pub fn offer(&self, events: Vec<Event>, origin: Origin) -> CancellationToken {
         let posted = CancellationToken::new();
         let pending = Arc::new(posted.clone().drop_guard());
         let state = self.0.lock();
@@ -116,7 +117,7 @@ impl Posts {
 impl Inbox {
     /// The post for the transition of an event, if etcd keeps one. Earlier ones are dropped, since
     /// their events have been missed.
-    pub(crate) fn post_of(&mut self, transition: &Transition) -> Option<Post> {
+    pub fn post_of(&mut self, transition: &Transition) -> Option<Post> {
         let posts = &mut self.before_their_events;
         posts.extend(std::iter::from_fn(|| self.committed.try_recv().ok()));
         let place = posts.iter().position(|post| post.event.transition == *transition)?;
@@ -124,7 +125,7 @@ impl Inbox {
     }
 
     /// Waits for a post that another daemon has left.
-    pub(crate) async fn adopted(&mut self) -> Option<Post> {
+    pub async fn adopted(&mut self) -> Option<Post> {
         self.adopted.recv().await
     }
 }

@@ -9,15 +9,17 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use url::Url;
 
+use rollcall_model::compact::Pairs;
+use rollcall_runtime::printable;
+
 use super::checks::discovered;
-use crate::{model::compact::Pairs, runtime::printable};
 
 #[cfg(test)]
 mod tests;
 
 /// The keys of the metadata. That of a label is its name.
-pub(crate) const DESCRIPTION: &str = "description";
-pub(crate) const RUNBOOK_URL: &str = "runbook_url";
+pub const DESCRIPTION: &str = "description";
+pub const RUNBOOK_URL: &str = "runbook_url";
 
 /// Is present if a source says that the outages of an instance are only tickets.
 pub(crate) const NEVER_PAGES: &str = "rollcall_never_pages";
@@ -29,7 +31,7 @@ const MAX_LABELS: usize = 8;
 const MAX_LABEL: usize = 63;
 
 /// Most characters of a description, and most bytes of a runbook's URL.
-pub(crate) const MAX_DESCRIPTION: usize = 300;
+pub const MAX_DESCRIPTION: usize = 300;
 const MAX_URL: usize = 500;
 
 /// The labels that tell alerts and series apart, and the keys of metadata that mean something else.
@@ -62,31 +64,31 @@ const RESERVED: [&str; 25] = [
 ];
 
 /// By the name of their service. Most that would be empty are left out.
-pub(crate) type Profiles = BTreeMap<ArcStr, Arc<Profile>>;
+pub type Profiles = BTreeMap<ArcStr, Arc<Profile>>;
 
 /// It is a part of the agents' reports: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Profile {
+pub struct Profile {
     #[serde(skip_serializing_if = "Pairs::is_empty")]
-    pub(crate) labels: Pairs,
+    pub labels: Pairs,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) description: Option<ArcStr>,
+    pub description: Option<ArcStr>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) runbook_url: Option<ArcStr>,
+    pub runbook_url: Option<ArcStr>,
     /// Whether its outages are only tickets.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) never_pages: bool,
+    pub never_pages: bool,
 }
 
 /// The keys that the user has chosen as labels, each with the name of its label.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Vec<String>")]
-pub(crate) struct LabelKeys(Arc<[(ArcStr, ArcStr)]>);
+pub struct LabelKeys(Arc<[(ArcStr, ArcStr)]>);
 
 impl Profile {
     /// What one instance says. A value that is too long is cut, and a runbook that is no link is left out.
-    pub(crate) fn of(meta: &Pairs, keys: &LabelKeys) -> Self {
+    pub fn of(meta: &Pairs, keys: &LabelKeys) -> Self {
         let get = |key: &str| meta.get(key).map(ArcStr::as_str);
         Self {
             labels: keys.read(get),
@@ -97,16 +99,12 @@ impl Profile {
     }
 
     /// What the instances of a service say together, by their metadata. `None` if there are none.
-    pub(crate) fn of_all<'a>(
-        metas: impl Iterator<Item = &'a Pairs>,
-        keys: &LabelKeys,
-    ) -> Option<Self> {
+    pub fn of_all<'a>(metas: impl Iterator<Item = &'a Pairs>, keys: &LabelKeys) -> Option<Self> {
         metas.map(|it| Self::of(it, keys)).reduce(|one, other| one.merged(&other))
     }
 
     /// The metadata from which [`Self::of`] reads it again.
-    #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) fn to_meta(&self) -> impl Iterator<Item = (ArcStr, ArcStr)> {
+    pub fn to_meta(&self) -> impl Iterator<Item = (ArcStr, ArcStr)> {
         let texts = [
             (DESCRIPTION, self.description.clone()),
             (RUNBOOK_URL, self.runbook_url.clone()),
@@ -116,13 +114,13 @@ impl Profile {
         self.labels.iter().map(|(name, value)| (name.clone(), value.clone())).chain(texts)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     /// That of two instances of one service. Where they differ, the value that sorts first counts, so that the order
     /// in which daemons see the instances does not matter.
-    pub(crate) fn merged(&self, other: &Self) -> Self {
+    pub fn merged(&self, other: &Self) -> Self {
         let mut labels: Vec<_> = self.labels.iter().chain(&other.labels).collect();
         labels.sort_unstable();
         labels.dedup_by_key(|(name, _)| *name);
@@ -151,7 +149,7 @@ pub(crate) fn override_labels<'a>(
 impl LabelKeys {
     /// The labels of an object, whose own labels or metadata `get` looks up. Of keys with the same name, the first one
     /// present counts. A label's name serves as a key too, since metadata in Consul's API can have no `/` or `.`.
-    pub(crate) fn read<'a>(&self, get: impl Fn(&str) -> Option<&'a str>) -> Pairs {
+    pub fn read<'a>(&self, get: impl Fn(&str) -> Option<&'a str>) -> Pairs {
         let by_key = self.0.iter().map(|(key, name)| (key, name));
         let by_name = self.0.iter().filter(|(key, name)| key != name).map(|(_, name)| (name, name));
         let found = by_key.chain(by_name).rev();
@@ -160,7 +158,7 @@ impl LabelKeys {
             .collect()
     }
 
-    pub(crate) fn has_name(&self, name: &str) -> bool {
+    pub fn has_name(&self, name: &str) -> bool {
         self.0.iter().any(|it| it.1 == name)
     }
 }
@@ -212,12 +210,12 @@ fn label_name(key: &str) -> Result<ArcStr, String> {
 }
 
 /// Whether an instance has [`NEVER_PAGES`].
-pub(crate) fn never_pages(meta: &Pairs) -> bool {
+pub fn never_pages(meta: &Pairs) -> bool {
     meta.contains_key(NEVER_PAGES) && discovered::source(meta).is_some()
 }
 
 /// The link in a form that no chat takes for markup. An error says what is expected.
-pub(crate) fn runbook_url(text: &str) -> Result<ArcStr, String> {
+pub fn runbook_url(text: &str) -> Result<ArcStr, String> {
     let url = Url::parse(text).ok().filter(|it| ["http", "https"].contains(&it.scheme()));
     let url = url.ok_or("expected a URL such as `https://wiki.example.org/runbooks/web`")?;
     if !url.username().is_empty() || url.password().is_some() {
@@ -235,7 +233,7 @@ pub(crate) fn runbook_url(text: &str) -> Result<ArcStr, String> {
 }
 
 /// At most so many characters of a text, without control characters. `None` if nothing is left.
-pub(crate) fn one_line(text: &str, most: usize) -> Option<ArcStr> {
+pub fn one_line(text: &str, most: usize) -> Option<ArcStr> {
     let words = text.split(|c: char| c.is_whitespace() || printable::is_control(c));
     let line = words.filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ");
     let line = match line.char_indices().nth(most - 1) {

@@ -14,25 +14,24 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
+use rollcall_judge::{Machine, Maintenance, Thresholds};
+use rollcall_model::{
+    CheckKey, Outcome, ServiceName, Status,
+    clock::Timestamp,
+    compact::Pairs,
+    pattern,
+    section::{Flaw, Section},
+    sync::Mutex,
+};
+use rollcall_probe::ProbeType;
+
 use super::{
     checks::{Check, CheckTable},
     state::Extras,
 };
-use crate::{
-    judge::{Machine, Maintenance, Thresholds},
-    model::{
-        CheckKey, Outcome, ServiceName, Status,
-        clock::Timestamp,
-        compact::Pairs,
-        pattern,
-        section::{Flaw, Section},
-        sync::Mutex,
-    },
-    probe::ProbeType,
-};
 
-pub(crate) mod file;
-pub(crate) mod replay;
+pub mod file;
+pub mod replay;
 #[cfg(test)]
 mod tests;
 
@@ -40,7 +39,7 @@ mod tests;
 pub(crate) const MOST_RESULTS: usize = 1_000_000;
 
 /// How many gates may watch at once.
-pub(crate) const MOST_WATCHES: usize = 64;
+pub const MOST_WATCHES: usize = 64;
 
 /// How many results may wait for a gate. Further ones are left out of its sample.
 const WATCH_DEPTH: usize = 16_384;
@@ -74,17 +73,17 @@ impl Default for Config {
 
 /// A check as it was when it had a result.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Subject {
-    pub(crate) key: CheckKey,
-    pub(crate) protocol: ProbeType,
+pub struct Subject {
+    pub key: CheckKey,
+    pub protocol: ProbeType,
     pub(crate) thresholds: Thresholds,
-    pub(crate) tags: Arc<[ArcStr]>,
-    pub(crate) meta: Arc<Pairs>,
+    pub tags: Arc<[ArcStr]>,
+    pub meta: Arc<Pairs>,
 }
 
 /// What a judge was told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Input {
+pub enum Input {
     /// A conclusive result.
     Result(Outcome),
     /// Maintenance has begun or ended, and the verdict stays.
@@ -95,18 +94,18 @@ pub(crate) enum Input {
 
 /// One input to the judge of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub(crate) subject: Arc<Subject>,
-    pub(crate) started: Timestamp,
+pub struct Entry {
+    pub subject: Arc<Subject>,
+    pub started: Timestamp,
     micros: u32,
-    pub(crate) input: Input,
+    pub input: Input,
     /// The judge before it.
-    pub(crate) before: Machine,
+    pub before: Machine,
 }
 
 /// The recordings and watches of all services.
 #[derive(Debug, Default)]
-pub(crate) struct Recorder(Mutex<Taps>);
+pub struct Recorder(Mutex<Taps>);
 
 #[derive(Debug, Default)]
 struct Taps {
@@ -158,11 +157,11 @@ impl Entry {
         }
     }
 
-    pub(crate) fn duration(&self) -> Duration {
+    pub fn duration(&self) -> Duration {
         Duration::from_micros(self.micros.into())
     }
 
-    pub(crate) fn ended(&self) -> Timestamp {
+    pub fn ended(&self) -> Timestamp {
         self.started.after(self.duration())
     }
 }
@@ -237,7 +236,7 @@ impl Recorder {
     }
 
     /// The entries of a service, oldest first; `None` if it is not recorded.
-    pub(crate) fn entries(&self, service: &ServiceName) -> Option<Vec<Entry>> {
+    pub fn entries(&self, service: &ServiceName) -> Option<Vec<Entry>> {
         let taps = self.0.lock();
         Some(taps.rings.get(service)?.entries.iter().map(|(entry, _)| entry.clone()).collect())
     }
@@ -249,7 +248,8 @@ impl Recorder {
 
 impl CheckTable {
     /// Makes these the only services that are recorded.
-    pub(crate) fn record(&self, config: &Config) {
+    #[doc(hidden)]
+    pub fn record(&self, config: &Config) {
         let present = self.services();
         {
             let taps = &mut *self.recorder().0.lock();
@@ -274,7 +274,8 @@ impl CheckTable {
     }
 
     /// Yields a service's entries from now on; `None` if there are too many watches.
-    pub(crate) fn watch_results(&self, service: &ServiceName) -> Option<mpsc::Receiver<Entry>> {
+    #[doc(hidden)]
+    pub fn watch_results(&self, service: &ServiceName) -> Option<mpsc::Receiver<Entry>> {
         let (sender, receiver) = mpsc::channel(WATCH_DEPTH);
         {
             let watches = &mut self.recorder().0.lock().watches;

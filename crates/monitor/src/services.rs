@@ -25,13 +25,27 @@ use tokio_util::sync::CancellationToken;
 
 mod local;
 mod newcomers;
-pub(crate) mod population;
+pub mod population;
 mod sampler;
 #[cfg(test)]
 mod tests;
 mod workloads;
 
-pub(crate) use self::{
+use rollcall_judge::{
+    incident::{FailingServices, Millis, sample::Routing},
+    page::timing::has_passed,
+    service::{Counts, Verdict},
+};
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_runtime::{
+    cpu::Stopwatch, housekeeping, metrics::incidents::IncidentMetrics, tasks::blocking,
+};
+
+pub use self::{
     local::{Held, Local},
     sampler::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
     workloads::Workloads,
@@ -47,19 +61,6 @@ use super::{
     profiles::LabelKeys,
     status_page::{self, StatusPage},
 };
-use crate::{
-    judge::{
-        incident::{FailingServices, Millis, sample::Routing},
-        page::timing::has_passed,
-        service::{Counts, Verdict},
-    },
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    runtime::{cpu::Stopwatch, housekeeping, metrics::incidents::IncidentMetrics, tasks::blocking},
-};
 
 /// How long new labels may take to arrive after the receivers have been changed for them: from the catalog, or from agents.
 const RELABELLING: Millis = 2 * 60_000;
@@ -67,19 +68,19 @@ const RELABELLING: Millis = 2 * 60_000;
 /// The pause after a sample is this many times its CPU time, within these bounds.
 const SHARE: u32 = 20;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(10);
+pub const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// How long sources, clients and probes have after a start to say what there is.
-pub(crate) const STARTUP: Duration = Duration::from_secs(60);
+pub const STARTUP: Duration = Duration::from_secs(60);
 
 /// The instances of a service at the last sample.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Service {
-    pub(crate) counts: Counts,
+pub struct Service {
+    pub counts: Counts,
     /// For the public, a certificate that is still valid passes, and an announced window is maintenance.
     public: Counts,
     /// Whether the daemon has lost sight of some of them, or cannot know that it has all.
-    pub(crate) is_out_of_sight: bool,
+    pub is_out_of_sight: bool,
 }
 
 impl Service {
@@ -90,14 +91,14 @@ impl Service {
 }
 
 /// All services that have an instance, by name.
-pub(crate) type Sampled = HashMap<ArcStr, Service, foldhash::fast::RandomState>;
+pub type Sampled = HashMap<ArcStr, Service, foldhash::fast::RandomState>;
 
 /// What the daemon knows about services as a whole.
 #[derive(Debug, Default)]
-pub(crate) struct Services {
+pub struct Services {
     sampled: ArcSwap<Sampled>,
-    pub(crate) availability: Availability,
-    pub(crate) status_page: status_page::State,
+    pub availability: Availability,
+    pub status_page: status_page::State,
     sampler: Mutex<Sampler>,
     notify_after: Mutex<Duration>,
     label_keys: Mutex<LabelKeys>,
@@ -108,21 +109,21 @@ pub(crate) struct Services {
 }
 
 impl Services {
-    pub(crate) fn sampled(&self) -> Arc<Sampled> {
+    pub fn sampled(&self) -> Arc<Sampled> {
         self.sampled.load_full()
     }
 
     /// The verdict for the public, which is unknown for a service without instances.
-    pub(crate) fn public_verdict(&self, service: &str) -> Verdict {
+    pub fn public_verdict(&self, service: &str) -> Verdict {
         self.sampled.load().get(service).map(Service::public_verdict).unwrap_or_default()
     }
 
     /// Says that a status has changed, so that the next sample does not wait for a tick.
-    pub(crate) fn wake(&self) {
+    pub fn wake(&self) {
         self.woken.notify_one();
     }
 
-    pub(crate) fn configure(&self, status_page: StatusPage) {
+    pub fn configure(&self, status_page: StatusPage) {
         self.status_page.update(
             Some(Arc::new(status_page)),
             self,
@@ -132,12 +133,12 @@ impl Services {
     }
 
     /// Sets how long an outage must last before people are told, unless its service says otherwise.
-    pub(crate) fn set_notify_after(&self, delay: Duration) {
+    pub fn set_notify_after(&self, delay: Duration) {
         *self.notify_after.lock() = delay;
     }
 
     /// Sets which labels services have, and the [`Routing::key`] of the receivers that they choose.
-    pub(crate) fn set_labels(&self, keys: LabelKeys, routing: Option<u64>) {
+    pub fn set_labels(&self, keys: LabelKeys, routing: Option<u64>) {
         *self.label_keys.lock() = keys;
         let mut known = self.routing.lock();
         if known.0 != routing {
@@ -146,16 +147,16 @@ impl Services {
     }
 
     /// Whether other daemons have further instances of its services, so that its pages wake nobody.
-    pub(crate) fn is_partial(&self) -> bool {
+    pub fn is_partial(&self) -> bool {
         self.is_partial.load(Relaxed)
     }
 
-    pub(crate) fn set_partial(&self, is_partial: bool) {
+    pub fn set_partial(&self, is_partial: bool) {
         self.is_partial.store(is_partial, Relaxed);
     }
 
     /// Continues from the files in a data directory.
-    pub(crate) async fn load(self: &Arc<Self>, directory: &Path) {
+    pub async fn load(self: &Arc<Self>, directory: &Path) {
         let (own, directory) = (Arc::clone(self), directory.to_owned());
         blocking(move || {
             own.availability.load(&directory);
@@ -165,13 +166,13 @@ impl Services {
     }
 
     /// Counts the running time, and saves the histories in a data directory, until `stop`.
-    pub(crate) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
+    pub async fn keep(&self, directory: &Path, stop: &CancellationToken) {
         let saving = self.status_page.save(directory, stop);
         tokio::join!(biased; saving, self.availability.keep(directory, stop));
     }
 
     /// Samples a population again and again. Never returns.
-    pub(crate) async fn follow(
+    pub async fn follow(
         self: &Arc<Self>,
         population: Arc<dyn Population>,
         incidents: &Incidents,
@@ -217,7 +218,7 @@ impl Services {
     }
 
     /// Takes one sample, and derives the verdicts and the incidents from it. Blocks.
-    pub(crate) fn sample(
+    pub fn sample(
         &self,
         population: &dyn Population,
         incidents: &Incidents,
@@ -243,7 +244,7 @@ impl Services {
     }
 
     /// Adds the last sample to the availability and to the status page. Blocks.
-    pub(crate) fn record(&self, incidents: &Incidents, now: Timestamp) {
+    pub fn record(&self, incidents: &Incidents, now: Timestamp) {
         let sampled = self.sampled();
         let conditions = sampled.iter().filter_map(|(name, service)| {
             Some((ServiceName::try_from(name.clone()).ok()?, service.public_verdict().condition))

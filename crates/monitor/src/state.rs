@@ -8,14 +8,12 @@ use std::{cell::RefCell, mem, sync::MutexGuard, time::Duration};
 
 use arcstr::ArcStr;
 
-use crate::{
-    judge::{Machine, Streak, Verdict},
-    model::{
-        Answer, Observation, Outcome, Reason, Serving, Status, Turn,
-        clock::{ShortTimestamp, Timestamp},
-        compact::RecentTexts,
-        sync::Mutex,
-    },
+use rollcall_judge::{Machine, Streak, Verdict};
+use rollcall_model::{
+    Answer, Observation, Outcome, Reason, Serving, Status, Turn,
+    clock::{ShortTimestamp, Timestamp},
+    compact::RecentTexts,
+    sync::Mutex,
 };
 
 mod attempts;
@@ -31,10 +29,10 @@ use attempts::Attempts;
 pub use attempts::Kept;
 pub(crate) use class::Extras;
 pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
-pub(crate) use lifetimes::Lifetimes;
+pub use lifetimes::Lifetimes;
 pub use sample::Sample;
 use time::Counted;
-pub(crate) use time::Times;
+pub use time::Times;
 
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
@@ -411,24 +409,28 @@ impl CheckState {
 
     /// Makes this a shared check, whose status is the one given here whatever its own results are.
     /// It `is_inherited` while only another daemon has seen that.
-    pub(crate) fn agree_as(&self, status: Status, is_inherited: bool) {
+    #[doc(hidden)]
+    pub fn agree_as(&self, status: Status, is_inherited: bool) {
         let state = &mut *self.state();
         state.agreed = Some(status);
         state.set_rare(Rare { is_inherited, ..state.rare() });
     }
 
-    #[cfg(test)]
-    pub(crate) fn agree(&self, status: Status) {
+    #[cfg(any(test, feature = "testing"))]
+    #[doc(hidden)]
+    pub fn agree(&self, status: Status) {
         self.agree_as(status, false);
     }
 
     /// [`Self::read_numbers`], and whether the status is inherited, at the same moment.
-    pub(crate) fn read_with_inheritance(&self) -> (Stats, bool) {
+    #[doc(hidden)]
+    pub fn read_with_inheritance(&self) -> (Stats, bool) {
         let state = self.state();
         (state.numbers(), state.rare().is_inherited)
     }
 
-    pub(crate) fn is_shared(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_shared(&self) -> bool {
         self.state().agreed.is_some()
     }
 

@@ -7,41 +7,40 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 mod config;
-pub(crate) mod history;
+pub mod history;
 mod logo;
-pub(crate) mod messages;
+pub mod messages;
+
+use rollcall_judge::{incident::FailingServices, service::Condition};
+use rollcall_model::{ServiceName, clock::Timestamp};
+use rollcall_runtime::files::StateFile;
 
 pub use self::config::StatusPage;
-pub(crate) use self::config::{Detail, MAX_GROUPS};
+pub use self::config::{Detail, MAX_GROUPS};
 use self::{history::OutageHistory, messages::Messages};
 use super::services::Services;
-use crate::{
-    judge::{incident::FailingServices, service::Condition},
-    model::{ServiceName, clock::Timestamp},
-    runtime::files::StateFile,
-};
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
+pub struct State {
     page: watch::Sender<Arc<Page>>,
-    pub(crate) messages: Messages,
+    pub messages: Messages,
 }
 
 /// The page after a sample or a reload. It is only replaced by one that differs.
 #[derive(Debug, Default)]
-pub(crate) struct Page {
-    pub(crate) config: Arc<StatusPage>,
+pub struct Page {
+    pub config: Arc<StatusPage>,
     /// In the order of the page.
-    pub(crate) services: Vec<Service>,
-    pub(crate) history: Arc<OutageHistory>,
+    pub services: Vec<Service>,
+    pub history: Arc<OutageHistory>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Service {
-    pub(crate) name: ServiceName,
+pub struct Service {
+    pub name: ServiceName,
     /// The index of its group.
-    pub(crate) group: Option<usize>,
-    pub(crate) condition: Condition,
+    pub group: Option<usize>,
+    pub condition: Condition,
 }
 
 /// The fields of both files of the page.
@@ -55,7 +54,7 @@ fn history_file(directory: &Path) -> StateFile {
 }
 
 impl State {
-    pub(crate) fn page(&self) -> Arc<Page> {
+    pub fn page(&self) -> Arc<Page> {
         Arc::clone(&self.page.borrow())
     }
 

@@ -19,11 +19,10 @@ use ipnet::IpNet;
 use nix::{ifaddrs::getifaddrs, sys::socket::SockaddrStorage};
 use tokio::{sync::Notify, time::Instant};
 
+use rollcall_model::{CheckKey, Observation, Outcome, Reason, sync::Mutex};
+use rollcall_probe::{Host, Target};
+
 use super::checks::Check;
-use crate::{
-    model::{CheckKey, Observation, Outcome, Reason, sync::Mutex},
-    probe::{Host, Target},
-};
 
 /// Most targets that are remembered as witnesses.
 const MAX_WITNESSES: usize = 8;
@@ -42,7 +41,7 @@ const NOTICE_LASTS: Duration = Duration::from_secs(40);
 
 /// What a result says about the uplink.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub enum Sign {
     /// This remote address has answered, if only with a refusal or an error.
     Answer(SocketAddr),
     /// A lost uplink would explain it.
@@ -52,7 +51,7 @@ pub(crate) enum Sign {
 
 /// Whose fault the silence of a target is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ruling {
+pub enum Ruling {
     Target,
     Uplink,
     Pending,
@@ -60,15 +59,15 @@ pub(crate) enum Ruling {
 
 /// A remote target that has answered.
 #[derive(Debug, Clone)]
-pub(crate) struct Witness {
-    pub(crate) key: CheckKey,
-    pub(crate) peer: SocketAddr,
+pub struct Witness {
+    pub key: CheckKey,
+    pub peer: SocketAddr,
     host: Host,
 }
 
 /// What prober threads, the lookout, jobs and notices share.
 #[derive(Debug, Default)]
-pub(crate) struct Uplink {
+pub struct Uplink {
     state: Mutex<State>,
     suspicion: Notify,
 }
@@ -100,7 +99,7 @@ struct State {
 }
 
 /// Whether an address is outside this host and private networks.
-pub(crate) fn is_remote(ip: IpAddr) -> bool {
+pub fn is_remote(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();
     let is_private = match ip {
         // Overlay networks use the shared addresses of RFC 6598.
@@ -113,7 +112,7 @@ pub(crate) fn is_remote(ip: IpAddr) -> bool {
 }
 
 /// The networks to which the interfaces of this host are attached.
-pub(crate) fn attached_networks() -> Vec<IpNet> {
+pub fn attached_networks() -> Vec<IpNet> {
     let ip = |of: SockaddrStorage| -> Option<IpAddr> {
         let v4 = of.as_sockaddr_in().map(|it| it.ip().into());
         v4.or_else(|| of.as_sockaddr_in6().map(|it| it.ip().into()))
@@ -124,7 +123,7 @@ pub(crate) fn attached_networks() -> Vec<IpNet> {
 
 impl Sign {
     #[inline]
-    pub(crate) fn of(target: &Target, found: &Observation) -> Self {
+    pub fn of(target: &Target, found: &Observation) -> Self {
         use Reason::{
             ConnectionReset, Denied, Dns, Internal, TimeoutConnect, TimeoutResponse, TimeoutTls,
             Unreachable,
@@ -183,18 +182,18 @@ impl State {
 
 impl Uplink {
     /// Says that there is a lookout from now on, and which networks the host is in.
-    pub(crate) fn watch(&self, mut networks: Vec<IpNet>) {
+    pub fn watch(&self, mut networks: Vec<IpNet>) {
         networks.retain(|it| is_remote(it.addr()));
         let mut state = self.state.lock();
         (state.is_watched, state.on_link) = (true, networks);
     }
 
-    pub(crate) fn is_on_link(&self, peer: SocketAddr) -> bool {
+    pub fn is_on_link(&self, peer: SocketAddr) -> bool {
         self.state.lock().is_on_link(peer)
     }
 
     /// Records the answer to a probe that has `started` then.
-    pub(crate) fn answered(&self, check: &Check, peer: SocketAddr, started: Instant) {
+    pub fn answered(&self, check: &Check, peer: SocketAddr, started: Instant) {
         let Some(to) = check.target.destination() else { return };
         let mut state = self.state.lock();
         if !state.is_on_link(peer) {
@@ -206,7 +205,7 @@ impl Uplink {
     }
 
     /// The ruling on a probe that has met with silence during this time.
-    pub(crate) fn ruling(&self, probe: &Range<Instant>, outcome: Outcome) -> Ruling {
+    pub fn ruling(&self, probe: &Range<Instant>, outcome: Outcome) -> Ruling {
         let state = self.state.lock();
         let recovery =
             if outcome == Outcome::Failure(Reason::Dns) { DNS_RECOVERY } else { Duration::ZERO };
@@ -221,35 +220,35 @@ impl Uplink {
     }
 
     /// Asks for a ruling on a probe that has `ended` then.
-    pub(crate) fn suspect(&self, ended: Instant) {
+    pub fn suspect(&self, ended: Instant) {
         let mut state = self.state.lock();
         state.suspected = state.suspected.max(Some(ended));
         self.suspicion.notify_one();
     }
 
-    pub(crate) fn is_suspected(&self) -> bool {
+    pub fn is_suspected(&self) -> bool {
         let state = self.state.lock();
         state.suspected > state.cleared
     }
 
     /// Waits until a ruling is asked for.
-    pub(crate) async fn suspected(&self) {
+    pub async fn suspected(&self) {
         while !self.is_suspected() {
             self.suspicion.notified().await;
         }
     }
 
-    pub(crate) fn witnesses(&self) -> Vec<Witness> {
+    pub fn witnesses(&self) -> Vec<Witness> {
         self.state.lock().witnesses.iter().cloned().collect()
     }
 
     /// Rules that the daemon was not cut off at this time.
-    pub(crate) fn clear(&self, at: Instant) {
+    pub fn clear(&self, at: Instant) {
         self.state.lock().clear(at);
     }
 
     /// Rules that the daemon has been cut off since this time, unless a target has answered meanwhile.
-    pub(crate) fn cut(&self, since: Instant) {
+    pub fn cut(&self, since: Instant) {
         let mut state = self.state.lock();
         if state.cleared < Some(since) {
             if !state.has_notice() {
@@ -260,13 +259,13 @@ impl Uplink {
     }
 
     /// Lets silence count until remote targets have answered again.
-    pub(crate) fn give_up(&self) {
+    pub fn give_up(&self) {
         let mut state = self.state.lock();
         state.witnesses.clear();
         state.clear(Instant::now());
     }
 
-    pub(crate) fn is_cut(&self) -> bool {
+    pub fn is_cut(&self) -> bool {
         self.state.lock().cut.is_some()
     }
 
@@ -277,7 +276,7 @@ impl Uplink {
     }
 
     /// Records whether there are anchors, of which none answers.
-    pub(crate) fn set_anchors_lost(&self, are_lost: bool) {
+    pub fn set_anchors_lost(&self, are_lost: bool) {
         let (mut state, now) = (self.state.lock(), Instant::now());
         if are_lost {
             state.anchors_lost.get_or_insert(now);
@@ -288,7 +287,7 @@ impl Uplink {
     }
 
     /// Whether reports of jobs may be unable to arrive.
-    pub(crate) fn is_unreachable(&self) -> bool {
+    pub fn is_unreachable(&self) -> bool {
         let state = self.state.lock();
         state.cut.is_some() || state.anchors_lost.is_some()
     }
@@ -299,7 +298,7 @@ impl Uplink {
     }
 
     /// The last time in which reports of jobs could not arrive, once it is over.
-    pub(crate) fn absence(&self) -> Option<Range<Instant>> {
+    pub fn absence(&self) -> Option<Range<Instant>> {
         let state = self.state.lock();
         state.absence.iter().chain(&state.without_anchors).max_by_key(|it| it.end).cloned()
     }
@@ -310,7 +309,7 @@ impl Uplink {
     }
 
     /// The services that could not be checked, while people are to hear of that.
-    pub(crate) fn unchecked(&self) -> BTreeSet<ArcStr> {
+    pub fn unchecked(&self) -> BTreeSet<ArcStr> {
         let state = self.state.lock();
         if state.has_notice() { state.unchecked.clone() } else { BTreeSet::new() }
     }

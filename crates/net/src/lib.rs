@@ -1,5 +1,5 @@
 //! What clients and listeners read from files: certificates, keys and authorities.
 
-pub(crate) mod pem;
-pub(crate) mod roots;
-pub(crate) mod watched;
+pub mod pem;
+pub mod roots;
+pub mod watched;

@@ -10,13 +10,13 @@ use rustls::pki_types::{
 /// A file that cannot be used. It quotes nothing of the file, which may hold a key.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use `{path}`: {reason}")]
-pub(crate) struct FileError {
+pub struct FileError {
     path: String,
     reason: String,
 }
 
 impl FileError {
-    pub(crate) fn new(path: &Path, reason: impl std::fmt::Display) -> Self {
+    pub fn new(path: &Path, reason: impl std::fmt::Display) -> Self {
         Self { path: path.display().to_string(), reason: reason.to_string() }
     }
 }
@@ -26,20 +26,17 @@ fn read(path: &Path) -> Result<Vec<u8>, FileError> {
 }
 
 /// The certificates in a PEM text; there may be none.
-pub(crate) fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
+pub fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
     CertificateDer::pem_slice_iter(pem).collect()
 }
 
 /// The certificates in a file, at least one.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
+pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
     certificates_in(path, &read(path)?)
 }
 
 /// Like [`certificates`], for a text from that file.
-pub(crate) fn certificates_in(
-    path: &Path,
-    pem: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, FileError> {
+pub fn certificates_in(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
     match parse_certificates(pem) {
         Ok(all) if all.is_empty() => Err(FileError::new(path, "it contains no PEM certificate")),
         Ok(all) => Ok(all),
@@ -48,18 +45,18 @@ pub(crate) fn certificates_in(
 }
 
 /// The first private key in a file.
-pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
+pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
     key_in(path, &read(path)?)
 }
 
 /// Like [`key`], for a text from that file.
-pub(crate) fn key_in(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+pub fn key_in(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
     PrivateKeyDer::from_pem_slice(pem)
         .map_err(|_| FileError::new(path, "it contains no unencrypted PEM private key"))
 }
 
 /// The error for a key that rustls does not take with its certificate.
-pub(crate) fn unfit_key(path: &Path, error: &rustls::Error) -> FileError {
+pub fn unfit_key(path: &Path, error: &rustls::Error) -> FileError {
     if matches!(error, rustls::Error::InconsistentKeys(_)) {
         return FileError::new(path, "the key does not belong to the certificate");
     }

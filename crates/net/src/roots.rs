@@ -22,7 +22,7 @@ const SYSTEM: &[&str] = &[
 ];
 
 /// The certificates that were read from a file, as authorities to trust.
-pub(crate) fn of_file(
+pub fn of_file(
     path: &Path,
     certificates: Vec<CertificateDer<'static>>,
 ) -> Result<RootCertStore, FileError> {
@@ -34,7 +34,7 @@ pub(crate) fn of_file(
 }
 
 /// The system's, or Mozilla's if the system has none, as in the container image.
-pub(crate) fn of_system() -> RootCertStore {
+pub fn of_system() -> RootCertStore {
     let system = system_certificates();
     if system.is_empty() {
         return of_mozilla();
@@ -44,16 +44,16 @@ pub(crate) fn of_system() -> RootCertStore {
     roots
 }
 
-pub(crate) fn of_mozilla() -> RootCertStore {
+pub fn of_mozilla() -> RootCertStore {
     webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect()
 }
 
-pub(crate) fn system_certificates() -> Vec<CertificateDer<'static>> {
+pub fn system_certificates() -> Vec<CertificateDer<'static>> {
     rustls_native_certs::load_native_certs().certs
 }
 
 /// The files and folders in which a change may alter [`system_certificates`].
-pub(crate) fn system_paths() -> Vec<PathBuf> {
+pub fn system_paths() -> Vec<PathBuf> {
     let mut paths = Vec::from_iter(env::var_os("SSL_CERT_FILE").map(PathBuf::from));
     paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
     if paths.is_empty() { SYSTEM.iter().map(PathBuf::from).collect() } else { paths }

@@ -15,13 +15,13 @@ use std::{
 use arc_swap::ArcSwap;
 use tokio::time::Instant;
 
-use crate::model::error::with_distinct_causes;
+use rollcall_model::error::with_distinct_causes;
 
 /// Minimum time between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The last value that could be made from some files.
-pub(crate) struct Watched<T> {
+pub struct Watched<T> {
     paths: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
     value: ArcSwap<T>,
@@ -38,14 +38,14 @@ struct Seen {
 
 /// What differs once a file is written or replaced, or a directory's entries are.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Version {
+pub struct Version {
     inode: u64,
     len: u64,
     changed: (i64, i64),
 }
 
 impl Version {
-    pub(crate) fn of(meta: &fs::Metadata) -> Self {
+    pub fn of(meta: &fs::Metadata) -> Self {
         Self { inode: meta.ino(), len: meta.len(), changed: (meta.ctime(), meta.ctime_nsec()) }
     }
 }
@@ -66,7 +66,7 @@ fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
 impl<T> Watched<T> {
     /// Makes the value with `load`, which reads `paths`. Only this first error is returned; later
     /// ones are logged, so they must not quote a secret.
-    pub(crate) fn new<E: Error>(
+    pub fn new<E: Error>(
         paths: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<Self, E> {
@@ -79,7 +79,7 @@ impl<T> Watched<T> {
 
     /// The value, made again first if the files have changed: it is the same `Arc` until then.
     /// While they cannot be loaded, as when half of a pair is written, it is the last good one.
-    pub(crate) fn get(&self) -> Arc<T> {
+    pub fn get(&self) -> Arc<T> {
         // Nobody waits for a thread that is looking.
         if let Ok(mut seen) = self.seen.try_lock()
             && seen.at.elapsed() >= LOOK_EVERY

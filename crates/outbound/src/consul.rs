@@ -28,27 +28,27 @@ const BACKOFF: Duration = Duration::from_secs(2);
 
 /// A client for one Consul.
 #[derive(Debug)]
-pub(crate) struct Api(Client);
+pub struct Api(Client);
 
 impl Api {
-    pub(crate) fn new(mut destination: Destination, outbound: &Outbound) -> Self {
+    pub fn new(mut destination: Destination, outbound: &Outbound) -> Self {
         destination.timeout = WAIT + 2 * TIMEOUT;
         Self(Client::new(destination, outbound))
     }
 
     /// Its name in metrics and logs.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.0.name()
     }
 
     /// Sends a document, or nothing for null. A transaction that is rolled back is no error.
-    pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<Response<Bytes>, Error> {
+    pub async fn put(&self, path: &str, body: &Value) -> Result<Response<Bytes>, Error> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         self.send(Call { method: Method::PUT, body, ..Call::get(path.to_owned(), TIMEOUT) }).await
     }
 
     /// The answers to a query, which ends in a parameter: at once, and then whenever it may have changed.
-    pub(crate) fn follow<T: DeserializeOwned>(
+    pub fn follow<T: DeserializeOwned>(
         self: Arc<Self>,
         path: String,
     ) -> impl Stream<Item = Result<T, String>> {
@@ -90,13 +90,13 @@ impl Api {
 
 /// A query, which ends in a parameter, that is answered when its index is beyond this one or after
 /// `wait`; at once if the index is 0.
-pub(crate) fn blocking_query(path: &str, index: u64, wait: Duration) -> Call {
+pub fn blocking_query(path: &str, index: u64, wait: Duration) -> Call {
     let blocking = (index > 0).then(|| format!("&index={index}&wait={}ms", wait.as_millis()));
     // Consul adds up to a sixteenth, to spread its answers.
     Call::get([path, &blocking.unwrap_or_default()].concat(), wait + wait / 16 + TIMEOUT)
 }
 
 /// The index of an answer.
-pub(crate) fn index(headers: &HeaderMap) -> Option<u64> {
+pub fn index(headers: &HeaderMap) -> Option<u64> {
     headers.get("x-consul-index")?.to_str().ok()?.parse().ok()
 }

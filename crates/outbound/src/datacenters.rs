@@ -13,21 +13,20 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tracing::debug;
 
+use rollcall_model::section::{Entry, Flaw};
+use rollcall_probe::{http::AuthSpec, tls};
+use rollcall_runtime::metrics::outbound::Series;
+
 use crate::{
-    model::section::{Flaw, Section},
-    outbound::{
-        Outbound,
-        http::{Client, Destination, exchange::Call},
-    },
-    probe::{http::AuthSpec, tls},
-    runtime::metrics::outbound::Series,
+    Outbound,
+    http::{Client, Destination, exchange::Call},
 };
 
 /// The default name of the data centre.
 pub const DATACENTER: &str = "dc1";
 
 /// Marks a request that another daemon has forwarded. It is not forwarded again.
-pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-rollcall-forwarded");
+pub const FORWARDED: HeaderName = HeaderName::from_static("x-rollcall-forwarded");
 
 /// Another data centre. See [Data centres](../consul.md#data-centres).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -66,7 +65,8 @@ impl Config {
     }
 
     /// The `Authorization` of lookups for DNS. Reads the file, so that the token may rotate.
-    pub(crate) fn dns_authorization(&self) -> Result<Option<HeaderValue>, String> {
+    #[doc(hidden)]
+    pub fn dns_authorization(&self) -> Result<Option<HeaderValue>, String> {
         let Some(file) = &self.dns_token_file else { return Ok(None) };
         let auth = AuthSpec { bearer_file: Some(file.clone()), ..AuthSpec::default() };
         let header = auth.header().map_err(|error| error.to_string())?;
@@ -77,7 +77,7 @@ impl Config {
 }
 
 /// Checks the name of a data centre, which is a label in DNS.
-pub(crate) fn validate_name(name: &str) -> Result<(), String> {
+pub fn validate_name(name: &str) -> Result<(), String> {
     let is_plain = |b: u8| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     if (1..=63).contains(&name.len()) && name.bytes().all(is_plain) {
         return Ok(());
@@ -90,9 +90,9 @@ pub(crate) fn validate_name(name: &str) -> Result<(), String> {
 
 /// All data centres that this daemon knows.
 #[derive(Debug)]
-pub(crate) struct Datacenters {
-    pub(crate) own: ArcStr,
-    pub(crate) others: BTreeMap<ArcStr, Remote>,
+pub struct Datacenters {
+    pub own: ArcStr,
+    pub others: BTreeMap<ArcStr, Remote>,
 }
 
 impl Default for Datacenters {
@@ -103,7 +103,7 @@ impl Default for Datacenters {
 
 impl Datacenters {
     /// An entry for the own data centre is ignored, so that one list can serve all.
-    pub(crate) fn new(
+    pub fn new(
         own: &str,
         all: &BTreeMap<String, Config>,
         outbound: &Outbound,
@@ -119,15 +119,15 @@ impl Datacenters {
     }
 
     /// The own name first, as it is the nearest.
-    pub(crate) fn names(&self) -> Vec<&str> {
+    pub fn names(&self) -> Vec<&str> {
         std::iter::once(&self.own).chain(self.others.keys()).map(ArcStr::as_str).collect()
     }
 }
 
 /// Another data centre.
 #[derive(Debug)]
-pub(crate) struct Remote {
-    pub(crate) config: Config,
+pub struct Remote {
+    pub config: Config,
     apis: Vec<(Series, Client)>,
     /// The one to ask first.
     preferred: AtomicUsize,
@@ -135,7 +135,7 @@ pub(crate) struct Remote {
 
 impl Remote {
     /// The answer of the first API that gives one. A write that may have arrived is not repeated.
-    pub(crate) async fn ask(&self, mut call: Call) -> Option<Response<Incoming>> {
+    pub async fn ask(&self, mut call: Call) -> Option<Response<Incoming>> {
         call.headers.entry(FORWARDED).or_insert(HeaderValue::from_static("1"));
         let (first, count) = (self.preferred.load(Relaxed), self.apis.len());
         for at in (first..first + count).map(|at| at % count) {
@@ -159,14 +159,16 @@ impl Remote {
     }
 }
 
-impl Section for BTreeMap<String, Config> {
-    fn problems(&self) -> Vec<Flaw> {
+impl Entry for Config {
+    type All = BTreeMap<String, Self>;
+
+    fn problems(all: &Self::All) -> Vec<Flaw> {
         let flaw = |(name, config): (&String, &Config)| {
             let unusable = |why| format!("cannot use the data centre `{name}`: {why}");
             let problem =
                 validate_name(name).and_then(|()| config.destinations().map_err(unusable)).err()?;
             Some(Flaw::error(name, problem))
         };
-        self.iter().filter_map(flaw).collect()
+        all.iter().filter_map(flaw).collect()
     }
 }

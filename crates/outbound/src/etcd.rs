@@ -10,22 +10,22 @@ use std::{sync::Arc, time::Duration};
 use prost::Message as _;
 use tokio::sync::watch;
 
-pub(crate) mod compare;
+pub mod compare;
 mod config;
 mod error;
 mod follow;
 mod lease;
 mod member;
-pub(crate) mod op;
-pub(crate) mod pb;
+pub mod op;
+pub mod pb;
 mod pool;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
 use self::pool::{Kind, Pool};
-pub(crate) use self::{
+pub use self::{
     config::Config,
     error::Error,
     follow::{Follow, Update},
@@ -45,7 +45,7 @@ const FIRST_PAGE: usize = 128;
 
 /// A client of one etcd cluster. It connects when it is first used.
 #[derive(Debug, Clone)]
-pub(crate) struct Client {
+pub struct Client {
     calls: Arc<Pool>,
     leases: Arc<Pool>,
     is_full: watch::Sender<bool>,
@@ -53,9 +53,9 @@ pub(crate) struct Client {
 
 /// The keys of a range at one revision, in order.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Listing {
-    pub(crate) revision: i64,
-    pub(crate) kvs: Vec<pb::KeyValue>,
+pub struct Listing {
+    pub revision: i64,
+    pub kvs: Vec<pb::KeyValue>,
 }
 
 /// A range of keys as etcd takes it.
@@ -88,7 +88,7 @@ impl Keys {
 }
 
 /// The `range_end` of all keys that begin with `prefix`.
-pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
+pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let Some(last) = prefix.iter().rposition(|byte| *byte < u8::MAX) else { return vec![0] };
     let mut end = prefix[..=last].to_vec();
     end[last] += 1;
@@ -97,24 +97,24 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
 
 impl Client {
     /// One that connects directly.
-    #[cfg(test)]
-    pub(crate) fn new(config: &Config) -> Result<Self, String> {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn new(config: &Config) -> Result<Self, String> {
         Self::through(config, &Proxies::default())
     }
 
-    #[cfg(test)]
-    pub(crate) fn set_full(&self, is_full: bool) {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn set_full(&self, is_full: bool) {
         self.is_full.send_replace(is_full);
     }
 
-    pub(crate) fn through(config: &Config, proxies: &Proxies) -> Result<Self, String> {
+    pub fn through(config: &Config, proxies: &Proxies) -> Result<Self, String> {
         let proxies = proxies.for_etcd();
         let members = config.destinations()?.into_iter().map(|to| to.through(&proxies));
         Ok(Self::of(Pool::new(members.collect(), config.login()?)))
     }
 
     /// A client of the same cluster that shares nothing with this one.
-    pub(crate) fn independent(&self) -> Self {
+    pub fn independent(&self) -> Self {
         Self::of(self.calls.independent())
     }
 
@@ -126,24 +126,18 @@ impl Client {
         }
     }
 
-    pub(crate) async fn range(
-        &self,
-        request: pb::RangeRequest,
-    ) -> Result<pb::RangeResponse, Error> {
+    pub async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Error> {
         self.calls.call(READ, |to| to.range(request.clone())).await
     }
 
     /// A key, and the revision at which it was read.
-    pub(crate) async fn get(
-        &self,
-        key: impl Into<Vec<u8>>,
-    ) -> Result<(Option<pb::KeyValue>, i64), Error> {
+    pub async fn get(&self, key: impl Into<Vec<u8>>) -> Result<(Option<pb::KeyValue>, i64), Error> {
         let request = Keys::one(key).request();
         let mut response = self.range(request).await?;
         Ok((response.kvs.pop(), response.revision()))
     }
 
-    pub(crate) async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Error> {
+    pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Error> {
         let result = self.calls.call(WRITE, |to| to.txn(request.clone())).await;
         if result.as_ref().is_err_and(Error::is_full) {
             self.is_full.send_if_modified(|is_full| !std::mem::replace(is_full, true));
@@ -152,19 +146,19 @@ impl Client {
     }
 
     /// True from a write that etcd had no space for until [`Client::test_space`] finds some.
-    pub(crate) fn is_full(&self) -> watch::Receiver<bool> {
+    pub fn is_full(&self) -> watch::Receiver<bool> {
         self.is_full.subscribe()
     }
 
     /// Finds out whether etcd has space for this key, and writes nothing.
-    pub(crate) async fn test_space(&self, key: &str) {
+    pub async fn test_space(&self, key: &str) {
         if self.try_write(key).await.is_ok() {
             self.is_full.send_if_modified(std::mem::take);
         }
     }
 
     /// Fails as a write of this key would, and writes nothing.
-    pub(crate) async fn try_write(&self, key: &str) -> Result<(), Error> {
+    pub async fn try_write(&self, key: &str) -> Result<(), Error> {
         // No key has that revision, but etcd counts the cost of a branch that it does not take.
         let (compare, success) =
             (vec![compare::mod_revision(key, i64::MAX)], vec![op::put(key, "")]);
@@ -172,12 +166,12 @@ impl Client {
     }
 
     /// Lists the keys that begin with `prefix`, and then watches them.
-    pub(crate) fn follow(&self, prefix: impl Into<Vec<u8>>) -> Follow {
+    pub fn follow(&self, prefix: impl Into<Vec<u8>>) -> Follow {
         Follow::new(self.calls.separate(), Keys::prefix(prefix))
     }
 
     /// Like [`Client::follow`], for one key.
-    pub(crate) fn follow_key(&self, key: impl Into<Vec<u8>>) -> Follow {
+    pub fn follow_key(&self, key: impl Into<Vec<u8>>) -> Follow {
         Follow::new(self.calls.separate(), Keys::one(key))
     }
 }

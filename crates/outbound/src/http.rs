@@ -27,10 +27,10 @@ use url::Url;
 mod breaker;
 mod connector;
 mod dial;
-pub(crate) mod exchange;
+pub mod exchange;
 mod fence;
 mod forwarded;
-pub(crate) mod headers;
+pub mod headers;
 mod names;
 mod redirect;
 mod replicas;
@@ -38,26 +38,26 @@ mod retry;
 #[cfg(test)]
 mod tests;
 
+pub use self::fence::Fence;
+pub(crate) use self::names::Names;
 use self::{
     breaker::Breaker, connector::Connector, headers::Headers, names::Resolver, replicas::Replicas,
 };
-pub(crate) use self::{fence::Fence, names::Names};
+
+use rollcall_model::{clock::Timestamp, error::with_causes, sync::Mutex};
+use rollcall_probe::{
+    http::{AuthSpec, User},
+    tls,
+};
+use rollcall_runtime::{build, printable};
 
 use super::{
     Outbound,
     proxy::{Proxies, Proxy},
 };
-use crate::{
-    model::{clock::Timestamp, error::with_causes, sync::Mutex},
-    probe::{
-        http::{AuthSpec, User},
-        tls,
-    },
-    runtime::{build, printable},
-};
 
 /// The timeout of one attempt, unless a destination has its own.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum size of a response body: a list of a million targets.
 const MAX_BODY: usize = 64 << 20;
@@ -71,7 +71,7 @@ const REASON_WAIT: Duration = Duration::from_secs(1);
 
 /// Where a client sends to, and how.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Destination {
+pub struct Destination {
     /// Without credentials.
     url: Url,
     auth: Option<AuthSpec>,
@@ -85,7 +85,7 @@ pub(crate) struct Destination {
 
 /// Why a request failed. The text never contains the URL's path or query, which may be secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     /// No connection was made, so nothing was sent.
     #[error("{0}")]
     Connect(String),
@@ -102,7 +102,7 @@ pub(crate) enum Error {
 
 impl Destination {
     /// Checks the URL and reads the files once. Credentials in the URL replace `auth`.
-    pub(crate) fn new(url: &str, auth: Option<&AuthSpec>, tls: &tls::Spec) -> Result<Self, String> {
+    pub fn new(url: &str, auth: Option<&AuthSpec>, tls: &tls::Spec) -> Result<Self, String> {
         let mut url = Url::parse(url)
             .ok()
             .filter(|url| matches!(url.scheme(), "http" | "https"))
@@ -121,13 +121,13 @@ impl Destination {
     }
 
     /// The same with further headers, which replace those of a request. Reads their files once.
-    pub(crate) fn with_headers(self, headers: &Headers) -> Result<Self, String> {
+    pub fn with_headers(self, headers: &Headers) -> Result<Self, String> {
         headers::read(headers)?;
         Ok(Self { headers: headers.clone(), ..self })
     }
 
     /// The values of the headers that may say who is calling, as they are now.
-    pub(crate) fn credentials(&self) -> Vec<String> {
+    pub fn credentials(&self) -> Vec<String> {
         let headers = headers::read(&self.headers).unwrap_or_default();
         let values = headers.iter().filter(|(name, _)| *name != header::CONTENT_TYPE);
         let values = values.filter_map(|(_, value)| Some(value.to_str().ok()?.to_owned()));
@@ -135,13 +135,13 @@ impl Destination {
     }
 
     /// The same with a secret that is taken out of answers.
-    pub(crate) fn hiding(mut self, secret: &str) -> Self {
+    pub fn hiding(mut self, secret: &str) -> Self {
         self.secrets.push(secret.to_owned());
         self
     }
 
     /// Removes the last segment of the path and returns it; `None` if there is none.
-    pub(crate) fn pop_segment(&mut self) -> Option<String> {
+    pub fn pop_segment(&mut self) -> Option<String> {
         let (rest, last) = self.url.path().trim_end_matches('/').rsplit_once('/')?;
         let (rest, last) = (format!("{rest}/"), last.to_owned());
         self.url.set_path(&rest);
@@ -163,23 +163,23 @@ impl Destination {
     }
 
     /// Its `host:port`.
-    pub(crate) fn address(&self) -> String {
+    pub fn address(&self) -> String {
         let port = self.url.port_or_known_default().unwrap_or_default();
         format!("{}:{port}", self.url.host_str().unwrap_or_default())
     }
 
-    pub(crate) const fn url(&self) -> &Url {
+    pub const fn url(&self) -> &Url {
         &self.url
     }
 
     /// The host that connections are made to: its own, or its proxy's.
-    pub(crate) fn first_hop(&self, proxies: &Proxies) -> String {
+    pub fn first_hop(&self, proxies: &Proxies) -> String {
         let uri = proxies.choose(&self.uri()).map_or_else(|| self.uri(), |proxy| proxy.uri);
         uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned()
     }
 
     /// The last known addresses of its [first hop](Self::first_hop).
-    pub(crate) fn known_addresses(&self, outbound: &Outbound) -> Vec<SocketAddr> {
+    pub fn known_addresses(&self, outbound: &Outbound) -> Vec<SocketAddr> {
         let port = match outbound.proxies.choose(&self.uri()) {
             Some(proxy) => proxy.uri.port_u16(),
             None => self.url.port_or_known_default(),
@@ -212,7 +212,7 @@ impl Destination {
     }
 
     /// The same with `suffix` at the end of the path, unless it is there already.
-    pub(crate) fn ending_in(mut self, suffix: &str) -> Self {
+    pub fn ending_in(mut self, suffix: &str) -> Self {
         let path = self.url.path().trim_end_matches('/');
         let path = format!("{}{suffix}", path.strip_suffix(suffix).unwrap_or(path));
         self.url.set_path(&path);
@@ -262,7 +262,7 @@ impl Destination {
 
 /// A client for one destination.
 #[derive(Debug)]
-pub(crate) struct Client {
+pub struct Client {
     destination: Destination,
     name: String,
     connections: Mutex<Connections>,
@@ -278,18 +278,18 @@ pub(crate) struct Client {
 
 /// What others can see of a client.
 #[derive(Debug, Clone)]
-pub(crate) struct Handle {
+pub struct Handle {
     name: String,
     breaker: Arc<Breaker>,
 }
 
 impl Handle {
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
     }
 
     /// Whether its last request has failed, and is recent.
-    pub(crate) fn is_failing(&self) -> bool {
+    pub fn is_failing(&self) -> bool {
         self.breaker.is_failing()
     }
 }
@@ -309,7 +309,7 @@ impl Connections {
 }
 
 impl Client {
-    pub(crate) fn new(destination: Destination, outbound: &Outbound) -> Self {
+    pub fn new(destination: Destination, outbound: &Outbound) -> Self {
         let destination = destination.through(&outbound.proxies);
         let name = outbound.unique_name(&destination.url.origin().ascii_serialization());
         Self {
@@ -327,27 +327,27 @@ impl Client {
 
     /// A client for notifications, which works without DNS. They are retried one by one, so only an outage of the
     /// whole receiver is this client's to retry and to wait for.
-    pub(crate) fn for_notifications(destination: Destination, outbound: &Outbound) -> Self {
+    pub fn for_notifications(destination: Destination, outbound: &Outbound) -> Self {
         let client = Self::new(destination, outbound);
         let breaker = Breaker::new(outbound.of(&client.name), Error::is_outage).into();
         Self { breaker, resolver: Resolver::Remembering(outbound.names.clone()), ..client }
     }
 
     /// The same with one attempt for each call.
-    pub(crate) fn without_retries(self) -> Self {
+    pub fn without_retries(self) -> Self {
         Self { retries: 0, ..self }
     }
 
     /// The same, whose calls wait while a fence is closed.
-    pub(crate) fn behind(self, fence: Fence) -> Self {
+    pub fn behind(self, fence: Fence) -> Self {
         Self { fence, ..self }
     }
 
-    pub(crate) fn handle(&self) -> Handle {
+    pub fn handle(&self) -> Handle {
         Handle { name: self.name.clone(), breaker: Arc::clone(&self.breaker) }
     }
 
-    pub(crate) const fn url(&self) -> &Url {
+    pub const fn url(&self) -> &Url {
         &self.destination.url
     }
 
@@ -356,17 +356,17 @@ impl Client {
     }
 
     /// The destination in metrics and logs: its scheme, host and port.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
     }
 
     /// Waits until the circuit breaker lets a request through.
-    pub(crate) async fn ready(&self) {
+    pub async fn ready(&self) {
         self.breaker.ready().await;
     }
 
     /// Sends a request, again if need be, until it is answered with a status of 2xx.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         method: Method,
         headers: HeaderMap,
@@ -407,7 +407,7 @@ impl Client {
     }
 
     /// Posts a JSON document once the circuit breaker allows it. The answer has the start of its body.
-    pub(crate) async fn post_json(&self, body: Vec<u8>) -> Result<Response<String>, Error> {
+    pub async fn post_json(&self, body: Vec<u8>) -> Result<Response<String>, Error> {
         let body = Bytes::from(body);
         self.ready().await;
         self.call(|| self.post_once(self.pool(), body.clone())).await
@@ -468,7 +468,7 @@ impl Error {
     }
 
     /// The status of the answer, if there was one.
-    pub(crate) const fn status(&self) -> Option<StatusCode> {
+    pub const fn status(&self) -> Option<StatusCode> {
         match self {
             Self::Status { status, .. } => Some(*status),
             Self::Connect(_) | Self::Transport(_) | Self::Timeout(_) | Self::CircuitOpen => None,
@@ -481,7 +481,7 @@ impl Error {
     }
 
     /// Whether any other request would probably have failed too.
-    pub(crate) fn is_outage(&self) -> bool {
+    pub fn is_outage(&self) -> bool {
         let asks_for_pause = matches!(self, Self::Status { retry_after: Some(_), .. });
         self.status().is_none_or(|status| {
             matches!(status.as_u16(), 408 | 429 | 502..=504)
@@ -490,18 +490,18 @@ impl Error {
     }
 
     /// Whether the server has refused this very body, and always will.
-    pub(crate) fn is_about_content(&self) -> bool {
+    pub fn is_about_content(&self) -> bool {
         self.status().is_some_and(|status| matches!(status.as_u16(), 400 | 409 | 413 | 415 | 422))
     }
 
     /// Whether the server cannot have seen the request.
-    pub(crate) const fn is_unsent(&self) -> bool {
+    pub const fn is_unsent(&self) -> bool {
         matches!(self, Self::Connect(_) | Self::CircuitOpen)
     }
 }
 
 /// The time of an answer by the server's clock, to the second.
-pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
+pub fn date(headers: &HeaderMap) -> Option<Timestamp> {
     parse_date(headers.get(header::DATE)?.to_str().ok()?)
 }
 

@@ -2,30 +2,31 @@
 
 use std::ops::Deref;
 
-pub(crate) mod consul;
-pub(crate) mod datacenters;
-pub(crate) mod etcd;
-pub(crate) mod http;
-pub(crate) mod proxy;
-pub(crate) mod traces;
+pub mod consul;
+pub mod datacenters;
+pub mod etcd;
+pub mod http;
+pub mod proxy;
+pub mod traces;
+
+use rollcall_runtime::metrics::{Daemon, outbound::Outbound as Metrics};
 
 use self::{
     http::Names,
     proxy::{Config, Proxies},
 };
-use crate::runtime::metrics::{Daemon, outbound::Outbound as Metrics};
 
 /// What all clients of a process share. It stands for its metrics where only these are needed.
 #[derive(Debug, Clone)]
-pub(crate) struct Outbound {
-    pub(crate) metrics: Metrics,
-    pub(crate) proxies: Proxies,
-    pub(crate) names: Names,
+pub struct Outbound {
+    pub metrics: Metrics,
+    pub proxies: Proxies,
+    pub names: Names,
 }
 
 impl Outbound {
     /// Adds its metrics to those of a daemon, which must not have them yet.
-    pub(crate) fn new(config: &Config, daemon: &Daemon) -> Result<Self, String> {
+    pub fn new(config: &Config, daemon: &Daemon) -> Result<Self, String> {
         Ok(Self {
             metrics: Metrics::register(daemon),
             proxies: config.proxies()?,
@@ -34,13 +35,13 @@ impl Outbound {
     }
 
     /// The same with metrics that nobody scrapes, for clients that must not show beside the daemon's own.
-    pub(crate) fn unmetered(&self) -> Self {
+    pub fn unmetered(&self) -> Self {
         Self { metrics: Metrics::register(&Daemon::new()), ..self.clone() }
     }
 
     /// One without a proxy.
-    #[cfg(test)]
-    pub(crate) fn direct(metrics: &Metrics) -> Self {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn direct(metrics: &Metrics) -> Self {
         Self { metrics: metrics.clone(), proxies: Proxies::default(), names: Names::default() }
     }
 }

@@ -8,14 +8,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
 
-use self::exception::Exception;
-use crate::{
-    model::{
-        error::with_causes,
-        section::{Flaw, Section},
-    },
-    probe::http::AuthSpec,
+use rollcall_model::{
+    error::with_causes,
+    section::{Flaw, Section},
 };
+use rollcall_probe::http::AuthSpec;
+
+use self::exception::Exception;
 
 mod exception;
 #[cfg(test)]
@@ -28,7 +27,7 @@ const LOOPBACK: &str = "localhost,localhost.,127.0.0.0/8,::1,::ffff:127.0.0.0/10
 #[derive(Debug, Clone, PartialEq, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Outbound")]
-pub(crate) struct Config {
+pub struct Config {
     /// The HTTP proxy for them. Probes do not use it. Default: none, whatever the environment says.
     proxy: Option<ProxyConfig>,
 }
@@ -57,7 +56,7 @@ struct ProxyConfig {
 
 /// Chooses the proxy for a destination. The default chooses none.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Proxies(Option<Arc<Rules>>);
+pub struct Proxies(Option<Arc<Rules>>);
 
 #[derive(Debug)]
 struct Rules {
@@ -80,7 +79,7 @@ pub(super) struct Proxy {
 
 impl Config {
     /// Checks the settings, and reads the environment if they say so.
-    pub(crate) fn proxies(&self) -> Result<Proxies, String> {
+    pub fn proxies(&self) -> Result<Proxies, String> {
         self.resolve(&|name| env::var(name).ok())
     }
 

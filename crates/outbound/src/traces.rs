@@ -28,14 +28,13 @@ use tokio::sync::mpsc;
 mod config;
 mod export;
 
+use rollcall_model::{clock::Timestamp, share::Share};
+use rollcall_probe::http::Ids;
+use rollcall_runtime::build;
+
 use self::config::Settings;
 pub use self::config::{Config, Transport};
-pub(crate) use self::export::start;
-use crate::{
-    model::{clock::Timestamp, share::Share},
-    probe::http::Ids,
-    runtime::build,
-};
+pub use self::export::start;
 
 /// Decides what is traced, and queues spans for export. Clones share the limits and the queue.
 #[derive(Debug, Clone)]
@@ -53,25 +52,25 @@ struct SpanQueue {
 
 /// The span of a caller, from its `traceparent`.
 #[derive(Debug, Clone)]
-pub(crate) struct Parent(SpanContext);
+pub struct Parent(SpanContext);
 
 /// A probe or request that has ended.
 #[derive(Debug)]
-pub(crate) struct Span {
-    pub(crate) ids: Ids,
-    pub(crate) parent: Option<Parent>,
-    pub(crate) name: String,
-    pub(crate) kind: SpanKind,
-    pub(crate) started: Timestamp,
-    pub(crate) took: Duration,
-    pub(crate) attributes: Vec<KeyValue>,
-    pub(crate) error: Option<String>,
+pub struct Span {
+    pub ids: Ids,
+    pub parent: Option<Parent>,
+    pub name: String,
+    pub kind: SpanKind,
+    pub started: Timestamp,
+    pub took: Duration,
+    pub attributes: Vec<KeyValue>,
+    pub error: Option<String>,
     /// They become child spans, one after the other.
-    pub(crate) phases: Vec<(&'static str, Duration)>,
+    pub phases: Vec<(&'static str, Duration)>,
 }
 
 impl Parent {
-    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+    pub fn of(headers: &HeaderMap) -> Option<Self> {
         let context = TraceContextPropagator::new().extract(&HeaderExtractor(headers));
         Some(context.span().span_context().clone()).filter(SpanContext::is_valid).map(Self)
     }
@@ -95,7 +94,8 @@ impl Tracer {
 
     /// The ids of a span, if there is to be one: as the caller has decided or else by chance, and
     /// within the rate.
-    pub(crate) fn sample(&self, parent: Option<&Parent>) -> Option<Ids> {
+    #[doc(hidden)]
+    pub fn sample(&self, parent: Option<&Parent>) -> Option<Ids> {
         const SCALE: usize = 1_000_000_000;
         let by_chance = || rand::random_range(0..SCALE) < self.0.share.of(SCALE);
         let is_chosen = parent.map_or_else(by_chance, |parent| parent.0.is_sampled());
@@ -103,12 +103,14 @@ impl Tracer {
     }
 
     /// The same for what has failed or is likely to. Failures have a rate of their own.
-    pub(crate) fn sample_failure(&self, parent: Option<&Parent>) -> Option<Ids> {
+    #[doc(hidden)]
+    pub fn sample_failure(&self, parent: Option<&Parent>) -> Option<Ids> {
         self.0.failures.check().is_ok().then(|| ids(parent))
     }
 
     /// Queues a span for export; never waits.
-    pub(crate) fn record(&self, span: Span) {
+    #[doc(hidden)]
+    pub fn record(&self, span: Span) {
         let spans = span.into_data();
         let count = spans.len() as u64;
         if self.0.queue.try_send(spans).is_err() {

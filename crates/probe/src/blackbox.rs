@@ -41,7 +41,7 @@ mod tcp;
 mod tests;
 mod value;
 mod websocket;
-pub(crate) mod yaml;
+pub mod yaml;
 
 use std::{
     collections::BTreeMap,
@@ -52,11 +52,9 @@ use std::{
 };
 
 pub(super) use self::check::Check;
+pub use self::exporter::{Exporter, Report, Request};
+pub(crate) use self::value::Size;
 use self::{address::Lookup, series::Series};
-pub(crate) use self::{
-    exporter::{Exporter, Report, Request},
-    value::Size,
-};
 use super::{
     Endpoint, PrepareError, ProbeType,
     fault::Fault,
@@ -70,7 +68,7 @@ use super::{
 pub struct Modules(Arc<BTreeMap<String, Arc<Module>>>);
 
 /// One module.
-pub(crate) struct Module {
+pub struct Module {
     name: String,
     written: file::Module,
     /// Empty while a file that the module names cannot be used.
@@ -127,9 +125,10 @@ struct ModuleTarget<'a> {
 
 impl Modules {
     /// Reads a file; see [`Modules::parse`]. Blocks.
-    pub(crate) fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
+    #[doc(hidden)]
+    pub fn read(path: &Path) -> Result<(Self, Vec<String>), String> {
         let text = yaml::read(path)?;
-        let shown = |problem: &String| crate::model::redact::quotations(problem, &text);
+        let shown = |problem: &String| rollcall_model::redact::quotations(problem, &text);
         let (modules, warnings) = Self::parse(&text)
             .map_err(|problem| format!("{}: {}", path.display(), shown(&problem)))?;
         Ok((modules, warnings.iter().map(shown).collect()))
@@ -137,7 +136,8 @@ impl Modules {
 
     /// Prepares the modules in a text. Also returns a warning for each module whose probes will fail.
     /// Blocks.
-    pub(crate) fn parse(text: &str) -> Result<(Self, Vec<String>), String> {
+    #[doc(hidden)]
+    pub fn parse(text: &str) -> Result<(Self, Vec<String>), String> {
         let (mut modules, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
         for (name, written) in file::parse(text)?.modules {
             let module = Module { name: name.clone(), written, prepared: OnceLock::new() };
@@ -161,7 +161,8 @@ impl Modules {
 
     /// A warning for each module that works here, but not in an environment that names a proxy. A file
     /// is often checked in another environment than the one in which it is served.
-    pub(crate) fn warnings_for_other_environments(&self) -> impl Iterator<Item = String> {
+    #[doc(hidden)]
+    pub fn warnings_for_other_environments(&self) -> impl Iterator<Item = String> {
         let affected = self.0.values().filter(|module| {
             proxy::follows_environment(&module.written) && !proxy::is_in_environment()
         });
@@ -174,28 +175,31 @@ impl Modules {
         })
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&Arc<Module>> {
+    #[doc(hidden)]
+    pub fn get(&self, name: &str) -> Option<&Arc<Module>> {
         self.0.get(name)
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
 
     /// The file as YAML, with the defaults and without secrets.
-    pub(crate) fn shown(&self) -> String {
+    #[doc(hidden)]
+    pub fn shown(&self) -> String {
         let modules: BTreeMap<_, _> = self.0.iter().map(|(name, it)| (name, &it.written)).collect();
         file::show(&BTreeMap::from([("modules", modules)]))
     }
 }
 
 impl Module {
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The module's own time limit, if it has one.
-    pub(crate) fn timeout(&self) -> Option<Duration> {
+    pub fn timeout(&self) -> Option<Duration> {
         self.written.timeout.map(|timeout| timeout.0).filter(|timeout| !timeout.is_zero())
     }
 
@@ -205,7 +209,7 @@ impl Module {
     }
 
     /// Why its probes fail until it is rewritten, if they do. Blocks.
-    pub(crate) fn defect(&self) -> Option<String> {
+    pub fn defect(&self) -> Option<String> {
         match self.prepared() {
             Err(Unusable::Refused(problem) | Unusable::Settings(problem)) => Some(problem),
             Ok(_) | Err(Unusable::File(_)) => None,

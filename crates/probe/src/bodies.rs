@@ -9,8 +9,9 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+use rollcall_model::{Outcome, Reason};
+
 use super::fault::Fault;
-use crate::model::{Outcome, Reason};
 
 /// Most bytes that the probes of one origin keep at once, beyond [`FREE`] each.
 pub(super) const MAX_BYTES: usize = 128 << 20;
@@ -25,7 +26,7 @@ pub(super) const LEAST_ROOM: usize = 256;
 const MAX_ANNOUNCED: usize = 16 << 20;
 
 /// Why a probe has got no room.
-pub(crate) const EXHAUSTED: &str = "too many large bodies are being read at once";
+pub const EXHAUSTED: &str = "too many large bodies are being read at once";
 
 /// How many bytes are taken. Clones share them.
 #[derive(Debug, Clone, Default)]

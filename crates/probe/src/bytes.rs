@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use crate::model::schema::try_from_string;
+use rollcall_model::try_from_string;
 
 /// Bytes, written as text with the escapes `\r` `\n` `\t` `\0` `\\` `\"` and `\x1f`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize, schemars::JsonSchema)]

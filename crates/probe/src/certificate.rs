@@ -22,6 +22,12 @@ use std::time::Duration;
 
 use ::url::Url;
 
+use rollcall_model::{
+    Observation, Outcome, Phase, Reason, Validity,
+    clock::{self, Timestamp},
+    duration::Period,
+};
+
 use super::{
     Kind, PrepareError,
     endpoint::Endpoint,
@@ -30,11 +36,6 @@ use super::{
     tls::{self, Chain, Starttls},
     trace::Trace,
     url::{self, UrlError},
-};
-use crate::model::{
-    Observation, Outcome, Phase, Reason, Validity,
-    clock::{self, Timestamp},
-    duration::Period,
 };
 
 pub(super) const TRAITS: super::Traits = super::Traits {
@@ -144,7 +145,7 @@ impl super::Probe {
     }
 
     /// Whether a result says only that a certificate which is still valid will expire.
-    pub(crate) fn is_forecast(&self, observation: &Observation) -> bool {
+    pub fn is_forecast(&self, observation: &Observation) -> bool {
         match (observation.outcome, self.certificate(), &observation.certificate) {
             (Outcome::Warning(Reason::TlsExpired), Some(_), _) => true,
             (Outcome::Failure(Reason::TlsExpired), Some(spec), Some(certificate)) => {
@@ -157,12 +158,12 @@ impl super::Probe {
     }
 
     /// Whether it warns of an expiry by itself.
-    pub(crate) fn judges_expiry(&self) -> bool {
+    pub fn judges_expiry(&self) -> bool {
         self.certificate().is_some()
     }
 
     /// Whether consumers are not told of its forecasts.
-    pub(crate) fn withholds_forecasts(&self) -> bool {
+    pub fn withholds_forecasts(&self) -> bool {
         self.certificate().is_some_and(|spec| is_unset(&spec.warning_before))
     }
 }

@@ -4,29 +4,27 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
+use rollcall_model::{Phase, closed_set};
+
 use crate::{
-    model::{Phase, closed_set},
-    probe::{
-        Alias, Dialect, Endpoint, Malformed, PrepareError, Probe, ProbeSpec, ProbeType, Target,
-        UrlError, certificate, dns,
-        egress::{self, Denied, Improper, RequestParts},
-        etcd, exec, h2ping, icmp, parse_short, tcp, tls, udp,
-    },
+    Alias, Dialect, Endpoint, Malformed, PrepareError, Probe, ProbeSpec, ProbeType, Target,
+    UrlError, certificate, dns,
+    egress::{self, Denied, Improper, RequestParts},
+    etcd, exec, h2ping, icmp, parse_short, tcp, tls, udp,
 };
 
 pub(crate) mod http {
     use std::path::PathBuf;
 
+    use rollcall_model::front;
+
     use crate::{
-        model::front::front,
-        probe::{
-            Close, Dialect, HttpUrl, Pattern,
-            http::{
-                AuthSpec, Authority, Basic, ExpectedHeaders, Headers, HttpSpec, JsonExpectation,
-                Method, Path, Proxy, StatusSet, Traceparent, User, Version,
-            },
-            tls,
+        Close, Dialect, HttpUrl, Pattern,
+        http::{
+            AuthSpec, Authority, Basic, ExpectedHeaders, Headers, HttpSpec, JsonExpectation,
+            Method, Path, Proxy, StatusSet, Traceparent, User, Version,
         },
+        tls,
     };
 
     front! {
@@ -76,15 +74,14 @@ pub(crate) mod http {
 pub(crate) mod grpc {
     use std::collections::BTreeMap;
 
+    use rollcall_model::front;
+
     use super::http::Auth;
     use crate::{
-        model::front::front,
-        probe::{
-            Dialect,
-            grpc::{GrpcSpec, MetadataName},
-            http::{Authority, HeaderValue},
-            tls,
-        },
+        Dialect,
+        grpc::{GrpcSpec, MetadataName},
+        http::{Authority, HeaderValue},
+        tls,
     };
 
     front! {
@@ -123,7 +120,8 @@ closed_set! {
 }
 
 impl Protocol {
-    pub(crate) const fn own(self) -> ProbeType {
+    #[doc(hidden)]
+    pub const fn own(self) -> ProbeType {
         match self {
             Self::Http => ProbeType::Http,
             Self::Tcp => ProbeType::Tcp,

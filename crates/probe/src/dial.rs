@@ -17,7 +17,7 @@ use serde::{
     de::{Error, Visitor},
 };
 
-use crate::model::schema::inline_schema;
+use rollcall_model::inline_schema;
 
 /// Maximum number of addresses of a name to race.
 const MAX_TRIED: usize = 16;
@@ -228,7 +228,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::probe::testing::spec;
+    use crate::testing::spec;
 
     #[track_caller]
     fn check(dial: Value, expected: &[&str]) {

@@ -1,7 +1,8 @@
 //! Whose wording a check uses in its requests and in messages about responses.
 
+use rollcall_model::Answer;
+
 use super::fault::{Fault, harmless};
-use crate::model::Answer;
 
 /// Whose wording a check uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -26,6 +26,8 @@ use hickory_proto::{
 use serde::{Deserialize, de::IntoDeserializer};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
+use rollcall_model::{Phase, Reason};
+
 pub(super) use self::verdict::quoted;
 use super::{
     PrepareError,
@@ -38,7 +40,6 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::model::{Phase, Reason};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Datagrams,

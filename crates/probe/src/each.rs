@@ -11,6 +11,8 @@ use arcstr::ArcStr;
 use futures_util::future::join_all;
 use tokio::time::timeout_at;
 
+use rollcall_model::{Outcome, Phase, Reason};
+
 use super::{
     Network, Target,
     dial::{Addresses, MAX_ASKED, Require},
@@ -20,7 +22,6 @@ use super::{
     tls::Chain,
     trace::Trace,
 };
-use crate::model::{Outcome, Phase, Reason};
 
 /// The result of probing one address.
 struct Answer {

@@ -14,13 +14,11 @@ use std::{
     str::FromStr,
 };
 
+use rollcall_model::try_from_string;
+
 use super::http::Method;
-use crate::model::schema::try_from_string;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 pub use request::{Improper, RequestParts};
-
-#[doc(hidden)]
-pub use self::RequestParts as Asked;
 
 /// Where probes may connect to. Addresses that nobody probes on purpose are denied by default:
 /// link-local addresses, the metadata services of clouds, `0.0.0.0/8` and `::`, multicast,

@@ -30,6 +30,8 @@ use ::url::Url;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use rollcall_model::{Answer, Outcome, Phase, Reason, duration::Period};
+
 use self::{
     latency::Histories,
     login::{Cluster, Login, Refusal},
@@ -45,7 +47,6 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::model::{Answer, Outcome, Phase, Reason, duration::Period};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Stream,

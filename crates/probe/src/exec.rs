@@ -31,12 +31,13 @@ use tokio::{
     task::spawn_blocking,
 };
 
+use rollcall_model::{Phase, Reason, duration::Period};
+
 use super::{
     Dialect, PrepareError,
     fault::{self, Fault, printable},
     trace::Trace,
 };
-use crate::model::{Phase, Reason, duration::Period};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Program,

@@ -10,8 +10,9 @@ use std::{error::Error, io};
 
 use rustix::io::Errno;
 
+use rollcall_model::{Outcome, Reason};
+
 use super::tls;
-use crate::model::{Outcome, Reason};
 
 /// Maximum length of an observation's `detail`, in bytes.
 pub(super) const DETAIL_LEN: usize = 256;

@@ -10,11 +10,12 @@ use std::{
 
 use serde_json::{Value, json};
 
+use rollcall_model::{Outcome, clock::Timestamp};
+
 use super::{
     Dialect, Endpoint, Host, Kind, Network, Probe, ProbeSpec, Target, fault::Fault, grpc, http,
     http2::hpack::Decoder, network, resolve, tls::legacy::flight::Flight, trace::Trace,
 };
-use crate::model::{Outcome, clock::Timestamp};
 
 static NETWORK: LazyLock<Network> = LazyLock::new(Network::default);
 
@@ -71,7 +72,7 @@ pub fn http(data: &[u8]) {
     compare(target, response, *size, |target, pieces, trace| {
         let probe = target.over_http().expect("an HTTP check");
         let mut reader = http::Reader::default();
-        trace.enter(crate::model::Phase::Exchange);
+        trace.enter(rollcall_model::Phase::Exchange);
         for piece in pieces {
             trace.buffer.extend_from_slice(piece);
             if let Some(received) = probe.take_in(&mut reader, trace).transpose() {
@@ -151,21 +152,9 @@ pub fn tls(data: &[u8]) {
     assert_eq!(in_pieces == Some(true), matches!(Flight::default().advance(bytes), Ok(true)));
 }
 
-/// Gives an entry point each file in `fuzz/seeds/NAME`.
-#[cfg(test)]
-pub(crate) fn run_seeds(name: &str, entry: fn(&[u8])) {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds").join(name);
-    let seeds: Vec<_> = std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path()).collect();
-    assert!(!seeds.is_empty());
-    for seed in seeds {
-        println!("{}", seed.display());
-        entry(&std::fs::read(seed).unwrap());
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::run_seeds;
+    use rollcall_testing::run_seeds;
 
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {

@@ -39,6 +39,8 @@ use rustls::pki_types::{IpAddr, ServerName};
 use tonic::{Code, metadata};
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
+use rollcall_model::{Answer, Outcome, Phase, Reason, Serving, try_from_string};
+
 use self::{
     answer::{Contents, Reply},
     channel::Channel,
@@ -63,8 +65,7 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::model::{Answer, Outcome, Phase, Reason, Serving, schema::try_from_string};
-pub use crate::probe::compat::grpc::Spec;
+pub use crate::compat::grpc::Spec;
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,
@@ -82,11 +83,11 @@ pub(super) const TRAITS: super::Traits = super::Traits {
 #[derive(Debug, Clone, Default, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Grpc")]
-pub(crate) struct GrpcSpec {
+pub struct GrpcSpec {
     /// The service to ask about, such as `shop.v1.Cart`. Default: empty, the server as a whole.
     pub(crate) service: String,
     /// Use TLS, with these settings. Default: plaintext.
-    pub(crate) tls: Option<tls::Spec>,
+    pub tls: Option<tls::Spec>,
     /// Metadata to send with the call. Default: none.
     #[schemars(with = "BTreeMap<String, String>")]
     pub(crate) metadata: BTreeMap<MetadataName, HeaderValue>,

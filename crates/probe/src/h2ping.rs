@@ -14,6 +14,8 @@ use ::url::Url;
 use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     PrepareError,
     endpoint::Endpoint,
@@ -26,7 +28,6 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::model::{Phase, Reason};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,

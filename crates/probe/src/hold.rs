@@ -12,13 +12,14 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
+use rollcall_model::Outcome;
+
 use super::{
     Kind, Network, ProbeType, Target, each,
     fault::Fault,
     grpc, http,
     resolve::{self, Acknowledge, Close, Options},
 };
-use crate::model::Outcome;
 
 /// A target that sends more unsolicited bytes than this is not idle.
 const MAX_TEXT: usize = 16 * 1024;
@@ -45,7 +46,7 @@ pub enum Held {
 
 /// Which connection to a target can be held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Holding {
+pub enum Holding {
     /// The one that the probes keep anyway.
     Shared,
     /// A separate one, on which the check's request is sent once.
@@ -69,7 +70,7 @@ enum Answered {
 
 impl ProbeType {
     /// Whether an idle connection can be held, but only one on which nothing is sent.
-    pub(crate) const fn is_held_silently(self) -> bool {
+    pub const fn is_held_silently(self) -> bool {
         self.waits_for_tcp() && !matches!(self, Self::Http | Self::Grpc)
     }
 }
@@ -89,7 +90,8 @@ impl Target {
     }
 
     /// Which connection can be held now, if any.
-    pub(crate) fn holding(&self) -> Option<Holding> {
+    #[doc(hidden)]
+    pub fn holding(&self) -> Option<Holding> {
         if !self.can_be_held() {
             return None;
         }
@@ -111,12 +113,14 @@ impl Target {
 
     /// Whether an idle connection may keep the target from serving others, as it does an HTTP server
     /// with one worker. Every client of a gRPC server holds one.
-    pub(crate) fn may_be_blocked_by_idle_client(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_be_blocked_by_idle_client(&self) -> bool {
         self.probe_type() != ProbeType::Grpc
     }
 
     /// Whether the check's request may change something on the target (RFC 9110, 9.2.1).
-    pub(crate) fn has_side_effects(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_side_effects(&self) -> bool {
         self.probe.http().is_some_and(|spec| !spec.method.is_safe())
     }
 }

@@ -53,6 +53,8 @@ use std::{fmt, net::Ipv4Addr, os::unix::net::SocketAddr, path::PathBuf};
 use ::url::Url;
 use tracing::debug;
 
+use rollcall_model::{Answer, Phase, Reason};
+
 pub use self::{
     auth::{AuthError, Basic, User},
     expected::{AnswerHeader, HeaderExpectation},
@@ -63,14 +65,11 @@ pub use self::{
     traceparent::Traceparent,
     version::{Version, VersionError},
 };
-pub(crate) use self::{
+pub use self::{
     auth::{AuthSpec, read_secret},
     excluded::Excluded,
-    expected::ExpectedHeaders,
     redirect::Redirects,
     reported::{components_first, reported_components},
-    request::Headers,
-    size::BodyLimit,
     traceparent::Ids,
 };
 pub(super) use self::{
@@ -94,6 +93,7 @@ use self::{
     request::{Destination, Request},
     session::{Outgoing, Rendering},
 };
+pub(crate) use self::{expected::ExpectedHeaders, request::Headers, size::BodyLimit};
 use super::{
     PrepareError,
     dialect::Dialect,
@@ -108,8 +108,7 @@ use super::{
     trace::Trace,
     url::{HttpUrl, Scheme, UrlError},
 };
-use crate::model::{Answer, Phase, Reason};
-pub use crate::probe::compat::http::{Auth, Spec};
+pub use crate::compat::http::{Auth, Spec};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,
@@ -132,84 +131,84 @@ const MAX_JSON: usize = 16;
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Http")]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
-pub(crate) struct HttpSpec {
+pub struct HttpSpec {
     /// The request method. Default: `GET`.
-    pub(crate) method: Method,
+    pub method: Method,
     /// The path to request, with its query. Default: `/`.
-    pub(crate) path: Path,
+    pub path: Path,
     /// A complete URL to request, instead of the instance's address and `path`. Default: none.
     #[schemars(with = "Option<HttpUrl>")]
-    pub(crate) url: Option<HttpUrl>,
+    pub url: Option<HttpUrl>,
     /// Use TLS; implied by `tls` and by an `https://` URL. Default: false.
-    pub(crate) https: bool,
+    pub https: bool,
     /// The `Host` header. Default: the host and port that are probed.
-    pub(crate) host: Option<Authority>,
+    pub host: Option<Authority>,
     /// Headers to send, each with one value or a list of values. Not sent to another origin after a
     /// redirect. Default: only `User-Agent`, `Accept` and `Accept-Encoding: identity`, which can be
     /// replaced here.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderValues>")]
-    pub(crate) headers: Headers,
+    pub headers: Headers,
     /// Credentials to send, from files. Not sent to another origin after a redirect. Default: none.
-    pub(crate) auth: Option<AuthSpec>,
+    pub auth: Option<AuthSpec>,
     /// Send a token from an OAuth 2.0 server, instead of `auth`. Not sent to another origin after a
     /// redirect. Default: none.
-    pub(crate) oauth2: Option<Box<oauth2::Spec>>,
+    pub oauth2: Option<Box<oauth2::Spec>>,
     /// The request body. A redirect (307, 308) that would send it to another origin is not
     /// followed. Default: empty.
-    pub(crate) body: String,
+    pub body: String,
     /// The statuses that count as success: a status, a range, or a list of these. If 429 is not
     /// among them, it is a warning; any other status is a failure. Default: `200-299`.
-    pub(crate) expected_status: StatusSet,
+    pub expected_status: StatusSet,
     /// Expected headers of the response, by name in any case: either the exact value, or a mapping
     /// with one of `equals`, `contains`, `matches` and `absent`. Default: none.
     #[schemars(with = "std::collections::BTreeMap<String, HeaderExpectation>")]
-    pub(crate) expected_headers: ExpectedHeaders,
+    pub expected_headers: ExpectedHeaders,
     /// Text that the response body must contain, within its first `max_body_size` bytes. For this and the other
     /// expectations, the body is [decompressed and decoded](http.md#responses). Default: none.
-    pub(crate) body_contains: Option<String>,
+    pub body_contains: Option<String>,
     /// Regular expression that must match somewhere in the same part of the response body.
     /// Default: none.
-    pub(crate) body_matches: Option<Pattern>,
+    pub body_matches: Option<Pattern>,
     /// What the response body must not contain: a text, a mapping, or a list of at most 16 of these.
     /// A body of `max_body_size` or more is not read to its end, which is a failure without `only_start`.
     /// Default: none.
-    pub(crate) body_excludes: Option<Box<Excluded>>,
+    pub body_excludes: Option<Box<Excluded>>,
     /// Expected values in a JSON response body, selected by paths; at most 16. A body of more than
     /// `max_body_size` is not parsed, which is a failure. Default: none.
     #[schemars(with = "Vec<json::Written>")]
-    pub(crate) body_json: Box<[JsonExpectation]>,
+    pub body_json: Box<[JsonExpectation]>,
     /// How much of the response body is read and judged, from `64KiB` to `4MiB`. Default: `64KiB`.
-    pub(crate) max_body_size: BodyLimit,
+    pub max_body_size: BodyLimit,
     /// Maximum number of redirects to follow, within the same timeout and never from https to http.
     /// A redirect that is not followed is judged by its own status. Default: 0.
-    pub(crate) follow_redirects: u8,
+    pub follow_redirects: u8,
     /// Send the cookies that a redirect sets with the requests that follow it, as a browser does.
     /// They are not kept between probes. Default: true.
-    pub(crate) cookies: bool,
+    pub cookies: bool,
     /// An HTTP proxy to go through, also after redirects: its URL, or a mapping. Such a check has no
     /// tripwire, and ignores `dial: { addresses: each }`. Default: none, whatever the environment
     /// says.
-    pub(crate) proxy: Option<Proxy>,
+    pub proxy: Option<Proxy>,
     /// The path of a Unix socket to connect to. The instance's address, or that of `url`, is then
     /// only named in the request. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) unix_socket: Option<PathBuf>,
+    pub unix_socket: Option<PathBuf>,
     /// Fail if the response breaks RFC 9112 in a way that common clients tolerate (bare line feeds,
     /// folded lines, control characters, a length together with chunks), or has more than 32 KiB or
     /// 100 headers. Default: false.
-    pub(crate) strict: bool,
+    pub strict: bool,
     /// How the target's certificate is checked. Default: it must be signed by one of the system's
     /// authorities, for the host that is probed.
-    pub(crate) tls: Option<tls::Spec>,
+    pub tls: Option<tls::Spec>,
     /// How to end the connection: `reset` (RST) is cheapest, but the target may log it; `fin` is a
     /// regular shutdown, which leaves a socket in `TIME_WAIT` for a minute. Always `fin` with
     /// `keep_alive`. Default: `reset`.
-    pub(crate) close: Close,
+    pub close: Close,
     /// The HTTP version: `1.1`, `2` or `auto`. With `2`, a target with TLS must negotiate it
     /// (ALPN), and one without TLS must support it from the start (h2c). With `auto`, a target with
     /// TLS chooses, and one without gets 1.1. Redirects are followed in the same version. Default:
     /// `1.1`.
-    pub(crate) version: Version,
+    pub version: Version,
     /// Keep the connection open between probes, for ten minutes at most, and with TLS for three probes.
     /// This is faster and costs
     /// the target less, but the check does not notice if new connections fail (because of a full
@@ -218,17 +217,17 @@ pub(crate) struct HttpSpec {
     /// Linux), the request is repeated on a new one. The kept connection also serves as the
     /// tripwire (see `scheduler.max_tripwires`). Has no effect with `dial: { addresses: each }`.
     /// Default: false.
-    pub(crate) keep_alive: bool,
+    pub keep_alive: bool,
     /// Send a `traceparent` header (W3C Trace Context) with new IDs for each probe; failures show
     /// the trace ID. `sampled` also asks for the trace to be recorded. Not sent to another origin
     /// after a redirect. Default: false.
-    pub(crate) traceparent: Traceparent,
+    pub traceparent: Traceparent,
     /// Whose wording requests and messages use.
     #[serde(skip)]
-    pub(crate) form: Dialect,
+    pub form: Dialect,
     /// Where redirects may lead.
     #[serde(skip)]
-    pub(crate) redirects: Redirects,
+    pub redirects: Redirects,
 }
 
 impl Default for HttpSpec {

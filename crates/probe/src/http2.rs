@@ -6,8 +6,9 @@
 pub(super) mod hpack;
 mod huffman;
 
+use rollcall_model::Reason;
+
 use super::fault::Fault;
-use crate::model::Reason;
 
 /// What a client sends first.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

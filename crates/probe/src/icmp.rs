@@ -31,6 +31,8 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use rollcall_model::{Outcome, Phase, Reason, duration::Period};
+
 pub(super) use self::echo::echo;
 use super::{
     PrepareError,
@@ -41,7 +43,6 @@ use super::{
     udp,
     url::{self, UrlError},
 };
-use crate::model::{Outcome, Phase, Reason, duration::Period};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Datagrams,

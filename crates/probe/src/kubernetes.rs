@@ -28,7 +28,7 @@ const KUBELETS_REDIRECTS: u8 = 9;
 /// What a probe does. A hub hands it to agents of other releases: a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Action {
+pub enum Action {
     Http(HttpGet),
     Tcp,
     Grpc { service: String, transport: Transport },
@@ -37,21 +37,21 @@ pub(crate) enum Action {
 /// A `GET` request, which succeeds with a status from 200 to 399 unless others are given.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct HttpGet {
-    pub(crate) path: String,
-    pub(crate) transport: Transport,
-    pub(crate) headers: Vec<(String, String)>,
-    pub(crate) expected_status: Option<StatusSet>,
-    pub(crate) body_contains: Option<String>,
+pub struct HttpGet {
+    pub path: String,
+    pub transport: Transport,
+    pub headers: Vec<(String, String)>,
+    pub expected_status: Option<StatusSet>,
+    pub body_contains: Option<String>,
     /// Whether kubelet makes this request too. Redirects of other requests stay within the origin.
     #[serde(skip)]
-    pub(crate) is_kubelets: bool,
+    pub is_kubelets: bool,
 }
 
 /// Whether and how a request uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Transport {
+pub enum Transport {
     #[default]
     Plain,
     /// With any certificate.
@@ -61,7 +61,7 @@ pub(crate) enum Transport {
 
 /// Who has chosen the host that is probed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Destination {
+pub enum Destination {
     /// The cluster, which gave the pod its address.
     Assigned,
     /// The object's author. `egress.api` applies, and loopback is denied.
@@ -77,7 +77,7 @@ impl Transport {
 
 impl Action {
     /// Prepares the probe, or says why it cannot be sent.
-    pub(crate) fn prepare(&self, destination: Destination) -> Result<Probe, String> {
+    pub fn prepare(&self, destination: Destination) -> Result<Probe, String> {
         let spec = match self {
             Self::Http(request) => {
                 ProbeSpec::Http(request.spec().map_err(|error| error.to_string())?)
@@ -100,7 +100,7 @@ impl Action {
 }
 
 /// A query that passes if a name server knows this name, although its address may be of the other family.
-pub(crate) fn query_for(name: &str) -> Option<Probe> {
+pub fn query_for(name: &str) -> Option<Probe> {
     let spec = serde_json::from_value(serde_json::json!({ "name": name, "min_answers": 0 }));
     Probe::new(&ProbeSpec::Dns(spec.ok()?)).ok()
 }
@@ -177,7 +177,7 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     use super::*;
-    use crate::probe::{
+    use crate::{
         Endpoint, Network, Prober as _, Target, egress,
         testing::{Server, ask, verdict},
         tls::testing::Authority,
@@ -301,7 +301,7 @@ mod tests {
         let endpoint = Endpoint::new("localhost".parse().unwrap(), server.address.port());
         let target = target(HttpGet::default(), Destination::Chosen, endpoint);
         let observation = network.probe(&target, Duration::from_secs(60)).await;
-        assert_eq!(observation.outcome.reason(), Some(crate::model::Reason::Denied));
+        assert_eq!(observation.outcome.reason(), Some(rollcall_model::Reason::Denied));
         assert_eq!(server.connections(), 0);
     }
 }

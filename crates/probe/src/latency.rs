@@ -2,20 +2,22 @@
 
 use std::time::Duration;
 
+use rollcall_model::{Outcome, Phase, Phases, Reason, duration::Period};
+
 use super::{Probe, Target, fault::Fault};
-use crate::model::{Outcome, Phase, Phases, Reason, duration::Period};
 
 /// How long a probe may take before it is a warning, or a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct LatencyBounds {
-    pub(crate) warning: Option<Duration>,
-    pub(crate) critical: Option<Duration>,
+pub struct LatencyBounds {
+    pub warning: Option<Duration>,
+    pub critical: Option<Duration>,
 }
 
 impl Probe {
     /// Sets the bounds. No effect on a probe that succeeds by waiting for its timeout.
     #[must_use]
-    pub(crate) fn bounded(mut self, bounds: LatencyBounds) -> Self {
+    #[doc(hidden)]
+    pub fn bounded(mut self, bounds: LatencyBounds) -> Self {
         let is_heeded = bounds != LatencyBounds::default() && !self.passes_in_silence();
         self.1.latency = is_heeded.then(|| Box::new(bounds));
         self
@@ -57,11 +59,10 @@ mod tests {
 
     use serde_json::json;
 
+    use rollcall_model::clock;
+
     use super::*;
-    use crate::{
-        model::clock,
-        probe::{Network, ProbeSpec, network, testing},
-    };
+    use crate::{Network, ProbeSpec, network, testing};
 
     /// The verdict and detail of a probe that ends with this result after this many milliseconds.
     async fn after(spec: &ProbeSpec, millis: u64, result: Result<(), Fault>) -> String {

@@ -9,7 +9,7 @@
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
 
 pub mod blackbox;
-pub(crate) mod bodies;
+pub mod bodies;
 mod bytes;
 pub mod certificate;
 mod compat;
@@ -30,9 +30,9 @@ mod hold;
 pub mod http;
 mod http2;
 pub mod icmp;
-pub(crate) mod kubernetes;
+pub mod kubernetes;
 mod latency;
-pub(crate) mod listed;
+pub mod listed;
 mod malformed;
 mod network;
 pub(crate) mod oauth2;
@@ -43,8 +43,8 @@ mod poller;
 mod prepare;
 
 mod resolve;
-pub(crate) mod secrets;
-pub(crate) mod steps;
+pub mod secrets;
+pub mod steps;
 
 mod target_cache;
 pub mod tcp;
@@ -53,7 +53,7 @@ mod trace;
 mod types;
 pub mod udp;
 mod url;
-pub(crate) mod websocket;
+pub mod websocket;
 mod words;
 
 #[cfg(test)]
@@ -63,8 +63,11 @@ mod tests;
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
+use rollcall_model::Observation;
+
 use self::types::Kind;
-pub(crate) use self::types::{ProbeSpec, ProbeType, Traits, Transport, parse_short};
+pub use self::types::{ProbeSpec, ProbeType, parse_short};
+pub(crate) use self::types::{Traits, Transport};
 pub use self::{
     dialect::Dialect,
     endpoint::{Endpoint, Host, HostError},
@@ -79,17 +82,13 @@ pub use self::{
     url::{HttpUrl, UrlError},
 };
 use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
-pub(crate) use self::{
+pub use self::{
     hold::Holding,
     latency::LatencyBounds,
     pattern::PatternBudget,
     resolve::{ResolverOutage, TestZone, ephemeral_ports},
 };
-use crate::model::Observation;
-pub use crate::probe::compat::{Protocol, Spec, parse_url};
-
-#[doc(hidden)]
-pub use self::{Dialect as Form, Passive as Pushed, Poller as Plain};
+pub use crate::compat::{Protocol, Spec, parse_url};
 
 /// Runs probes. Tests substitute their own implementation.
 pub trait Prober: Clone + Send + Sync + 'static {
@@ -167,7 +166,8 @@ impl Target {
         self.probe.destination(&self.endpoint)
     }
 
-    pub(crate) fn probe_type(&self) -> ProbeType {
+    #[doc(hidden)]
+    pub fn probe_type(&self) -> ProbeType {
         self.probe.probe_type()
     }
 
@@ -215,7 +215,8 @@ impl Target {
 
 impl Probe {
     /// Prepares a check. May block, because it reads the files that the check names.
-    pub(crate) fn new(spec: &ProbeSpec) -> Result<Self, PrepareError> {
+    #[doc(hidden)]
+    pub fn new(spec: &ProbeSpec) -> Result<Self, PrepareError> {
         Ok(Self(Kind::prepare(spec)?, CommonSettings::default()))
     }
 
@@ -260,7 +261,8 @@ impl Probe {
 
     /// The hosts that probes call besides the check's destination and its proxy, each once: those of
     /// steps and of token servers.
-    pub(crate) fn further_hosts(&self) -> Vec<&Host> {
+    #[doc(hidden)]
+    pub fn further_hosts(&self) -> Vec<&Host> {
         let mut all: Vec<_> = self.tokens().into_iter().flat_map(oauth2::Tokens::hosts).collect();
         if let Kind::Steps(probe) = &self.0 {
             for request in probe.requests() {
@@ -279,7 +281,8 @@ impl Probe {
     }
 
     /// The HTTP proxy that probes go through, if there is one.
-    pub(crate) fn proxy(&self) -> Option<&Endpoint> {
+    #[doc(hidden)]
+    pub fn proxy(&self) -> Option<&Endpoint> {
         self.http()?.proxy.as_ref().map(http::Proxy::endpoint)
     }
 
@@ -297,7 +300,8 @@ impl Probe {
     }
 
     /// Whether a success may mean no more than that nothing came back.
-    pub(crate) fn passes_in_silence(&self) -> bool {
+    #[doc(hidden)]
+    pub fn passes_in_silence(&self) -> bool {
         matches!(&self.0, Kind::Udp(probe) if probe.spec().passes_in_silence())
     }
 

@@ -7,33 +7,33 @@ use super::{
 };
 
 /// The URL of a target. Without a scheme it is `http://`, and a fragment is never sent.
-pub(crate) fn url(target: &str) -> Result<HttpUrl, UrlError> {
+pub fn url(target: &str) -> Result<HttpUrl, UrlError> {
     let target = target.split_once('#').map_or(target, |(before, _)| before);
     if target.contains("://") { target.parse() } else { format!("http://{target}").parse() }
 }
 
-pub(crate) fn endpoint(url: &HttpUrl) -> Endpoint {
+pub fn endpoint(url: &HttpUrl) -> Endpoint {
     url.endpoint.clone()
 }
 
 /// The path and query of a URL, unless that is only `/`.
-pub(crate) fn own_path(url: &HttpUrl) -> Option<&str> {
+pub fn own_path(url: &HttpUrl) -> Option<&str> {
     Some(url.path.as_str()).filter(|path| *path != "/")
 }
 
 /// The text of a URL, unless it seems to hold a credential.
-pub(crate) fn without_secret(url: &HttpUrl) -> Option<String> {
+pub fn without_secret(url: &HttpUrl) -> Option<String> {
     Some(url.to_string()).filter(|text| secrets::hide_in_url(text.clone()) == *text)
 }
 
 /// A text that is the same for URLs for which [`probe_at`] gives the same.
-pub(crate) fn request(url: &HttpUrl) -> String {
+pub fn request(url: &HttpUrl) -> String {
     format!("{}:{}", url.scheme.as_str(), url.path.as_str())
 }
 
 /// An HTTP check with the scheme of a URL, and with its path if it has one. `None` for other
 /// checks and for those with a URL of their own.
-pub(crate) fn probe_at(probe: &Probe, url: &HttpUrl) -> Result<Option<Probe>, PrepareError> {
+pub fn probe_at(probe: &Probe, url: &HttpUrl) -> Result<Option<Probe>, PrepareError> {
     let Some(mut spec) = probe.http().filter(|spec| spec.url.is_none()).cloned() else {
         return Ok(None);
     };
@@ -48,7 +48,7 @@ pub(crate) fn probe_at(probe: &Probe, url: &HttpUrl) -> Result<Option<Probe>, Pr
 }
 
 /// The port of a host that names none: that of the HTTP checks' scheme, or 0 for pings alone.
-pub(crate) fn usual_port<'a>(probes: impl Iterator<Item = &'a Probe>) -> Option<u16> {
+pub fn usual_port<'a>(probes: impl Iterator<Item = &'a Probe>) -> Option<u16> {
     let port = |probe: &Probe| match probe.http() {
         Some(spec) => Some(spec.scheme().default_port()),
         None => (probe.probe_type() == ProbeType::Icmp).then_some(0),

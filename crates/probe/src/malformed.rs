@@ -5,8 +5,9 @@
 
 use arcstr::ArcStr;
 
+use rollcall_model::Reason;
+
 use super::{ProbeType, fault::Fault, secrets::hide_in_url};
-use crate::model::Reason;
 
 /// A definition that cannot be probed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +20,8 @@ pub struct Malformed {
 impl Malformed {
     /// A check of this protocol that cannot probe `address` because of `error`. Credentials in the
     /// address are not kept.
-    pub(crate) fn of(protocol: ProbeType, address: &str, error: &str) -> Self {
+    #[doc(hidden)]
+    pub fn of(protocol: ProbeType, address: &str, error: &str) -> Self {
         let address = hide_in_url(address.rsplit('@').next().unwrap_or_default().to_owned());
         Self { protocol, address: address.into(), error: error.into() }
     }

@@ -4,6 +4,11 @@ use std::{io, sync::Arc, time::Duration};
 
 use tokio::time::timeout_at;
 
+use rollcall_model::{
+    Observation, Outcome,
+    clock::{self, Timestamp},
+};
+
 use super::{
     CommonSettings, Held, Poller, Probe, Prober, Target, Ticket,
     egress::{self, Origin},
@@ -14,10 +19,6 @@ use super::{
     poller::{Heir, MOST_SPARES, ReuseSockets},
     resolve::Gate,
     trace::Trace,
-};
-use crate::model::{
-    Observation, Outcome,
-    clock::{self, Timestamp},
 };
 
 /// Maximum number of TLS sessions kept for resumption. Each holds a ticket and the target's
@@ -56,7 +57,8 @@ impl Network {
     }
 
     /// Like [`Self::new`], with the zone that tests a resolver.
-    pub(crate) fn testing_resolvers(egress: egress::Policy, zone: super::TestZone) -> Self {
+    #[doc(hidden)]
+    pub fn testing_resolvers(egress: egress::Policy, zone: super::TestZone) -> Self {
         let names = super::resolve::Names::new(zone);
         Self::behind(Gate { egress, names, ..Gate::default() }, quarter_of_files())
     }
@@ -98,7 +100,8 @@ impl Network {
     /// Sets the egress policy for hosts that Kubernetes objects choose: that of the API, without
     /// loopback, where the daemon's own API is.
     #[must_use]
-    pub(crate) fn with_kubernetes_egress(mut self, config: &egress::Config) -> Self {
+    #[doc(hidden)]
+    pub fn with_kubernetes_egress(mut self, config: &egress::Config) -> Self {
         let mut config = config.clone();
         let loopback = ["127.0.0.0/8", "::1/128"].map(|net| net.parse().expect("a valid network"));
         config.api.deny.extend::<[egress::Cidr; 2]>(loopback);
@@ -108,7 +111,8 @@ impl Network {
     }
 
     /// `None` while the name servers of its checks answer.
-    pub(crate) fn resolver_outage(&self) -> Option<super::ResolverOutage> {
+    #[doc(hidden)]
+    pub fn resolver_outage(&self) -> Option<super::ResolverOutage> {
         // The gates share what is known of names.
         self.gates[0].names.outage()
     }

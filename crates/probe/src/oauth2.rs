@@ -23,6 +23,8 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc};
 
 use tokio::time::{Instant, timeout_at};
 
+use rollcall_model::sync::Mutex;
+
 pub(super) use self::bearer::Bearer;
 use self::{account::Account, grant::Client, refusal::Standings, supply::Supply};
 use super::{
@@ -33,7 +35,6 @@ use super::{
     tls,
     trace::Trace,
 };
-use crate::model::sync::Mutex;
 
 /// Gets a token with the client credentials grant of OAuth 2.0, and sends it as `Authorization: Bearer …`.
 /// Checks with the same settings share it. It is kept until it expires or a target refuses it; while new
@@ -42,7 +43,7 @@ use crate::model::sync::Mutex;
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "OAuth2")]
-pub(crate) struct Spec {
+pub struct Spec {
     /// The token endpoint. It must pass `egress`; its redirects are not followed. Required.
     pub(crate) token_url: HttpUrl,
     /// The id of the client. Required.

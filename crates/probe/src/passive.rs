@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use arcstr::ArcStr;
 
-use crate::model::InstanceId;
+use rollcall_model::InstanceId;
 
 /// Where the results of a check that is not probed come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,9 +7,10 @@ use std::{fmt, str::FromStr};
 
 use regex::bytes::{Regex, RegexBuilder};
 
-pub(crate) use self::budget::PatternBudget;
+use rollcall_model::try_from_string;
+
+pub use self::budget::PatternBudget;
 use super::bytes::Bytes;
-use crate::model::schema::try_from_string;
 
 /// Maximum memory for one compiled expression, and again for its cache, in bytes.
 const SIZE_LIMIT: usize = 1 << 20;

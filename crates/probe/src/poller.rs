@@ -31,6 +31,11 @@ use std::{
 use mio::{Events, Poll, Token, net::TcpStream};
 use tokio::{io::unix::AsyncFd, time::Instant};
 
+use rollcall_model::{
+    Observation, Phase,
+    clock::{self, Timestamp},
+};
+
 pub(super) use self::spare::{Heir, MOST_SPARES};
 pub use self::{detour::Detour, spare::ReuseSockets};
 use self::{
@@ -46,10 +51,6 @@ use super::{
     poller::pool::{Pool, Pooled},
     resolve::{self, Acknowledge, Options},
     trace::Trace,
-};
-use crate::model::{
-    Observation, Phase,
-    clock::{self, Timestamp},
 };
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Why a check cannot be prepared.
 
+use rollcall_model::error::with_causes;
+
 use super::{http, tls};
-use crate::model::error::with_causes;
 
 /// A check that cannot be prepared.
 #[derive(Debug, thiserror::Error)]

@@ -34,10 +34,12 @@ use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::TcpStream;
 
+use rollcall_model::{Outcome, Phase, Reason};
+
 pub(super) use self::names::Names;
 #[cfg(any(test, fuzzing))]
 pub(super) use self::stub::read_response;
-pub(crate) use self::{outage::ResolverOutage, test_zone::TestZone};
+pub use self::{outage::ResolverOutage, test_zone::TestZone};
 use super::{
     bodies::Budget,
     dial,
@@ -46,7 +48,6 @@ use super::{
     fault::Fault,
     trace::Trace,
 };
-use crate::model::{Outcome, Phase, Reason};
 
 /// Maximum age of a kept connection. Ensures that what happens when a connection is opened
 /// (resolving the name, consulting the egress policy, checking the certificate) is repeated now and
@@ -345,7 +346,7 @@ fn is_ephemeral(port: u16) -> bool {
 
 /// The ports that the kernel currently chooses from for outgoing connections
 /// (`ip_local_port_range`, ip(7)). `None` if they are unknown.
-pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
+pub fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?;
     let mut ends = text.split_ascii_whitespace().map(str::parse);
     Some(ends.next()?.ok()?..=ends.next()?.ok()?)

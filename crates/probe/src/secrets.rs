@@ -47,10 +47,10 @@ const TOKEN_LEN: usize = 16;
 
 /// The values to hide.
 #[derive(Default)]
-pub(crate) struct Secrets(Vec<Vec<u8>>);
+pub struct Secrets(Vec<Vec<u8>>);
 
 impl Secrets {
-    pub(crate) fn add(&mut self, secret: &[u8]) {
+    pub fn add(&mut self, secret: &[u8]) {
         if secret.len() < SHORTEST {
             return;
         }
@@ -110,7 +110,7 @@ impl Secrets {
     }
 
     /// The text without secrets.
-    pub(crate) fn hide(&self, text: &str) -> String {
+    pub fn hide(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.hide_from(0, text.as_bytes())).into_owned()
     }
 

@@ -19,6 +19,9 @@ use std::{
 
 use tokio::time::timeout_at;
 
+use rollcall_model::Phase;
+use rollcall_net::watched::Watched;
+
 use self::{
     take::Take,
     values::{Name, Values},
@@ -31,7 +34,6 @@ use super::{
     oauth2, tls,
     trace::Trace,
 };
-use crate::{model::Phase, net::watched::Watched};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Stream,
@@ -56,7 +58,7 @@ const MAX_NAME: usize = 40;
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
 #[schemars(inline)]
-pub(crate) struct Spec(Vec<Step>);
+pub struct Spec(Vec<Step>);
 
 /// One request of a check in [steps](http.md#steps). In its path, query, header values and body, `{{name}}`
 /// stands for a value from `secret_files`, or one that an earlier step has taken.
@@ -103,7 +105,7 @@ struct Session {
 
 impl Spec {
     /// The first thing that is wrong with the steps, and the index of the step that it is about.
-    pub(crate) fn problem(&self) -> Option<(usize, String)> {
+    pub fn problem(&self) -> Option<(usize, String)> {
         if !(1..=MAX_STEPS).contains(&self.0.len()) {
             return Some((MAX_STEPS, format!("`steps` must have 1 to {MAX_STEPS} steps")));
         }

@@ -82,7 +82,8 @@ impl Probe {
 
     /// Whether it would fail if a certificate that it has seen expired.
     #[expect(clippy::wildcard_enum_match_arm, reason = "in doubt, an expiry is told")]
-    pub(crate) fn minds_expiry(&self) -> bool {
+    #[doc(hidden)]
+    pub fn minds_expiry(&self) -> bool {
         match &self.0 {
             Kind::Http(probe) => probe.verifies(),
             Kind::Tcp(_) | Kind::Grpc(_) | Kind::H2ping(_) | Kind::Websocket(_) => {

@@ -18,6 +18,8 @@ use std::borrow::Cow;
 use ::url::Url;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use rollcall_model::Phase;
+
 use self::dialogue::Dialogue;
 pub use self::dialogue::Step;
 pub use super::bytes::{Bytes, BytesError};
@@ -31,7 +33,6 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::model::Phase;
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Listener,

@@ -17,9 +17,10 @@ use tokio::{
 
 pub(super) mod dns;
 
+use rollcall_model::{Answer, Observation, Outcome};
+
 use super::{Endpoint, Network, Poller, Probe, ProbeSpec, Prober, Target, Ticket};
-use crate::model::{Answer, Observation, Outcome};
-pub(super) use crate::testing::closed_port;
+pub(super) use rollcall_testing::closed_port;
 
 /// A timeout long enough never to matter, for tests that do not wait for it. Even a quarter of it
 /// passes only in a hang.
@@ -229,7 +230,7 @@ pub(super) async fn landed<T: Ticket>(plain: &mut Poller<T>) -> Vec<(T, Option<O
 
 /// Probes once on a stepped clock, and asserts that the timeout was kept.
 pub(super) async fn ask_within(target: &Target, timeout: Duration) -> Observation {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let observation = probe(target, timeout).await;
     assert!(observation.duration < timeout + SLACK, "{observation:?}");
     observation

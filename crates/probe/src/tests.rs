@@ -4,11 +4,12 @@ use std::{mem::size_of_val, sync::Arc, time::Duration};
 
 use serde_json::json;
 
+use rollcall_model::{Answer, Outcome, Phase, Reason};
+
 use super::{
     testing::{PATIENCE, SLACK, Server, ask, endpoint, spec, target, verdict},
     *,
 };
-use crate::model::{Answer, Outcome, Phase, Reason};
 
 fn plain(server: &Server) -> Target {
     target(&ProbeSpec::Http(http::HttpSpec::default()), server.endpoint())
@@ -39,7 +40,7 @@ async fn a_timeout_of_any_length_is_accepted() {
     let target = plain(&server);
     let observation = Network::default().probe(&target, Duration::MAX).await;
     assert_eq!(verdict(&observation), "success 200");
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // Polled once at least: on a fast loopback it may even succeed.
     let observation = Network::default().probe(&target, Duration::ZERO).await;
     assert!(observation.duration < SLACK, "{observation:?}");

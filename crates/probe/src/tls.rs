@@ -53,7 +53,9 @@ use rustls::{
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-pub(crate) use self::chain::chain_validity;
+use rollcall_model::{Phase, Reason, try_from_string};
+
+pub use self::chain::chain_validity;
 pub use self::starttls::Starttls;
 pub(super) use self::{
     chain::Chain,
@@ -77,7 +79,6 @@ use super::{
     fault::{Fault, NO_HTTP2},
     trace::Trace,
 };
-use crate::model::{Phase, Reason, schema::try_from_string};
 
 /// How the target's certificate is checked, and which certificate is presented to the target.
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]
@@ -132,14 +133,16 @@ impl Default for Spec {
 pub struct Name(ServerName<'static>);
 
 impl Name {
-    pub(crate) const fn get(&self) -> &ServerName<'static> {
+    #[doc(hidden)]
+    pub const fn get(&self) -> &ServerName<'static> {
         &self.0
     }
 }
 
 impl Spec {
     /// Reads the files, for one connection that is not a probe.
-    pub(crate) fn client_config(&self) -> Result<ClientConfig, PrepareError> {
+    #[doc(hidden)]
+    pub fn client_config(&self) -> Result<ClientConfig, PrepareError> {
         let client = Client::prepare(self, None)?;
         let material = Material {
             roots: client.verifies.then(|| client.roots.current()),
@@ -410,7 +413,7 @@ impl Client {
     }
 
     /// The server name that is configured, if any.
-    pub(in crate::probe) const fn given_name(&self) -> Option<&ServerName<'static>> {
+    pub(crate) const fn given_name(&self) -> Option<&ServerName<'static>> {
         self.server_name.as_ref()
     }
 

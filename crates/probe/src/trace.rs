@@ -16,6 +16,8 @@ use tokio::{
     time::Instant,
 };
 
+use rollcall_model::{Answer, Phase, Phases, Reason};
+
 use super::{
     bodies::{self, LEAST_ROOM, Length, Reservation},
     dial,
@@ -24,7 +26,6 @@ use super::{
     resolve::{Gate, MAX_AGE},
     tls::{self, Chain},
 };
-use crate::model::{Answer, Phase, Phases, Reason};
 
 /// Upper limit for the timeout of a probe, so that its deadline can be represented. Equals the
 /// longest timeout that the configuration accepts.

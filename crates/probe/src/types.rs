@@ -9,6 +9,8 @@
 
 use std::time::Duration;
 
+use rollcall_model::{Phase, closed_set};
+
 use super::{
     Alias, Dialect, Endpoint, Malformed, Network, PrepareError, Probe, Target, blackbox,
     certificate, dns, etcd, exec,
@@ -21,7 +23,6 @@ use super::{
     url::{self, UrlError},
     websocket,
 };
-use crate::model::{Phase, closed_set};
 
 /// What the rest of the daemon needs to know of a probe type.
 #[derive(Debug)]
@@ -55,13 +56,13 @@ macro_rules! probe_types {
     ($($variant:ident = $name:literal, $module:ident::$spec:ident $(, [$($scheme:literal),+])?;)+) => {
         closed_set! {
             /// How a check gets its results.
-            pub(crate) ProbeType { $($variant = $name,)+ Ttl = "ttl", Alias = "alias", }
+            pub ProbeType { $($variant = $name,)+ Ttl = "ttl", Alias = "alias", }
         }
 
         /// What a check probes, as configured.
         #[derive(Debug, Clone, PartialEq)]
         #[allow(clippy::large_enum_variant, reason = "there are few, and only while a file is read")]
-        pub(crate) enum ProbeSpec {
+        pub enum ProbeSpec {
             $($variant($module::$spec),)+
             /// No probe: the instance must report at least this often.
             Ttl(Duration),
@@ -93,7 +94,7 @@ macro_rules! probe_types {
 
         impl ProbeSpec {
             #[inline]
-            pub(crate) fn probe_type(&self) -> ProbeType {
+            pub fn probe_type(&self) -> ProbeType {
                 match self {
                     $(Self::$variant(_) => ProbeType::$variant,)+
                     Self::Ttl(_) => ProbeType::Ttl,
@@ -115,7 +116,7 @@ macro_rules! probe_types {
         }
 
         impl Probe {
-            pub(crate) fn probe_type(&self) -> ProbeType {
+            pub fn probe_type(&self) -> ProbeType {
                 match &self.0 {
                     $(Kind::$variant(_) => ProbeType::$variant,)+
                     Kind::Ttl(_) => ProbeType::Ttl,
@@ -126,7 +127,7 @@ macro_rules! probe_types {
             }
 
             /// The configuration this was prepared from; for a blackbox module, only its probe type.
-            pub(crate) fn to_spec(&self) -> ProbeSpec {
+            pub fn to_spec(&self) -> ProbeSpec {
                 match &self.0 {
                     $(Kind::$variant(probe) => ProbeSpec::$variant(probe.spec().clone()),)+
                     Kind::Ttl(ttl) => ProbeSpec::Ttl(*ttl),
@@ -140,7 +141,7 @@ macro_rules! probe_types {
         const SCHEMES: &[&str] = &[$($($($scheme,)+)?)+];
 
         /// Parses a check in short form: a URL that says what to probe, and how.
-        pub(crate) fn parse_short(text: &str) -> Result<(ProbeSpec, Endpoint), UrlError> {
+        pub fn parse_short(text: &str) -> Result<(ProbeSpec, Endpoint), UrlError> {
             let url = url::parse(text)?;
             match url.scheme() {
                 $($($($scheme)|+ => {
@@ -218,33 +219,33 @@ pub(super) fn schemes() -> String {
 
 impl ProbeType {
     /// Those that are probed; for the others, results are pushed.
-    pub(crate) fn probed() -> impl Iterator<Item = Self> {
+    pub fn probed() -> impl Iterator<Item = Self> {
         Self::ALL.iter().copied().filter(|probe_type| probe_type.is_probed())
     }
 
-    pub(crate) const fn is_probed(self) -> bool {
+    pub const fn is_probed(self) -> bool {
         !matches!(self.traits().transport, Transport::Pushed)
     }
 
-    pub(crate) const fn phases(self) -> &'static [(Phase, &'static str)] {
+    pub const fn phases(self) -> &'static [(Phase, &'static str)] {
         self.traits().phases
     }
 
-    pub(crate) const fn uses_datagrams(self) -> bool {
+    pub const fn uses_datagrams(self) -> bool {
         matches!(self.traits().transport, Transport::Datagrams)
     }
 
     /// Whether a probe can succeed without an answer.
-    pub(crate) const fn may_pass_unanswered(self) -> bool {
+    pub const fn may_pass_unanswered(self) -> bool {
         matches!(self, Self::Udp)
     }
 
-    pub(crate) const fn uses_network(self) -> bool {
+    pub const fn uses_network(self) -> bool {
         self.is_probed() && !self.runs_program()
     }
 
     /// Whether a check can be written as a URL.
-    pub(crate) const fn has_short_form(self) -> bool {
+    pub const fn has_short_form(self) -> bool {
         self.uses_network() && !matches!(self, Self::Steps)
     }
 
@@ -252,30 +253,30 @@ impl ProbeType {
         matches!(self.traits().transport, Transport::Listener)
     }
 
-    pub(crate) const fn runs_program(self) -> bool {
+    pub const fn runs_program(self) -> bool {
         matches!(self.traits().transport, Transport::Program)
     }
 
-    /// Whether targets answer with a [`Serving`](crate::model::Serving) status.
-    pub(crate) const fn has_serving_status(self) -> bool {
+    /// Whether targets answer with a [`Serving`](rollcall_model::Serving) status.
+    pub const fn has_serving_status(self) -> bool {
         matches!(self, Self::Grpc)
     }
 }
 
 impl ProbeSpec {
     /// Whether probes make a TLS handshake.
-    pub(crate) fn uses_tls(&self) -> bool {
+    pub fn uses_tls(&self) -> bool {
         self.clone().tls_mut().is_some()
     }
 
     /// Whether what is probed changes over days and with ample notice, so that a long interval is
     /// fine.
-    pub(crate) fn changes_slowly(&self) -> bool {
+    pub fn changes_slowly(&self) -> bool {
         matches!(self, Self::Certificate(_))
     }
 
     /// Sets the form of requests and messages; no effect on types that have only one.
-    pub(crate) fn speak_as(&mut self, dialect: Dialect) {
+    pub fn speak_as(&mut self, dialect: Dialect) {
         if let Self::Http(http::HttpSpec { form, .. })
         | Self::Grpc(grpc::GrpcSpec { form, .. })
         | Self::Exec(exec::Spec { form, .. }) = self
@@ -285,7 +286,7 @@ impl ProbeSpec {
     }
 
     /// The TLS settings, for modification; `None` if probes make no TLS handshake.
-    pub(crate) fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
+    pub fn tls_mut(&mut self) -> Option<&mut tls::Spec> {
         match self {
             Self::Http(spec) => spec.tls_mut(),
             Self::Tcp(spec) => spec.tls_mut(),

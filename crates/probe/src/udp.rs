@@ -26,6 +26,8 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     PrepareError,
     bytes::Bytes,
@@ -36,7 +38,6 @@ use super::{
     trace::Trace,
     url::{self, UrlError},
 };
-use crate::model::{Phase, Reason};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Datagrams,

@@ -5,11 +5,12 @@ use std::{fmt, str::FromStr};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
+use rollcall_model::{closed_set, try_from_string};
+
 use super::{
     endpoint::{Endpoint, Host, HostError},
     http,
 };
-use crate::model::{closed_set, schema::try_from_string};
 
 closed_set! {
     /// Whether HTTP goes over TLS.
@@ -174,7 +175,7 @@ pub(super) fn host(url: &Url) -> Result<Host, UrlError> {
 mod tests {
     use std::sync::Arc;
 
-    use crate::probe::{Probe, Target, parse_short};
+    use crate::{Probe, Target, parse_short};
 
     #[track_caller]
     fn check(text: &str, expected: &str) {

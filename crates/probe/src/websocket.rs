@@ -16,6 +16,8 @@ use ::url::Url;
 use bytes::Bytes;
 use tokio::time::timeout_at;
 
+use rollcall_model::{Phase, Reason, try_from_string};
+
 pub(super) use self::socket::{Request, Socket, open};
 use super::{
     PrepareError,
@@ -29,7 +31,6 @@ use super::{
     trace::Trace,
     url::{self, HttpUrl, Scheme, UrlError},
 };
-use crate::model::{Phase, Reason, schema::try_from_string};
 
 pub(super) const TRAITS: super::Traits = super::Traits {
     transport: super::Transport::Stream,
@@ -55,7 +56,7 @@ const SHOWN: usize = 60;
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Websocket")]
-pub(crate) struct Spec {
+pub struct Spec {
     /// The path to request, with its query. Default: `/`.
     path: Path,
     /// A complete `ws://` or `wss://` URL, instead of the instance's address and `path`. Redirects are

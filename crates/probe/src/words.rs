@@ -2,13 +2,14 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "other types are worded by their traits")]
 
+use rollcall_model::Answer;
+
 use super::{
     Kind, Target, exec,
     fault::{self, Fault},
     http,
     trace::Trace,
 };
-use crate::model::Answer;
 
 impl Target {
     /// What is probed, for display: `http://10.0.0.1:8080/healthz`, `10.0.0.1:6379`,

@@ -10,30 +10,30 @@ use tokio::time::{Instant, Sleep, sleep};
 
 /// Measures the CPU time of the calling thread. It is not `Send`, so a task cannot keep it while it waits.
 #[derive(Debug)]
-pub(crate) struct Stopwatch {
+pub struct Stopwatch {
     began: Instant,
     used_before: Duration,
     thread: PhantomData<*const ()>,
 }
 
 impl Stopwatch {
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         Self { began: Instant::now(), used_before: used(), thread: PhantomData }
     }
 
     /// At most the elapsed time, so that work costs nothing while the runtime's clock is paused.
-    pub(crate) fn stop(self) -> Duration {
+    pub fn stop(self) -> Duration {
         used().saturating_sub(self.used_before).min(self.began.elapsed())
     }
 
     /// Stops, and pauses for `factor` times the CPU time.
-    pub(crate) fn rest(self, factor: u32) -> Sleep {
+    pub fn rest(self, factor: u32) -> Sleep {
         sleep(self.stop() * factor)
     }
 }
 
 /// Runs a future, and adds up the CPU time of its polls.
-pub(crate) async fn measure<F: Future>(work: F) -> (F::Output, Duration) {
+pub async fn measure<F: Future>(work: F) -> (F::Output, Duration) {
     let (mut work, mut took) = (pin!(work), Duration::ZERO);
     let output = poll_fn(|context| {
         let stopwatch = Stopwatch::start();

@@ -10,11 +10,11 @@ use std::{
 /// Closing the file would not be enough: a child process shares its descriptor, and so its lock, from
 /// `fork` until `exec`.
 #[derive(Debug)]
-pub(crate) struct FileLock(File);
+pub struct FileLock(File);
 
 impl FileLock {
     /// Locks the file, without waiting for another holder.
-    pub(crate) fn try_new(file: File) -> Result<Self, TryLockError> {
+    pub fn try_new(file: File) -> Result<Self, TryLockError> {
         file.try_lock()?;
         Ok(Self(file))
     }

@@ -17,16 +17,17 @@ use tokio::{sync::watch, task::spawn_blocking, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
+use rollcall_model::clock;
+
 use super::tasks::blocking;
-use crate::model::clock;
 
 /// The shortest time between two writes of a file that follows changes.
 const SAVE_PAUSE: Duration = Duration::from_secs(5);
 
 /// A JSON object with a `version`, which keeps some state over a restart. The daemon works without it.
 #[derive(Debug, Clone)]
-pub(crate) struct StateFile {
-    pub(crate) path: PathBuf,
+pub struct StateFile {
+    pub path: PathBuf,
     version: u32,
     has_failed: Arc<AtomicBool>,
 }
@@ -44,13 +45,13 @@ struct Head {
 }
 
 impl StateFile {
-    pub(crate) fn new(path: PathBuf, version: u32) -> Self {
+    pub fn new(path: PathBuf, version: u32) -> Self {
         Self { path, version, has_failed: Arc::default() }
     }
 
     /// What `restore` makes of the fields, if the file exists. One that cannot be used is set aside and
     /// reported. Blocks.
-    pub(crate) fn load<S: DeserializeOwned, T>(
+    pub fn load<S: DeserializeOwned, T>(
         &self,
         restore: impl FnOnce(S) -> io::Result<T>,
     ) -> Option<T> {
@@ -75,7 +76,7 @@ impl StateFile {
     }
 
     /// Replaces the file. `fields` is dropped before the disk is waited for, so it may hold a lock. Blocks.
-    pub(crate) fn save(&self, fields: impl Serialize) -> io::Result<()> {
+    pub fn save(&self, fields: impl Serialize) -> io::Result<()> {
         let bytes = serde_json::to_vec(&Versioned { version: self.version, fields })?;
         let beside = self.path.with_extension("json.new");
         replace_via(&self.path, &beside, |to| to.write_all(&bytes)).map_err(|(_, error)| error)
@@ -83,10 +84,7 @@ impl StateFile {
 
     /// Calls `save` on a thread that may block, and logs the first failure of a series. Returns whether
     /// it has succeeded.
-    pub(crate) async fn store(
-        &self,
-        save: impl FnOnce(&Self) -> io::Result<()> + Send + 'static,
-    ) -> bool {
+    pub async fn store(&self, save: impl FnOnce(&Self) -> io::Result<()> + Send + 'static) -> bool {
         let file = self.clone();
         let result = blocking(move || save(&file)).await;
         if let (false, Err(error)) = (self.has_failed.swap(result.is_err(), Relaxed), &result) {
@@ -96,7 +94,7 @@ impl StateFile {
     }
 
     /// Calls `save` again and again until `stop`, and then once more.
-    pub(crate) async fn save_every(
+    pub async fn save_every(
         &self,
         period: Duration,
         stop: &CancellationToken,
@@ -110,7 +108,7 @@ impl StateFile {
 
     /// Saves a part of a state whenever it has been replaced, until `stop`. The part that it has at first
     /// is taken to be saved.
-    pub(crate) async fn save_changes<S, T: Send + Sync + 'static>(
+    pub async fn save_changes<S, T: Send + Sync + 'static>(
         &self,
         mut changes: watch::Receiver<S>,
         stop: &CancellationToken,
@@ -141,7 +139,7 @@ impl StateFile {
 pub(crate) type Failure = (&'static str, io::Error);
 
 /// Reads a JSON file without a version, if there is one that can be used.
-pub(crate) async fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
+pub async fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     let read = tokio::fs::read(path).await.and_then(|json| Ok(serde_json::from_slice(&json)?));
     if let Some(error) = read.as_ref().err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
         warn!(path = %path.display(), %error, "Starting without a state file");
@@ -150,14 +148,14 @@ pub(crate) async fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
 }
 
 /// Replaces a file so that a crash leaves either the old contents or the new.
-pub(crate) async fn replace(path: PathBuf, contents: Vec<u8>) -> io::Result<()> {
+pub async fn replace(path: PathBuf, contents: Vec<u8>) -> io::Result<()> {
     let write =
         move || replace_via(&path, &path.with_extension("new"), |to| to.write_all(&contents));
     spawn_blocking(write).await?.map_err(|(_, error)| error)
 }
 
 /// Like [`replace`], with what `write` writes to the temporary file `beside`. Blocks.
-pub(crate) fn replace_via(
+pub fn replace_via(
     path: &Path,
     beside: &Path,
     write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
@@ -175,13 +173,13 @@ pub(crate) fn replace_via(
 }
 
 /// Creates or empties a file that only its owner may open. Blocks.
-pub(crate) fn create(path: &Path) -> io::Result<File> {
+pub fn create(path: &Path) -> io::Result<File> {
     make_private(path);
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 /// Closes a file to other users, if it exists and its file system has modes. Blocks.
-pub(crate) fn make_private(path: &Path) {
+pub fn make_private(path: &Path) {
     let is_open = |file: fs::Metadata| file.is_file() && file.permissions().mode() & 0o077 != 0;
     if fs::symlink_metadata(path).is_ok_and(is_open) {
         fs::set_permissions(path, Permissions::from_mode(0o600)).ok();
@@ -189,7 +187,7 @@ pub(crate) fn make_private(path: &Path) {
 }
 
 /// Renames a JSON file that cannot be used, so that it is not overwritten. Returns its new path.
-pub(crate) fn set_aside(path: &Path) -> io::Result<PathBuf> {
+pub fn set_aside(path: &Path) -> io::Result<PathBuf> {
     let aside = path.with_extension(format!("json.damaged-{}", clock::now().millis()));
     fs::rename(path, &aside).map(|()| aside)
 }

@@ -9,24 +9,24 @@ use std::{sync::OnceLock, time::Duration};
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
 
 /// The period of loops that have nothing to look after.
-pub(crate) const IDLE: Duration = Duration::from_secs(5);
+pub const IDLE: Duration = Duration::from_secs(5);
 
 /// The moment from which all periods are counted.
 static ORIGIN: OnceLock<Instant> = OnceLock::new();
 
 /// Counts all periods of this process from now on. Without this call, each loop counts from its own
 /// start. Unit tests need that, because each of them has a clock of its own.
-pub(crate) fn align() {
+pub fn align() {
     ORIGIN.get_or_init(Instant::now);
 }
 
 /// Sleeps until the next multiple of `period`, and so for at most that long.
-pub(crate) fn tick(period: Duration) -> Sleep {
+pub fn tick(period: Duration) -> Sleep {
     sleep_until(last_tick(period) + period)
 }
 
 /// Sleeps until the next [`IDLE`] tick, or until there is `work`.
-pub(crate) async fn idle(work: impl Future) {
+pub async fn idle(work: impl Future) {
     tokio::select! {
         () = tick(IDLE) => {}
         _ = work => {}
@@ -34,12 +34,12 @@ pub(crate) async fn idle(work: impl Future) {
 }
 
 /// Ticks at once, and then at every multiple of `period`.
-pub(crate) fn ticks(period: Duration) -> Interval {
+pub fn ticks(period: Duration) -> Interval {
     ticks_from(last_tick(period), period)
 }
 
 /// Like [`ticks`], without the first.
-pub(crate) fn later_ticks(period: Duration) -> Interval {
+pub fn later_ticks(period: Duration) -> Interval {
     ticks_from(last_tick(period) + period, period)
 }
 

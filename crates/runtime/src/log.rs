@@ -7,7 +7,7 @@
 
 use std::{
     io::{self, IsTerminal as _},
-    panic,
+    iter, panic,
 };
 
 use schemars::JsonSchema;
@@ -23,15 +23,16 @@ use tracing_subscriber::{
     util::{SubscriberInitExt as _, TryInitError},
 };
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 mod aliases;
 mod escape;
+mod names;
 mod stream;
 
-#[cfg(test)]
-pub(crate) use stream::ALONE;
-pub(crate) use stream::MOST as MOST_LISTENERS;
+#[cfg(any(test, feature = "testing"))]
+pub use stream::ALONE;
+pub use stream::MOST as MOST_LISTENERS;
 pub use stream::{Form, Listener, Streams};
 
 /// The daemon's own log.
@@ -90,7 +91,7 @@ pub enum Error {
 const QUEUE: usize = 10_000;
 
 /// The name of events that no filter hides: `error!(name: FATAL, ...)`.
-pub(crate) const FATAL: &str = "fatal";
+pub const FATAL: &str = "fatal";
 
 /// Changes the log's filter at runtime, and gives access to its streams.
 #[derive(Debug, Clone)]
@@ -112,15 +113,23 @@ pub fn parse_filter(filter: &str) -> Result<EnvFilter, Error> {
 
 /// Reads a filter. `EnvFilter` takes any unknown word for the name of a module, and logs nothing of
 /// other modules; here they log errors unless the filter says otherwise, and `warning` is a level.
-pub(crate) fn read_filter(filter: &str) -> Result<EnvFilter, ParseError> {
-    let directives = filter.split(',').map(str::trim).map(aliases::resolve).map(|directive| {
+pub fn read_filter(filter: &str) -> Result<EnvFilter, ParseError> {
+    // kube logs each request that fails, which its callers report with more context.
+    let kube = if filter.contains("kube_") { "" } else { "kube_client=off,kube_runtime=off" };
+    let written = directives(filter);
+    // Of two directives for the same module, the later one counts.
+    let all = [vec![kube.to_owned()], names::for_inner_crates(&written), written];
+    EnvFilter::try_new(all.concat().join(","))
+}
+
+/// The directives of a filter after the default, with the present names of modules and levels.
+fn directives(filter: &str) -> Vec<String> {
+    let written = filter.split(',').map(str::trim).map(aliases::resolve).map(|directive| {
         let (scope, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
         let level = if level.eq_ignore_ascii_case("warning") { "warn" } else { level };
-        format!(",{scope}{level}")
+        format!("{scope}{level}")
     });
-    // kube logs each request that fails, which its callers report with more context.
-    let kube = if filter.contains("kube_") { "" } else { ",kube_client=off,kube_runtime=off" };
-    EnvFilter::try_new(format!("error{kube}{}", directives.collect::<String>()))
+    iter::once("error".to_owned()).chain(written).collect()
 }
 
 /// Sets up the log of this process. Lines are written as long as the returned [`Flush`] is held.
@@ -201,6 +210,7 @@ where
         .json()
         .flatten_event(true)
         .with_current_span(false)
+        .map_event_format(names::Named)
         .boxed()
 }
 
@@ -245,7 +255,9 @@ mod tests {
             ("off", "off"),
         ] {
             let read = parse_filter(filter).unwrap().to_string();
-            assert_eq!(read.replace("kube_runtime=off,kube_client=off,", ""), meant, "{filter}");
+            let is_added = |it: &&str| it.starts_with("kube_") || it.starts_with("rollcall_");
+            let read: Vec<_> = read.split(',').filter(|it| !is_added(it)).collect();
+            assert_eq!(read.join(","), meant, "{filter}");
         }
         assert_eq!(
             parse_filter("kube_client=debug").unwrap().to_string(),

@@ -18,51 +18,51 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::section::{Flaw, Section};
+use rollcall_model::section::{Flaw, Section};
 
 pub mod catalogue;
-pub(crate) mod cluster;
+pub mod cluster;
 mod compact;
 mod compat;
 mod daemon;
-pub(crate) mod histogram;
-pub(crate) mod incidents;
-pub(crate) mod kubernetes;
+pub mod histogram;
+pub mod incidents;
+pub mod kubernetes;
 pub(crate) mod new_series;
-pub(crate) mod outbound;
-pub(crate) mod process;
+pub mod outbound;
+pub mod process;
 mod protobuf;
 mod registry;
 mod self_health;
-pub(crate) mod shared;
+pub mod shared;
 pub mod text;
-pub(crate) mod tls;
+pub mod tls;
 
 pub use daemon::{Daemon, Skip};
 pub use self_health::{SelfHealthMetrics, Void};
 
-pub use crate::runtime::metrics::compat::Config;
+pub use crate::metrics::compat::Config;
 
 /// What `/metrics` shows.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Metrics")]
-pub(crate) struct Settings {
+pub struct Settings {
     /// Series for every target: `full` (nine each), `state` (health and state changes only), `off`.
-    pub(crate) per_target: PerTarget,
+    pub per_target: PerTarget,
     /// Most series a family may have; those beyond it are left out, counted in
     /// `rollcall_series_dropped_total` and alerted on.
-    pub(crate) max_series: u64,
+    pub max_series: u64,
     /// Keys of instance metadata shown as labels of `rollcall_target_info`. None by default, since
     /// every value is a label value in every scrape.
-    pub(crate) metadata_labels: Vec<String>,
+    pub metadata_labels: Vec<String>,
     /// Offer `rollcall_probe_duration_seconds` as a native histogram too, to scrapers that prefer
     /// protobuf. Prometheus then drops its `_bucket` series, which the shipped rules and dashboards
     /// use, unless the scrape job has `always_scrape_classic_histograms: true`.
-    pub(crate) native_histograms: bool,
+    pub native_histograms: bool,
     /// Export only about what the shipped rules and the first screen of each dashboard need: a third
     /// of the series if each service has one instance. See [Fewer series](kubernetes.md#fewer-series).
-    pub(crate) compact: bool,
+    pub compact: bool,
 }
 
 impl Default for Settings {
@@ -91,7 +91,7 @@ pub enum PerTarget {
 }
 
 /// Sets a gauge to a number of things.
-pub(crate) fn set_count(gauge: &prometheus::IntGauge, count: usize) {
+pub fn set_count(gauge: &prometheus::IntGauge, count: usize) {
     gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
 }
 

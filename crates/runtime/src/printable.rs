@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// Which control characters stay as they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Keep {
+pub enum Keep {
     Nothing,
     /// Line feeds and tabs.
     Layout,
@@ -20,17 +20,17 @@ pub(crate) enum Keep {
 }
 
 /// A text on one line.
-pub(crate) fn line(text: &str) -> Cow<'_, str> {
+pub fn line(text: &str) -> Cow<'_, str> {
     escape(text, Keep::Nothing)
 }
 
 /// A text with its lines and tabs.
-pub(crate) fn text(text: &str) -> Cow<'_, str> {
+pub fn text(text: &str) -> Cow<'_, str> {
     escape(text, Keep::Layout)
 }
 
 /// A copy in which every string is printable and on one line.
-pub(crate) fn strings<T: Serialize + DeserializeOwned>(value: &T) -> serde_json::Result<T> {
+pub fn strings<T: Serialize + DeserializeOwned>(value: &T) -> serde_json::Result<T> {
     fn visit(value: &mut Value) {
         match value {
             Value::String(text) => {
@@ -47,7 +47,7 @@ pub(crate) fn strings<T: Serialize + DeserializeOwned>(value: &T) -> serde_json:
 }
 
 /// Whether a character controls a terminal, or the direction of the text around it.
-pub(crate) fn is_control(character: char) -> bool {
+pub fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -81,13 +81,13 @@ fn escape(text: &str, keep: Keep) -> Cow<'_, str> {
 
 /// Escapes what is written. Each write is passed on as one, and must hold whole characters.
 #[derive(Debug)]
-pub(crate) struct Escaping<W> {
+pub struct Escaping<W> {
     inner: W,
     keep: Keep,
 }
 
 impl<W> Escaping<W> {
-    pub(crate) const fn new(inner: W, keep: Keep) -> Self {
+    pub const fn new(inner: W, keep: Keep) -> Self {
         Self { inner, keep }
     }
 }

@@ -2,12 +2,13 @@
 
 use tracing::{info, warn};
 
+use rollcall_model::clock;
+
 use super::metrics;
-use crate::model::clock;
 
 /// Counts attempts in the metrics of discovery, whose alert tells that they fail.
 #[derive(Debug)]
-pub(crate) struct Refreshes {
+pub struct Refreshes {
     source: &'static str,
     /// What is read, for the log.
     what: &'static str,
@@ -17,7 +18,7 @@ pub(crate) struct Refreshes {
 }
 
 impl Refreshes {
-    pub(crate) fn new(source: &'static str, what: &'static str, metrics: metrics::Daemon) -> Self {
+    pub fn new(source: &'static str, what: &'static str, metrics: metrics::Daemon) -> Self {
         let refreshes = Self { source, what, metrics, problem: None };
         // So that what has never been read raises the alert too.
         refreshes.note_success();
@@ -25,7 +26,7 @@ impl Refreshes {
     }
 
     /// Counts an attempt, and logs its problem unless the last one had the same.
-    pub(crate) fn report(&mut self, problem: Option<String>) {
+    pub fn report(&mut self, problem: Option<String>) {
         let Self { source, what, .. } = *self;
         let result = if problem.is_some() { "failure" } else { "success" };
         self.metrics.discovery_refreshes.with_label_values(&[source, result]).inc();

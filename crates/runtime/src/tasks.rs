@@ -77,7 +77,8 @@ impl Tasks {
     }
 
     /// Like [`Tasks::spawn`], for a part that may be switched off.
-    pub(crate) fn spawn_some(
+    #[doc(hidden)]
+    pub fn spawn_some(
         &mut self,
         name: &'static str,
         future: Option<impl Future<Output = ()> + Send + 'static>,
@@ -88,7 +89,8 @@ impl Tasks {
     }
 
     /// Like [`Tasks::spawn`], for a future that is dropped at `stop`, wherever it waits.
-    pub(crate) fn spawn_until(
+    #[doc(hidden)]
+    pub fn spawn_until(
         &mut self,
         stop: &CancellationToken,
         name: &'static str,
@@ -177,10 +179,10 @@ impl<F: Future<Output: Send> + Send + 'static> Drop for Finishing<F> {
 }
 
 /// Runs work on a thread that may block. A panic goes on in the caller.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     // A played clock is that of its thread.
-    #[cfg(test)]
-    if crate::model::clock::played::is_on() {
+    #[cfg(any(test, feature = "testing"))]
+    if rollcall_model::clock::played::is_on() {
         return work();
     }
     let done = task::spawn_blocking(work).await;

@@ -32,21 +32,20 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-pub use self::anchor::{Anchor, AnchorError};
-pub(crate) use self::lookout::Lookout;
-use crate::{
-    judge::self_health::{
-        Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,
-    },
-    model::{
-        Outcome,
-        duration::Period,
-        section::{Flaw, Section, flaws},
-        sync::Mutex,
-    },
-    probe::{Prober, Target},
-    runtime::metrics,
+use rollcall_judge::self_health::{
+    Change, DEFAULT_ABSTAIN_AT, MAX_SCORE, Reachability, Report, Seen, SelfHealth, Symptom,
 };
+use rollcall_model::{
+    Outcome,
+    duration::Period,
+    section::{Flaw, Section, flaws},
+    sync::Mutex,
+};
+use rollcall_probe::{Prober, Target};
+use rollcall_runtime::metrics;
+
+pub use self::anchor::{Anchor, AnchorError};
+pub use self::lookout::Lookout;
 
 /// The interval between reviews.
 const REVIEW: Duration = Duration::from_secs(1);

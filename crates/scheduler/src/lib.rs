@@ -17,23 +17,21 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::{
-    judge::self_health::SelfHealth,
-    model::{
-        CheckKey, Schedule,
-        clock::Anchor,
-        duration::Period,
-        section::{Flaw, Section, flaws},
-    },
-    monitor::{
-        Monitor,
-        checks::{Command, Intake},
-    },
-    probe::{Prober, ReuseSockets},
-    runtime::{
-        metrics::Daemon,
-        tasks::{self, Tasks},
-    },
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::{
+    CheckKey, Schedule,
+    clock::Anchor,
+    duration::Period,
+    section::{Flaw, Section, flaws},
+};
+use rollcall_monitor::{
+    Monitor,
+    checks::{Command, Intake},
+};
+use rollcall_probe::{Prober, ReuseSockets};
+use rollcall_runtime::{
+    metrics::Daemon,
+    tasks::{self, Tasks},
 };
 
 pub mod canary;
@@ -46,8 +44,8 @@ mod rows;
 mod shard;
 mod slots;
 mod stall;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tripwire;
@@ -107,7 +105,8 @@ impl Default for Config {
 
 impl Config {
     /// The allowed range of the scheduler's tick.
-    pub(crate) const TICKS: RangeInclusive<Duration> =
+    #[doc(hidden)]
+    pub const TICKS: RangeInclusive<Duration> =
         Duration::from_millis(1)..=Duration::from_millis(100);
 
     /// The limit on probes in flight: as configured, or half of the open-files limit, since each

@@ -18,12 +18,11 @@
 
 use std::time::Duration;
 
+use rollcall_judge::{Machine, Thresholds, Verdict};
+use rollcall_model::{Extra, Outcome, Pace, Reason, Schedule, Status};
+use rollcall_monitor::checks::Definition;
+
 use super::plan::{Grid, Micros, interval, micros};
-use crate::{
-    judge::{Machine, Thresholds, Verdict},
-    model::{Extra, Outcome, Pace, Reason, Schedule, Status},
-    monitor::checks::Definition,
-};
 
 /// Each time a critical target has failed this many more times in a row, it is probed half as
 /// often.
@@ -304,7 +303,7 @@ impl Pacing {
 
 /// Whether the target did not answer in time.
 pub(super) const fn is_timeout(outcome: Outcome) -> bool {
-    use crate::model::Reason::{TimeoutConnect, TimeoutResponse, TimeoutTls};
+    use rollcall_model::Reason::{TimeoutConnect, TimeoutResponse, TimeoutTls};
     matches!(outcome, Outcome::Failure(TimeoutConnect | TimeoutTls | TimeoutResponse))
 }
 

@@ -11,7 +11,7 @@
 //!
 //! All times are in microseconds since the schedule's anchor.
 
-use crate::model::{Schedule, clock::Anchor, hash::mix};
+use rollcall_model::{Schedule, clock::Anchor, hash::mix};
 
 /// Microseconds since the anchor, enough for 292,000 years.
 pub(super) type Micros = i64;
@@ -147,11 +147,12 @@ mod tests {
     use proptest::prelude::*;
     use tokio::time::Instant;
 
+    use rollcall_model::{Pace, clock::Timestamp};
+
     use super::*;
-    use crate::model::{Pace, clock::Timestamp};
 
     fn hash(n: usize) -> u64 {
-        crate::model::hash::check(&format!("web-{n}"), "http")
+        rollcall_model::hash::check(&format!("web-{n}"), "http")
     }
 
     fn schedule(interval: Duration, jitter: f64) -> Schedule {

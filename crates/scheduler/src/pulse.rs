@@ -13,8 +13,9 @@ use std::{
 
 use tokio::time::Instant;
 
+use rollcall_model::clock::Anchor;
+
 use super::plan::{Micros, micros};
-use crate::model::clock::Anchor;
 
 /// The longest time between iterations of a loop, even if nothing is due.
 pub(super) const ROUND: Duration = Duration::from_secs(5);
@@ -61,7 +62,7 @@ impl Pulse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::clock::Timestamp;
+    use rollcall_model::clock::Timestamp;
 
     #[tokio::test(start_paused = true)]
     async fn one_loop_that_hangs_is_enough() {

@@ -15,8 +15,9 @@
 //! Every state ends one pause after the last probe that the target has let pass. A probe is made then,
 //! and its result counts, so an outage that begins meanwhile is seen within the usual interval.
 
+use rollcall_model::{Answer, Observation, Outcome, Reason, Schedule};
+
 use super::plan::{self, Micros};
-use crate::model::{Answer, Observation, Outcome, Reason, Schedule};
 
 /// The time between the probes of a test.
 const SPACING: Micros = 200_000;

@@ -2,14 +2,13 @@
 
 use std::{num::NonZeroU64, sync::Arc};
 
+use rollcall_judge::Machine;
+use rollcall_model::{Extra, Outcome, Schedule, Turn};
+use rollcall_monitor::checks::Check;
+
 use super::{
     pacing::{Pacing, is_timeout},
     plan::{Grid, Micros, Phase},
-};
-use crate::{
-    judge::Machine,
-    model::{Extra, Outcome, Schedule, Turn},
-    monitor::checks::Check,
 };
 
 /// A scheduled check. Unless its row is free, it is in the timing wheel or in a slot, exactly once.

@@ -5,17 +5,16 @@
 
 use std::{borrow::Cow, hint::black_box, mem, ops::Range, sync::Arc};
 
+use rollcall_judge::Machine;
+use rollcall_model::{
+    CheckId, CheckKey, InstanceId,
+    compact::{Blocks, Lookup},
+};
+use rollcall_monitor::checks::Check;
+
 use super::{
     plan::{Micros, Phase},
     row::{FlightId, Row},
-};
-use crate::{
-    judge::Machine,
-    model::{
-        CheckId, CheckKey, InstanceId,
-        compact::{Blocks, Lookup},
-    },
-    monitor::checks::Check,
 };
 
 /// Rows by their number, and by the key of their check.

@@ -21,20 +21,18 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
-use crate::{
-    judge::{Machine, self_health::SelfHealth},
-    model::{
-        Extra, Observation, Outcome, Schedule,
-        clock::{Anchor, Timestamp},
-    },
-    monitor::{
-        Monitor,
-        checks::{Check, Command, Start},
-        uplink::Sign,
-    },
-    probe::{Endpoint, Host, Prober},
-    runtime::metrics::{Daemon, Skip},
+use rollcall_judge::{Machine, self_health::SelfHealth};
+use rollcall_model::{
+    Extra, Observation, Outcome, Schedule,
+    clock::{Anchor, Timestamp},
 };
+use rollcall_monitor::{
+    Monitor,
+    checks::{Check, Command, Start},
+    uplink::Sign,
+};
+use rollcall_probe::{Endpoint, Host, Prober};
+use rollcall_runtime::metrics::{Daemon, Skip};
 
 use super::{
     pacing::due_after,

@@ -21,11 +21,14 @@ use std::{collections::BTreeMap, hash::BuildHasher as _, iter};
 
 use foldhash::fast::FixedState;
 
+use rollcall_model::Schedule;
+use rollcall_monitor::checks::Check;
+use rollcall_probe::Host;
+
 use super::{
     plan::{self, Micros},
     row::Row,
 };
-use crate::{model::Schedule, monitor::checks::Check, probe::Host};
 
 /// The longest time between two slots.
 pub(super) const WIDEST: Micros = 1_000_000;

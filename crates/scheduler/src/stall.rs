@@ -10,11 +10,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{
-    judge::self_health::SelfHealth,
-    model::{Observation, Outcome, Reason},
-    runtime::metrics::{Daemon, Void},
-};
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::{Observation, Outcome, Reason};
+use rollcall_runtime::metrics::{Daemon, Void};
 
 /// The longest sleep of the loop while probes are in flight, which limits the time that can be lost
 /// unnoticed.

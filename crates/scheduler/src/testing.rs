@@ -3,11 +3,7 @@
 use super::*;
 
 /// Probes with the default limits, until the tasks are dropped.
-pub(crate) fn run(
-    prober: impl Prober,
-    monitor: Monitor,
-    commands: mpsc::Receiver<Vec<Command>>,
-) -> Tasks {
+pub fn run(prober: impl Prober, monitor: Monitor, commands: mpsc::Receiver<Vec<Command>>) -> Tasks {
     let Config { tick, .. } = Config::default();
     let settings =
         Settings { tick: tick.get(), max_in_flight: 1000, max_per_host: 250, max_tripwires: 1000 };

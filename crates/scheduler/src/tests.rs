@@ -23,23 +23,22 @@ use std::{
 
 use tokio::time::{Instant, advance, sleep};
 
-use super::*;
-use crate::{
-    judge::{Thresholds, self_health::SelfHealth},
-    model::{
-        Observation, Outcome, Pace, Reason, Schedule,
-        clock::{Timestamp, played},
-    },
-    monitor::{
-        checks::{
-            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
-            checkpoint::Checkpoint,
-        },
-        events::{Event, Log},
-    },
-    probe::{Endpoint, Held, Probe, ProbeSpec, Target},
-    runtime::metrics::Skip,
+use rollcall_judge::{Thresholds, self_health::SelfHealth};
+use rollcall_model::{
+    Observation, Outcome, Pace, Reason, Schedule,
+    clock::{Timestamp, played},
 };
+use rollcall_monitor::{
+    checks::{
+        CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+        checkpoint::Checkpoint,
+    },
+    events::{Event, Log},
+};
+use rollcall_probe::{Endpoint, Held, Probe, ProbeSpec, Target};
+use rollcall_runtime::metrics::Skip;
+
+use super::*;
 
 mod rows;
 mod slots;
@@ -249,10 +248,10 @@ fn registration(port: u16, schedule: Schedule) -> Registration {
         id: "up".parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(rollcall_probe::tcp::Spec::default())).unwrap()),
         schedule,
         thresholds: Thresholds::new(n(1), n(3), n(3)).unwrap(),
-        initial: crate::judge::Verdict::Unknown,
+        initial: rollcall_judge::Verdict::Unknown,
         slo_objective: 0.99,
     };
     Registration {
@@ -353,7 +352,7 @@ async fn status_changes_after_exactly_the_threshold() {
         ]
     );
     let events = rig.events.after(0);
-    let crate::model::Cause::Probe { consecutive, .. } = &events[1].transition.cause else {
+    let rollcall_model::Cause::Probe { consecutive, .. } = &events[1].transition.cause else {
         panic!("not a probe");
     };
     assert_eq!(*consecutive, 3);
@@ -366,7 +365,7 @@ async fn a_panic_is_contained_counted_and_judged_as_nothing() {
     sleep(TEN * 6).await;
     assert_eq!(rig.metrics.panics.get(), 3);
     assert_eq!(rig.told(), ["web-1:up unknown to critical (status)"]);
-    assert_eq!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get(), 0);
+    assert_eq!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Tcp).get(), 0);
 }
 
 #[tokio::test(start_paused = true)]

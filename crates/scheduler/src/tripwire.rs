@@ -25,14 +25,13 @@ use tokio::{
     time::Instant,
 };
 
+use rollcall_model::{Outcome, Reason, Status, Tripwire, hash::mix};
+use rollcall_monitor::checks::Check;
+use rollcall_probe::{Held, Holding, Prober};
+use rollcall_runtime::metrics::Daemon;
+
 use self::openings::Openings;
 use super::plan::{Micros, micros};
-use crate::{
-    model::{Outcome, Reason, Status, Tripwire, hash::mix},
-    monitor::checks::Check,
-    probe::{Held, Holding, Prober},
-    runtime::metrics::Daemon,
-};
 
 mod openings;
 

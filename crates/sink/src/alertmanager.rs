@@ -36,13 +36,28 @@ mod receipts;
 mod rules;
 pub(super) mod sample;
 mod template;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod workloads;
 
-pub(crate) use self::rules::{Place, Rules};
+use rollcall_judge::incident::ServicePage;
+use rollcall_model::{Cause, CheckKey, ServiceName, Status, Transition, clock};
+use rollcall_monitor::{
+    checks::Changes,
+    events::{Event, Missed, Subscription},
+    incidents::{IncidentState, Incidents, TICK},
+    notices::Latest,
+    services::MAX_PAUSE,
+};
+use rollcall_outbound::http::Client;
+use rollcall_runtime::{
+    cpu, files, housekeeping,
+    metrics::{outbound::Outbound as Metrics, set_count},
+};
+
+pub use self::rules::{Place, Rules};
 use self::{
     alert::{Alert, Labels, Timing, label},
     blind_spots::DAEMON_ITSELF,
@@ -57,22 +72,6 @@ use super::{
     delivery::Notification as _,
     observed::{Observed, Snapshot},
 };
-use crate::{
-    judge::incident::ServicePage,
-    model::{Cause, CheckKey, ServiceName, Status, Transition, clock},
-    monitor::{
-        checks::Changes,
-        events::{Event, Missed, Subscription},
-        incidents::{IncidentState, Incidents, TICK},
-        notices::Latest,
-        services::MAX_PAUSE,
-    },
-    outbound::http::Client,
-    runtime::{
-        cpu, files, housekeeping,
-        metrics::{outbound::Outbound as Metrics, set_count},
-    },
-};
 
 /// After an evaluation, the next waits this many times its CPU time. That bounds the share of a CPU
 /// that a large service with a stream of transitions can take.
@@ -86,18 +85,18 @@ type Recovered = BTreeMap<ServiceName, Vec<CheckKey>>;
 
 /// The task that raises, repeats and resolves alerts.
 #[derive(Debug)]
-pub(crate) struct Alerter {
-    pub(crate) rules: Rules,
-    pub(crate) observed: Arc<Observed>,
-    pub(crate) incidents: Incidents,
+pub struct Alerter {
+    pub rules: Rules,
+    pub observed: Arc<Observed>,
+    pub incidents: Incidents,
     /// Whether a hub tells of its blind spots.
-    pub(crate) reports_to_hub: bool,
-    pub(crate) resend_interval: Duration,
+    pub reports_to_hub: bool,
+    pub resend_interval: Duration,
     /// After how long a failed daemon of the cluster loses its checks.
-    pub(crate) lease: Duration,
+    pub lease: Duration,
     /// The data directory.
-    pub(crate) folder: PathBuf,
-    pub(crate) metrics: Metrics,
+    pub folder: PathBuf,
+    pub metrics: Metrics,
 }
 
 /// What one round of evaluation has to do.
@@ -157,12 +156,7 @@ struct Reviewed {
 }
 
 impl Alerter {
-    pub(crate) async fn run(
-        self,
-        clients: Vec<Client>,
-        events: Subscription,
-        stop: CancellationToken,
-    ) {
+    pub async fn run(self, clients: Vec<Client>, events: Subscription, stop: CancellationToken) {
         let opening = |client| Peer::open(client, self.timing(), &self.folder, &self.metrics);
         let peers = join_all(clients.into_iter().map(opening)).await;
         let send = |alerts: &[Arc<Alert>]| self.send(&peers, alerts);

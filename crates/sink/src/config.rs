@@ -10,63 +10,62 @@ use std::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{
+    duration::Period,
+    error::with_causes,
+    section::{Entry, Flaw, Section},
+};
+use rollcall_monitor::{profiles::LabelKeys, services::MAX_NOTIFY_AFTER};
+use rollcall_outbound::{
+    datacenters::DATACENTER,
+    http::{
+        Destination,
+        headers::{self, Headers},
+    },
+};
+use rollcall_probe::{
+    http::{AuthSpec, HeaderName, read_secret},
+    tls,
+};
+
 use super::{
     links::Links,
     messages::{Format, Severity, Template, Urgency},
     selection::Patterns,
-};
-use crate::{
-    model::{
-        duration::Period,
-        error::with_causes,
-        section::{Flaw, Section},
-    },
-    monitor::{profiles::LabelKeys, services::MAX_NOTIFY_AFTER},
-    outbound::{
-        datacenters::DATACENTER,
-        http::{
-            Destination,
-            headers::{self, Headers},
-        },
-    },
-    probe::{
-        http::{AuthSpec, HeaderName, read_secret},
-        tls,
-    },
 };
 
 /// When people are told, and how alerts are sent to `alertmanagers`. See [Alerts](../alerts.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Alerting")]
-pub(crate) struct AlertingConfig {
+pub struct AlertingConfig {
     /// Labels of every alert, besides `job: rollcall`, which they may replace. An alert about a
     /// daemon's own targets also has the label `daemon`, which is `node_name` unless it is set here.
-    pub(crate) labels: BTreeMap<String, String>,
+    pub labels: BTreeMap<String, String>,
     /// Up to 8 keys, such as `team`, whose values become [labels of a service](../teams.md#labels). They are read from its
     /// `meta`, and in Kubernetes from the labels of a workload or its namespace.
-    pub(crate) service_labels: LabelKeys,
+    pub service_labels: LabelKeys,
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
-    pub(crate) check_down: Option<bool>,
+    pub check_down: Option<bool>,
     /// How long an outage must last before chats, pagers and alerts [tell of it](../paging.md#short-outages), at
     /// most 1d. A service can set its own.
-    pub(crate) notify_after: Period,
+    pub notify_after: Period,
     /// How often firing alerts are sent again, 1s to 1h. Alertmanager ends an alert that it has not
     /// heard of for four such intervals, or [later](receivers.md#when-a-daemon-dies) if
     /// that would hide its daemon's death.
-    pub(crate) resend_interval: Period,
+    pub resend_interval: Period,
     /// Where people reach this daemon, such as `https://rollcall.example.org`; alerts and messages
     /// then link to its page. Default: no link.
-    pub(crate) external_url: Option<String>,
+    pub external_url: Option<String>,
     /// Where the folder `docs/runbooks` is published.
-    pub(crate) runbook_base: String,
+    pub runbook_base: String,
     /// The credentials for every Alertmanager whose URL has none. Default: none.
-    pub(crate) auth: Option<AuthSpec>,
+    pub auth: Option<AuthSpec>,
     /// TLS settings for `https://` URLs.
-    pub(crate) tls: tls::Spec,
+    pub tls: tls::Spec,
     /// A URL to request every minute, so that another system notices if rollcall falls silent. Default: none.
-    pub(crate) dead_mans_switch: Option<SwitchConfig>,
+    pub dead_mans_switch: Option<SwitchConfig>,
 }
 
 /// A URL that gets a `GET` every minute while an outage would reach you. See
@@ -74,7 +73,7 @@ pub(crate) struct AlertingConfig {
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "DeadMansSwitch")]
-pub(crate) struct SwitchConfig {
+pub struct SwitchConfig {
     /// The URL. Only its scheme, host and port appear in logs and metrics. Default: that in `url_file`.
     url: String,
     /// A file with the URL, in place of `url`. It is read at a start and a reload. Default: none.
@@ -88,7 +87,7 @@ pub(crate) struct SwitchConfig {
 
 impl SwitchConfig {
     /// Reads its files.
-    pub(crate) fn destination(&self) -> Result<Destination, String> {
+    pub fn destination(&self) -> Result<Destination, String> {
         let url = read_url(&self.url, self.url_file.as_deref())?;
         Destination::new(&url, None, &self.tls)?.with_headers(&self.headers)
     }
@@ -113,19 +112,19 @@ impl Default for AlertingConfig {
 
 impl AlertingConfig {
     /// The daemon's pages, if people can reach them.
-    pub(crate) fn links(&self) -> Links {
+    pub fn links(&self) -> Links {
         Links::new(self.external_url.as_deref())
     }
 
     /// The name of the cluster or site for the titles of messages, if it has one.
-    pub(crate) fn site(&self, datacenter: &str) -> Option<String> {
+    pub fn site(&self, datacenter: &str) -> Option<String> {
         let named = Some(datacenter).filter(|it| *it != DATACENTER);
         let cluster = self.labels.get("cluster").map(String::as_str).filter(|it| !it.is_empty());
         cluster.or(named).map(str::to_owned)
     }
 
     /// The API of the Alertmanager at a URL.
-    pub(crate) fn destination(&self, url: &str) -> Result<Destination, String> {
+    pub fn destination(&self, url: &str) -> Result<Destination, String> {
         Ok(Destination::new(url, self.auth.as_ref(), &self.tls)?.ending_in("/api/v2/alerts"))
     }
 }
@@ -134,59 +133,59 @@ impl AlertingConfig {
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Webhook")]
-pub(crate) struct WebhookConfig {
+pub struct WebhookConfig {
     /// The URL. Only its scheme, host and port appear in logs and metrics. Default: that in `url_file`.
-    pub(crate) url: String,
+    pub url: String,
     /// A file with the URL, in place of `url`. It is read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) url_file: Option<PathBuf>,
+    pub url_file: Option<PathBuf>,
     /// What is posted: every change of a check's status (`transitions`), or messages about incidents in
     /// one of the other formats.
-    pub(crate) format: FormatName,
+    pub format: FormatName,
     /// The only services that it is told of, by name or by a pattern such as `shop-*`. Default: all.
-    pub(crate) services: Vec<String>,
+    pub services: Vec<String>,
     /// The [labels](../teams.md#who-is-told) that a service must have for it to be told, each with a value, a pattern
     /// or a list of these. Default: none.
-    pub(crate) labels: BTreeMap<String, Patterns>,
+    pub labels: BTreeMap<String, Patterns>,
     /// Whether it is told only of the services that no other webhook chooses by `services` or `labels`.
-    pub(crate) fallback: bool,
+    pub fallback: bool,
     /// How long it [waits](../teams.md#the-chat-first-then-the-pager) before it is told of an incident, at most 1d. It
     /// hears nothing of one that is acknowledged or has ended by then. Default: 0s.
     #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
-    pub(crate) delay: Option<Period>,
+    pub delay: Option<Period>,
     /// With `critical`, it is told only of incidents in which a service
     /// [pages](verdicts.md#when-a-service-is-down). Default: `critical` for `pagerduty`, otherwise `warning`.
     #[schemars(with = "Severity", skip_serializing_if = "Option::is_none")]
-    pub(crate) min_severity: Option<Severity>,
+    pub min_severity: Option<Severity>,
     /// How often it is [reminded](../alerts.md#reminders) of a critical incident that nobody has acknowledged: at least
     /// 1m, or 0s for never. Default: 4h for `slack`, `teams`, `discord` and `ntfy`, and 0s for `template`.
     #[schemars(with = "Period", skip_serializing_if = "Option::is_none")]
-    pub(crate) remind_every: Option<Period>,
+    pub remind_every: Option<Period>,
     /// For `slack`, `discord` and `teams`: [whom to mention](../alerts.md#mentions-and-priority) in a critical message.
     /// Default: nobody.
-    pub(crate) mention: Option<String>,
+    pub mention: Option<String>,
     /// For `ntfy`: the priority of a critical message, from 1 to 5. Default: 4.
-    pub(crate) priority: Option<u8>,
+    pub priority: Option<u8>,
     /// For `pagerduty`: a file with the integration key, read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) routing_key_file: Option<PathBuf>,
+    pub routing_key_file: Option<PathBuf>,
     /// For `template`: the body, as a [template](receivers.md#your-own-format). Default: none.
-    pub(crate) template: Option<String>,
+    pub template: Option<String>,
     /// A file with it, in place of `template`. It is read at a start and a reload. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) template_file: Option<PathBuf>,
+    pub template_file: Option<PathBuf>,
     /// Further headers of every request. Default: none.
-    pub(crate) headers: Headers,
+    pub headers: Headers,
     /// The credentials to send. Default: none.
-    pub(crate) auth: Option<AuthSpec>,
+    pub auth: Option<AuthSpec>,
     /// TLS settings for an `https://` URL.
-    pub(crate) tls: tls::Spec,
+    pub tls: tls::Spec,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
-pub(crate) enum FormatName {
+pub enum FormatName {
     #[default]
     Transitions,
     Slack,
@@ -199,14 +198,14 @@ pub(crate) enum FormatName {
 
 /// A webhook with its files read.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Hook {
+pub struct Hook {
     /// As it was given.
-    pub(crate) url: String,
-    pub(crate) destination: Destination,
+    pub url: String,
+    pub destination: Destination,
     /// `None` for transitions.
-    pub(crate) format: Option<Format>,
-    pub(crate) urgency: Urgency,
-    pub(crate) config: WebhookConfig,
+    pub format: Option<Format>,
+    pub urgency: Urgency,
+    pub config: WebhookConfig,
 }
 
 /// How often a chat is reminded by default, and at most.
@@ -214,7 +213,7 @@ const REMIND_EVERY: Duration = Duration::from_secs(4 * 3600);
 const MIN_REMINDER_PAUSE: Duration = Duration::from_secs(60);
 
 impl WebhookConfig {
-    pub(crate) fn delay(&self) -> Duration {
+    pub fn delay(&self) -> Duration {
         self.delay.map_or(Duration::ZERO, Period::get)
     }
 
@@ -224,20 +223,20 @@ impl WebhookConfig {
     }
 
     /// The least severity of what it is told of besides incidents.
-    pub(crate) fn min_notice_severity(&self) -> Severity {
+    pub fn min_notice_severity(&self) -> Severity {
         self.min_incident_severity(true)
     }
 
     /// The least severity of the incidents that it is told of. A daemon that sees only some instances of its
     /// services has nothing but warnings, so there a pager gets these.
-    pub(crate) fn min_incident_severity(&self, sees_all: bool) -> Severity {
+    pub fn min_incident_severity(&self, sees_all: bool) -> Severity {
         let waits_for_pages = self.format == FormatName::Pagerduty && sees_all;
         let usual = if waits_for_pages { Severity::Critical } else { Severity::Warning };
         self.min_severity.unwrap_or(usual)
     }
 
     /// The format that the owner of its URL expects, if that is a well-known chat or pager.
-    pub(crate) fn expected_format(&self) -> Option<&'static str> {
+    pub fn expected_format(&self) -> Option<&'static str> {
         const KNOWN: [(&str, &str); 11] = [
             ("hooks.slack.com", "slack"),
             ("hooks.slack-gov.com", "slack"),
@@ -259,7 +258,7 @@ impl WebhookConfig {
 
     /// Adds its `labels`, `fallback` and `delay` to the list of settings by which it is recognised. Without them the
     /// list stays as earlier releases have made it.
-    pub(crate) fn identity(&self, mut settings: serde_json::Value) -> String {
+    pub fn identity(&self, mut settings: serde_json::Value) -> String {
         let own = (&self.labels, self.fallback, self.delay());
         if let Some(list) =
             settings.as_array_mut().filter(|_| own != (&BTreeMap::new(), false, Duration::ZERO))
@@ -270,14 +269,14 @@ impl WebhookConfig {
     }
 
     /// The time between reminders, if it gets any.
-    pub(crate) fn reminders(&self) -> Option<Duration> {
+    pub fn reminders(&self) -> Option<Duration> {
         use FormatName::{Discord, Ntfy, Slack, Teams};
         let usual = matches!(self.format, Slack | Teams | Discord | Ntfy).then_some(REMIND_EVERY);
         self.remind_every.map(Period::get).or(usual).filter(|it| !it.is_zero())
     }
 
     /// Reads its files, and checks that its keys fit together.
-    pub(crate) fn read(&self) -> Result<Hook, String> {
+    pub fn read(&self) -> Result<Hook, String> {
         let url = read_url(&self.url, self.url_file.as_deref())?;
         if let Some((key, formats)) = self.stray_key() {
             return Err(format!("`{key}` needs {formats}"));
@@ -318,7 +317,7 @@ impl WebhookConfig {
     }
 
     /// What is wrong with its `mention`, if that notifies nobody.
-    pub(crate) fn idle_mention(&self) -> Option<String> {
+    pub fn idle_mention(&self) -> Option<String> {
         super::messages::idle_mention(self.mention.as_deref()?, self.format)
     }
 
@@ -384,12 +383,14 @@ fn secret(file: &Path) -> Result<String, String> {
     read_secret(file).map(|text| text.trim().to_owned()).map_err(|error| with_causes(&error))
 }
 
-impl Section for Vec<WebhookConfig> {
-    fn problems(&self) -> Vec<Flaw> {
+impl Entry for WebhookConfig {
+    type All = Vec<Self>;
+
+    fn problems(all: &Self::All) -> Vec<Flaw> {
         let flaw = |(number, webhook): (usize, &WebhookConfig)| {
             Some(Flaw::error("", format!("cannot use webhook {number}: {}", webhook.read().err()?)))
         };
-        (1..).zip(self).filter_map(flaw).collect()
+        (1..).zip(all).filter_map(flaw).collect()
     }
 }
 

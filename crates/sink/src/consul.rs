@@ -21,22 +21,21 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
+use rollcall_judge::Verdict;
+use rollcall_model::{
+    Outcome, Reason,
+    clock::{self, Timestamp},
+    verbatim,
+};
+use rollcall_monitor::{checks::CheckTable, state::Stats};
+use rollcall_outbound::consul::Api;
+use rollcall_runtime::metrics::outbound::Notifications;
+use rollcall_source::consul::Followed;
+use rollcall_store::{Store, Topic, folded, row::Health};
+
 use self::{
     lock::Lock,
     plan::{Attempt, Finding, Write},
-};
-use crate::{
-    judge::Verdict,
-    model::{
-        Outcome, Reason,
-        clock::{self, Timestamp},
-        verbatim,
-    },
-    monitor::{checks::CheckTable, state::Stats},
-    outbound::consul::Api,
-    runtime::metrics::outbound::Notifications,
-    source::consul::Followed,
-    store::{Store, Topic, folded, row::Health},
 };
 
 /// The longest and the shortest time between two rounds.
@@ -52,13 +51,13 @@ const RELEASE: Duration = Duration::from_secs(2);
 
 /// The task that writes.
 #[derive(Debug)]
-pub(crate) struct Writer {
-    pub(crate) api: Arc<Api>,
-    pub(crate) lock_key: String,
-    pub(crate) node: ArcStr,
-    pub(crate) store: Arc<Store>,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) metrics: Notifications,
+pub struct Writer {
+    pub api: Arc<Api>,
+    pub lock_key: String,
+    pub node: ArcStr,
+    pub store: Arc<Store>,
+    pub check_table: Arc<CheckTable>,
+    pub metrics: Notifications,
 }
 
 /// The last attempt for each check, by the id of its row.
@@ -87,11 +86,7 @@ async fn transact(api: &Api, operations: Vec<Value>) -> Result<Vec<Refusal>, Str
 
 impl Writer {
     /// Runs until `stop`, and then leaves the lock to another daemon.
-    pub(crate) async fn run(
-        self,
-        followed: watch::Receiver<Arc<[Followed]>>,
-        stop: CancellationToken,
-    ) {
+    pub async fn run(self, followed: watch::Receiver<Arc<[Followed]>>, stop: CancellationToken) {
         let mut lock = Lock::new(self.lock_key.clone(), self.node.clone());
         stop.run_until_cancelled(self.write_all(followed, &mut lock)).await;
         drop(timeout(RELEASE, lock.release(&self.api)).await);

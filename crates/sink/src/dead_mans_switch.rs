@@ -13,12 +13,11 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+use rollcall_monitor::incidents::Incidents;
+use rollcall_outbound::http::{Client, Error, Handle};
+use rollcall_scheduler::Pulse;
+
 use super::observed::Observed;
-use crate::{
-    monitor::incidents::Incidents,
-    outbound::http::{Client, Error, Handle},
-    scheduler::Pulse,
-};
 
 const EVERY: Duration = Duration::from_secs(60);
 
@@ -39,18 +38,18 @@ enum Missed {
 }
 
 #[derive(Debug)]
-pub(crate) struct DeadMansSwitch {
+pub struct DeadMansSwitch {
     /// Is set once the scheduler runs.
-    pub(crate) pulse: Arc<OnceLock<Pulse>>,
-    pub(crate) observed: Arc<Observed>,
-    pub(crate) incidents: Incidents,
+    pub pulse: Arc<OnceLock<Pulse>>,
+    pub observed: Arc<Observed>,
+    pub incidents: Incidents,
     /// The clients of each receiver, of which one has to work. All Alertmanagers are one receiver.
-    pub(crate) receivers: watch::Receiver<Vec<Vec<Handle>>>,
+    pub receivers: watch::Receiver<Vec<Vec<Handle>>>,
 }
 
 impl DeadMansSwitch {
     /// Never returns.
-    pub(crate) async fn run(self, client: Client) {
+    pub async fn run(self, client: Client) {
         let client = client.without_retries();
         let request = || async {
             client.ready().await;
@@ -103,11 +102,10 @@ async fn repeat<F: Future<Output = Result<(), Missed>>>(request: impl Fn() -> F)
 mod tests {
     use std::cell::RefCell;
 
+    use rollcall_monitor::blind_spots::{Cause, State};
+
     use super::*;
-    use crate::{
-        monitor::blind_spots::{Cause, State},
-        sink::testing::World,
-    };
+    use crate::testing::World;
 
     #[tokio::test(start_paused = true)]
     async fn it_is_reset_every_minute_and_soon_after_a_problem_has_ended() {

@@ -33,18 +33,17 @@ mod outbox;
 #[cfg(test)]
 mod tests;
 
+use rollcall_model::sync::Mutex;
+use rollcall_outbound::http::Error;
+use rollcall_runtime::{
+    files::StateFile,
+    metrics::{outbound::Notifications, set_count},
+};
+
 use self::{file::Saved, outbox::Entry};
 pub(super) use self::{
     file::{Backlog, file_name, hand_over},
     outbox::Outbox,
-};
-use crate::{
-    model::sync::Mutex,
-    outbound::http::Error,
-    runtime::{
-        files::StateFile,
-        metrics::{outbound::Notifications, set_count},
-    },
 };
 
 /// The size of a batch: a quarter of what nginx accepts by default.

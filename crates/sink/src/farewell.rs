@@ -3,12 +3,13 @@
 use futures_util::future::{join, join_all};
 use tracing::warn;
 
+use rollcall_outbound::http::Client;
+
 use super::{
     alertmanager::sample,
     messages::{Message, Severity},
     samples::Samples,
 };
-use crate::outbound::http::Client;
 
 /// What is said below the title.
 pub(super) const EFFECT: &str = "From now on it tells nobody of an outage, nor of the end of one that is open. If that is not intended, restore its webhooks or Alertmanagers and reload";
@@ -20,12 +21,12 @@ pub(super) fn headline(node: &str) -> String {
 
 impl Samples {
     /// Whether any of them tells people.
-    pub(crate) fn reaches_people(&self) -> bool {
+    pub fn reaches_people(&self) -> bool {
         !self.alertmanagers.is_empty() || self.hooks.iter().any(|it| it.format.is_some())
     }
 
     /// Sends it once, as a ticket. A pager gets it only if nobody else does.
-    pub(crate) async fn say_farewell(&self) {
+    pub async fn say_farewell(&self) {
         let for_people = || self.hooks.iter().filter(|it| it.format.is_some());
         let least = for_people().map(|it| it.config.min_notice_severity()).min();
         let least = least.filter(|_| self.alertmanagers.is_empty()).unwrap_or(Severity::Warning);

@@ -4,7 +4,7 @@ use url::Url;
 
 /// Where people reach the daemon, if that is known.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Links(Option<Url>);
+pub struct Links(Option<Url>);
 
 impl Links {
     pub(super) fn new(external_url: Option<&str>) -> Self {
@@ -15,7 +15,7 @@ impl Links {
         self.page("").map(String::from)
     }
 
-    pub(crate) fn service(&self, name: &str) -> Option<String> {
+    pub fn service(&self, name: &str) -> Option<String> {
         self.page_of("service", &[("name", name)])
     }
 

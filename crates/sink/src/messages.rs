@@ -33,59 +33,61 @@ mod urgency;
 mod view;
 mod wording;
 
+use rollcall_model::clock;
+use rollcall_monitor::{
+    incidents::{Incidents, TICK},
+    notices::Notices,
+};
+use rollcall_outbound::http::{Client, Error};
+use rollcall_runtime::metrics::outbound::Outbound as Metrics;
+
 use self::{
     backlog::Attention,
     message::Event,
     notices::{NoticePlan, Outlook},
     plan::Plan,
 };
-pub(crate) use self::{
+pub use self::{
     format::Format,
-    message::{Message, Severity, Summary, whole_seconds},
+    message::{Severity, Summary},
     standby::Standby,
+    view::Audience,
+};
+pub(crate) use self::{
+    message::{Message, whole_seconds},
     template::Template,
     urgency::{Urgency, idle_mention},
-    view::Audience,
 };
 use super::{
     delivery::{Delivery, Receiver},
     observed::{Observed, SURVEY_EVERY},
     stall::{self, Stall},
 };
-use crate::{
-    model::clock,
-    monitor::{
-        incidents::{Incidents, TICK},
-        notices::Notices,
-    },
-    outbound::http::{Client, Error},
-    runtime::metrics::outbound::Outbound as Metrics,
-};
 
 /// The task of one webhook with a format.
 #[derive(Debug)]
-pub(crate) struct Announcer {
-    pub(crate) incidents: Incidents,
+pub struct Announcer {
+    pub incidents: Incidents,
     /// The source of notices, unless a hub tells of them.
-    pub(crate) observed: Option<Arc<Observed>>,
-    pub(crate) audience: Audience,
+    pub observed: Option<Arc<Observed>>,
+    pub audience: Audience,
     /// In a cluster, only the leader sends.
-    pub(crate) standby: Option<Standby>,
+    pub standby: Option<Standby>,
 }
 
 /// A receiver of messages.
 #[derive(Debug)]
-pub(crate) struct Messenger {
-    pub(crate) client: Client,
-    pub(crate) format: Format,
-    pub(crate) urgency: Urgency,
+pub struct Messenger {
+    pub client: Client,
+    pub format: Format,
+    pub urgency: Urgency,
     /// The name of the cluster or site, with which titles begin.
-    pub(crate) site: Option<String>,
+    pub site: Option<String>,
 }
 
 impl Announcer {
     /// Continues with the receiver's `file`.
-    pub(crate) async fn run(
+    pub async fn run(
         mut self,
         messenger: Messenger,
         file: PathBuf,

@@ -15,19 +15,17 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) mod notices;
 
-use crate::{
-    model::{CheckKey, Outcome, Reason, ServiceName, Status, clock},
-    monitor::{
-        blind_spots::Cause,
-        checks::{Check, CheckTable},
-        cluster::ClusterChecks,
-        hub::Hub,
-        notices::{Latest, Notices},
-        services::STARTUP,
-        state::Stats,
-    },
-    runtime::{cpu::Stopwatch, housekeeping},
+use rollcall_model::{CheckKey, Outcome, Reason, ServiceName, Status, clock};
+use rollcall_monitor::{
+    blind_spots::Cause,
+    checks::{Check, CheckTable},
+    cluster::ClusterChecks,
+    hub::Hub,
+    notices::{Latest, Notices},
+    services::STARTUP,
+    state::Stats,
 };
+use rollcall_runtime::{cpu::Stopwatch, housekeeping};
 
 /// How long a check may be unknown or stale before that is told.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
@@ -46,8 +44,8 @@ pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
 
 /// What all receivers are told about.
 #[derive(Debug)]
-pub(crate) struct Observed {
-    pub(crate) check_table: Arc<CheckTable>,
+pub struct Observed {
+    pub check_table: Arc<CheckTable>,
     pub(super) cluster: Option<Arc<dyn ClusterChecks>>,
     /// Whether every source has listed; until then an absent check is not known to be gone.
     is_complete: watch::Sender<bool>,
@@ -85,17 +83,14 @@ pub(super) enum Evidence {
 }
 
 impl Observed {
-    pub(crate) fn new(
-        check_table: Arc<CheckTable>,
-        cluster: Option<Arc<dyn ClusterChecks>>,
-    ) -> Self {
+    pub fn new(check_table: Arc<CheckTable>, cluster: Option<Arc<dyn ClusterChecks>>) -> Self {
         let (is_complete, survey) = (watch::Sender::default(), watch::Sender::default());
         let notices = watch::Sender::default();
         Self { check_table, cluster, is_complete, survey, notices, started: Instant::now() }
     }
 
     /// The same, with its notices in this channel.
-    pub(crate) fn publishing(self, notices: watch::Sender<Latest>) -> Self {
+    pub fn publishing(self, notices: watch::Sender<Latest>) -> Self {
         Self { notices, ..self }
     }
 
@@ -107,12 +102,12 @@ impl Observed {
             || !cluster.of_service(&service).is_empty()
     }
 
-    pub(crate) const fn is_in_cluster(&self) -> bool {
+    pub const fn is_in_cluster(&self) -> bool {
         self.cluster.is_some()
     }
 
     /// Says that every source has listed.
-    pub(crate) fn complete(&self) {
+    pub fn complete(&self) {
         self.is_complete.send_replace(true);
     }
 
@@ -127,7 +122,7 @@ impl Observed {
 
     /// Surveys all checks until `stop`, and then withdraws the notices. Receivers that start later, as those of a hub
     /// that leads again, would tell of them although they may be over.
-    pub(crate) async fn survey_until(&self, stop: &CancellationToken) {
+    pub async fn survey_until(&self, stop: &CancellationToken) {
         stop.run_until_cancelled(self.survey()).await;
         self.notices.send_replace(None);
     }

@@ -16,6 +16,10 @@ use tracing::{error, info, warn};
 #[cfg(test)]
 mod tests;
 
+use rollcall_judge::incident::Millis;
+use rollcall_model::hash;
+use rollcall_runtime::{files::StateFile, metrics::outbound::Outbound as Metrics};
+
 use super::{
     Hook,
     config::FormatName,
@@ -23,14 +27,9 @@ use super::{
     messages::{Format, Message},
     webhook::Change,
 };
-use crate::{
-    judge::incident::Millis,
-    model::hash,
-    runtime::{files::StateFile, metrics::outbound::Outbound as Metrics},
-};
 
 /// For how long an outbox waits for its receiver to come back, or for a successor.
-pub(crate) const KEPT: Duration = Duration::from_secs(3600);
+pub const KEPT: Duration = Duration::from_secs(3600);
 
 /// How the names of the files begin.
 const MESSAGES: &str = "messages";
@@ -38,7 +37,7 @@ const TRANSITIONS: &str = "webhook";
 
 /// The outbox of a webhook of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Address {
+pub struct Address {
     file: String,
     /// Its name in release 0.2.0, which for `PagerDuty` followed from the path of the key's file.
     former: String,
@@ -64,7 +63,7 @@ struct Index {
 
 impl Address {
     /// That of a webhook which follows these others in the configuration.
-    pub(crate) fn of(hook: &Hook, earlier: &[Hook]) -> Self {
+    pub fn of(hook: &Hook, earlier: &[Hook]) -> Self {
         // All of PagerDuty's services have one URL.
         let present = |it: &Hook| match &it.format {
             Some(Format::PagerDuty { routing_key }) => format!("{} {routing_key}", it.url),
@@ -88,7 +87,7 @@ impl Address {
         Self { file: file(&present), former: file(&former), owner }
     }
 
-    pub(crate) fn path(&self, folder: &Path) -> PathBuf {
+    pub fn path(&self, folder: &Path) -> PathBuf {
         folder.join(&self.file)
     }
 }
@@ -99,7 +98,7 @@ const fn kind(hook: &Hook) -> &'static str {
 
 /// Gives these webhooks their outboxes, and drops those that have long had no receiver. Returns whether any is still
 /// kept without one. Call it while only receivers run that were wanted before. Blocks.
-pub(crate) fn assign(folder: &Path, wanted: &[Address], metrics: &Metrics, now: Millis) -> bool {
+pub fn assign(folder: &Path, wanted: &[Address], metrics: &Metrics, now: Millis) -> bool {
     let file = StateFile::new(folder.join("receivers.json"), 1);
     let before: Index = file.load(Ok).unwrap_or_default();
     let is_wanted = |name: &str| wanted.iter().any(|it| it.file == name);

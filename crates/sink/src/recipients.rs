@@ -4,34 +4,36 @@ use std::{fmt, time::Duration};
 
 use arcstr::ArcStr;
 
+use rollcall_model::compact::Pairs;
+use rollcall_monitor::profiles::Profile;
+
 use super::{WebhookConfig, messages::Severity, selection::Selection};
-use crate::{model::compact::Pairs, monitor::profiles::Profile};
 
 /// The receivers of a configuration, without their addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Recipients {
+pub struct Recipients {
     /// In the order of the configuration.
-    pub(crate) webhooks: Vec<Recipient>,
+    pub webhooks: Vec<Recipient>,
     /// Alertmanager gets the alerts of all services, and has routes of its own.
-    pub(crate) has_alertmanager: bool,
+    pub has_alertmanager: bool,
     /// Whether the daemon knows all instances of its services. Otherwise it has only tickets.
     sees_all: bool,
 }
 
 /// One webhook. It is shown as `webhook 2 (slack)`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Recipient {
+pub struct Recipient {
     /// Its place in `webhooks`, counted from 1.
-    pub(crate) number: usize,
+    pub number: usize,
     format: String,
     pub(crate) selection: Selection,
     /// `None` for a program that gets transitions, and so neither pages nor tickets.
     min_severity: Option<Severity>,
-    pub(crate) delay: Duration,
+    pub delay: Duration,
 }
 
 impl Recipients {
-    pub(crate) fn new(webhooks: &[WebhookConfig], has_alertmanager: bool, sees_all: bool) -> Self {
+    pub fn new(webhooks: &[WebhookConfig], has_alertmanager: bool, sees_all: bool) -> Self {
         let recipient = |(number, webhook): (usize, &WebhookConfig)| Recipient {
             number,
             format: serde_json::json!(webhook.format).as_str().unwrap_or_default().to_owned(),
@@ -42,12 +44,12 @@ impl Recipients {
         Self { webhooks: (1..).zip(webhooks).map(recipient).collect(), has_alertmanager, sees_all }
     }
 
-    pub(crate) fn selections(&self) -> impl Iterator<Item = &Selection> {
+    pub fn selections(&self) -> impl Iterator<Item = &Selection> {
         self.webhooks.iter().map(|webhook| &webhook.selection)
     }
 
     /// The chats and pagers that hear of a service's page, which is critical, or of its ticket.
-    pub(crate) fn told_of(
+    pub fn told_of(
         &self,
         service: &str,
         labels: &Pairs,
@@ -60,13 +62,13 @@ impl Recipients {
     }
 
     /// The severity with which this daemon tells of a service's total outage.
-    pub(crate) const fn worst_severity(&self, profile: &Profile) -> Severity {
+    pub const fn worst_severity(&self, profile: &Profile) -> Severity {
         if self.sees_all && !profile.never_pages { Severity::Critical } else { Severity::Warning }
     }
 
     /// The services of whose outages nobody would hear. A daemon without any chat or pager leaves the telling to
     /// others, such as Prometheus, so it has none.
-    pub(crate) fn uncovered<'a>(
+    pub fn uncovered<'a>(
         &self,
         services: impl Iterator<Item = (&'a ArcStr, &'a Profile)>,
     ) -> Vec<ArcStr> {
@@ -81,7 +83,7 @@ impl Recipients {
     }
 
     /// The webhooks that take none of the services. A fallback is meant to stay idle while all have a team.
-    pub(crate) fn idle<'a>(
+    pub fn idle<'a>(
         &self,
         services: impl Iterator<Item = (&'a ArcStr, &'a Profile)> + Clone,
     ) -> impl Iterator<Item = &Recipient> {
@@ -98,10 +100,10 @@ impl fmt::Display for Recipient {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 impl Recipients {
     /// Those of these webhooks, which are written without their addresses.
-    pub(crate) fn among(webhooks: serde_json::Value, has_alertmanager: bool) -> Self {
+    pub fn among(webhooks: serde_json::Value, has_alertmanager: bool) -> Self {
         let webhooks: Vec<WebhookConfig> = serde_json::from_value(webhooks).unwrap();
         Self::new(&webhooks, has_alertmanager, true)
     }

@@ -9,6 +9,13 @@ use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use http::{HeaderMap, Method, Response};
 
+use rollcall_model::{Cause, CheckKey, Status, Transition, clock, duration::Period};
+use rollcall_monitor::{checks::Check, events::Event, hub::Report, profiles::Profile};
+use rollcall_outbound::{
+    Outbound,
+    http::{Client, Destination, Error},
+};
+
 use super::{
     AlertingConfig, Hook,
     alertmanager::sample::{self, Fate},
@@ -16,55 +23,47 @@ use super::{
     recipients::{Recipient, Recipients},
     webhook::Encode,
 };
-use crate::{
-    model::{Cause, CheckKey, Status, Transition, clock, duration::Period},
-    monitor::{checks::Check, events::Event, hub::Report, profiles::Profile},
-    outbound::{
-        Outbound,
-        http::{Client, Destination, Error},
-    },
-};
 
 /// The receivers of a configuration, with their files as they were read for it.
 #[derive(Debug)]
-pub(crate) struct Samples {
-    pub(crate) recipients: Recipients,
+pub struct Samples {
+    pub recipients: Recipients,
     /// One for each of the webhooks in `recipients`.
-    pub(crate) hooks: Vec<Hook>,
-    pub(crate) alertmanagers: Vec<Destination>,
-    pub(crate) dead_mans_switch: Option<Destination>,
-    pub(crate) alerting: AlertingConfig,
-    pub(crate) node_name: String,
-    pub(crate) site: Option<String>,
+    pub hooks: Vec<Hook>,
+    pub alertmanagers: Vec<Destination>,
+    pub dead_mans_switch: Option<Destination>,
+    pub alerting: AlertingConfig,
+    pub node_name: String,
+    pub site: Option<String>,
     /// Whether the daemon is an agent whose hub sends the pages.
-    pub(crate) has_hub: bool,
-    pub(crate) outbound: Outbound,
-    pub(crate) encode: Encode,
+    pub has_hub: bool,
+    pub outbound: Outbound,
+    pub encode: Encode,
 }
 
 /// The outage of a service that a test pretends.
 #[derive(Debug)]
-pub(crate) struct TestPage {
-    pub(crate) service: ArcStr,
-    pub(crate) profile: Profile,
+pub struct TestPage {
+    pub service: ArcStr,
+    pub profile: Profile,
     /// A warning if the service can only get tickets from this daemon.
-    pub(crate) severity: Severity,
+    pub severity: Severity,
     /// One of its checks here, and a hub's report on it. Its alerts take their labels from these.
-    pub(crate) check: Option<Arc<Check>>,
-    pub(crate) report: Option<Report>,
-    pub(crate) is_in_cluster: bool,
+    pub check: Option<Arc<Check>>,
+    pub report: Option<Report>,
+    pub is_in_cluster: bool,
 }
 
 /// What has become of the test for one receiver.
 #[derive(Debug)]
-pub(crate) struct Reply {
+pub struct Reply {
     /// Such as `webhook 1 (slack)`.
-    pub(crate) receiver: String,
+    pub receiver: String,
     /// Only the host and the port, since the rest of a URL may be secret.
-    pub(crate) address: String,
+    pub address: String,
     /// Whether the receiver has accepted it, and is not known to hold it back.
-    pub(crate) is_delivered: bool,
-    pub(crate) text: String,
+    pub is_delivered: bool,
+    pub text: String,
 }
 
 impl Reply {
@@ -81,7 +80,7 @@ impl Reply {
 
 impl Samples {
     /// Sends a sample to every receiver and resets the dead man's switch, or sends it to the `only` webhook of this number.
-    pub(crate) async fn send_to_all(&self, only: Option<usize>) -> Vec<Reply> {
+    pub async fn send_to_all(&self, only: Option<usize>) -> Vec<Reply> {
         let outbound = &self.outbound.unmetered();
         let webhooks = self.recipients.webhooks.iter();
         let webhooks = webhooks.filter(|webhook| only.is_none_or(|only| only == webhook.number));
@@ -106,7 +105,7 @@ impl Samples {
     }
 
     /// Sends a page and its end to those who would get the real one.
-    pub(crate) async fn page(&self, page: &TestPage) -> Vec<Reply> {
+    pub async fn page(&self, page: &TestPage) -> Vec<Reply> {
         let outbound = &self.outbound.unmetered();
         // No two tests share a pager's incident or a group of alerts, even if they begin together.
         let id = &format!("test-{:08x}", rand::random::<u32>());

@@ -6,11 +6,10 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::incident::Incident;
+use rollcall_model::{compact::Pairs, hash, pattern};
+
 use super::WebhookConfig;
-use crate::{
-    judge::incident::Incident,
-    model::{compact::Pairs, hash, pattern},
-};
 
 /// Stands between the id of an incident and the [`Selection::tag`] in the id of a receiver's part of it. A double
 /// click selects the whole.
@@ -20,14 +19,14 @@ const SEPARATOR: char = '_';
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "a text, or a list of texts")]
 #[schemars(inline)]
-pub(crate) enum Patterns {
+pub enum Patterns {
     One(String),
     Any(Vec<String>),
 }
 
 /// By default, all services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Selection {
+pub struct Selection {
     own: Filter,
     /// For a fallback, the filters of the webhooks whose services it leaves out.
     others: Option<Vec<Filter>>,
@@ -41,7 +40,7 @@ struct Filter {
 }
 
 impl Patterns {
-    pub(crate) fn all(&self) -> &[String] {
+    pub fn all(&self) -> &[String] {
         match self {
             Self::One(only) => std::slice::from_ref(only),
             Self::Any(all) => all,
@@ -71,7 +70,7 @@ impl Filter {
 impl Selection {
     /// That of one among `all` webhooks. A fallback defers to those that tell people of chosen services. One that hears
     /// of everything would leave it nothing, and a program that gets transitions wakes nobody.
-    pub(crate) fn of(webhook: &WebhookConfig, all: &[WebhookConfig]) -> Self {
+    pub fn of(webhook: &WebhookConfig, all: &[WebhookConfig]) -> Self {
         let owners = all.iter().filter(|it| it.is_for_people() && !it.fallback);
         let owners = owners.map(Filter::of).filter(|it| !it.is_empty());
         Self { own: Filter::of(webhook), others: webhook.fallback.then(|| owners.collect()) }
@@ -88,7 +87,7 @@ impl Selection {
     }
 
     /// Whether a webhook is a team's, and another that is nobody's gets pages, or else tickets, as it does.
-    pub(crate) fn has_general_peer(webhook: &WebhookConfig, all: &[WebhookConfig]) -> bool {
+    pub fn has_general_peer(webhook: &WebhookConfig, all: &[WebhookConfig]) -> bool {
         let is_of_team = |it| Self::of(it, all).is_of_team();
         let mut general = all.iter().filter(|it| it.is_for_people() && !is_of_team(it));
         is_of_team(webhook)
@@ -99,7 +98,7 @@ impl Selection {
     }
 
     /// Those of an incident's services that it takes.
-    pub(crate) fn services_in(&self, incident: &Incident) -> BTreeSet<ArcStr> {
+    pub fn services_in(&self, incident: &Incident) -> BTreeSet<ArcStr> {
         let own =
             incident.services.iter().filter(|(name, member)| self.takes(name, &member.labels));
         own.map(|(name, _)| name.clone()).collect()
@@ -111,7 +110,7 @@ impl Selection {
     }
 
     /// The id of the incident in such an id, and which of `all` has made it. `None` if it is not the id of a part.
-    pub(crate) fn read_id<'a>(
+    pub fn read_id<'a>(
         id: &'a str,
         all: impl IntoIterator<Item = &'a Self>,
     ) -> Option<(&'a str, Option<&'a Self>)> {
@@ -120,14 +119,14 @@ impl Selection {
     }
 
     /// The same for webhooks that choose by the same labels. `None` if none does.
-    pub(crate) fn routing<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<u64> {
+    pub fn routing<'a>(all: impl IntoIterator<Item = &'a Self>) -> Option<u64> {
         let labels = all.into_iter().map(|it| &it.own.labels).filter(|it| !it.is_empty());
         let labels: BTreeSet<_> = labels.collect();
         (!labels.is_empty()).then(|| hash::check(&serde_json::json!(labels).to_string(), ""))
     }
 
     /// The id of the same receiver's part of another incident.
-    pub(crate) fn id_like(id: &str, incident: &str) -> String {
+    pub fn id_like(id: &str, incident: &str) -> String {
         format!("{incident}{}", id.find(SEPARATOR).map_or("", |at| &id[at..]))
     }
 

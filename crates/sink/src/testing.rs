@@ -1,5 +1,7 @@
 //! A daemon's checks and a receiver, for the tests of the sinks.
 
+#![cfg_attr(not(test), allow(dead_code, reason = "other crates use only a part of this"))]
+
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
@@ -8,28 +10,27 @@ use std::{
 use http::StatusCode;
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{delivery::Receiver, observed::Observed};
-use crate::{
-    judge::{Machine, Maintenance},
-    model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock},
-    monitor::{
-        Monitor,
-        checks::{Check, CheckTable, CommandSenders, Registration, Source, checkpoint::Checkpoint},
-        cluster::{ClusterChecks, SharedCheck},
-        events::Log,
-        posts::Posts,
-    },
-    outbound::http::Error,
-    probe::{Probe, parse_short},
-    runtime::metrics::{Daemon, outbound::Outbound},
-    source::{SourceId, testing::discovered},
+use rollcall_judge::{Machine, Maintenance};
+use rollcall_model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock};
+use rollcall_monitor::{
+    Monitor,
+    checks::{Check, CheckTable, CommandSenders, Registration, Source, checkpoint::Checkpoint},
+    cluster::{ClusterChecks, SharedCheck},
+    events::Log,
+    posts::Posts,
 };
+use rollcall_outbound::http::Error;
+use rollcall_probe::{Probe, parse_short};
+use rollcall_runtime::metrics::{Daemon, outbound::Outbound};
+use rollcall_source::{SourceId, testing::discovered};
 
-pub(crate) const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
+use super::{delivery::Receiver, observed::Observed};
+
+pub const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
 
 /// A daemon with instances of `web.shop`, each with the check `tcp`.
-pub(crate) struct World {
-    pub(crate) observed: Arc<Observed>,
+pub struct World {
+    pub observed: Arc<Observed>,
     pub(crate) events: Log,
     pub(crate) metrics: Outbound,
     monitor: Monitor,
@@ -37,7 +38,7 @@ pub(crate) struct World {
 
 impl World {
     /// None of the instances has a status, and no source has listed.
-    pub(crate) fn new(ids: &[&str], cluster: Option<&Arc<Catalog>>) -> Self {
+    pub fn new(ids: &[&str], cluster: Option<&Arc<Catalog>>) -> Self {
         let senders = CommandSenders::probed(mpsc::channel(1).0);
         let check_table = Arc::new(CheckTable::new(Checkpoint::default(), senders));
         let (events, daemon) = (Log::new(10), Daemon::new());
@@ -86,7 +87,7 @@ impl World {
     }
 
     /// Takes `INSTANCE` or `INSTANCE:CHECK`.
-    pub(crate) fn check(&self, id: &str) -> Arc<Check> {
+    pub fn check(&self, id: &str) -> Arc<Check> {
         let (instance, check) = id.split_once(':').unwrap_or((id, "tcp"));
         let key = CheckKey { instance: instance.parse().unwrap(), check: check.parse().unwrap() };
         self.observed.check_table.check(&key).unwrap()
@@ -107,7 +108,7 @@ impl World {
         self.monitor.maintain(&check, &mut machine, Maintenance::On, "upgrade".into());
     }
 
-    pub(crate) fn observe(&self, id: &str, outcome: Outcome) {
+    pub fn observe(&self, id: &str, outcome: Outcome) {
         let check = self.check(id);
         let stats = check.slot.read();
         let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
@@ -119,7 +120,7 @@ impl World {
 
 /// A cluster in which each of these targets has the status, and something has always changed.
 #[derive(Debug, Default)]
-pub(crate) struct Catalog {
+pub struct Catalog {
     pub(crate) statuses: Mutex<Vec<(&'static str, Status)>>,
     pub(crate) is_stale: Mutex<bool>,
     pub(crate) posts: Arc<Posts>,

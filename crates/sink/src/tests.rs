@@ -4,8 +4,8 @@
 //! their own. In the worlds of `blind_spots`, it is the daemon that fails.
 //!
 //! ```text
-//! WORLD_SEEDS=1000 cargo test --lib sink::tests
-//! WORLD_SEED=123   cargo test --lib sink::tests::no_world
+//! WORLD_SEEDS=1000 cargo test -p rollcall-sink tests
+//! WORLD_SEED=123   cargo test -p rollcall-sink tests::no_world
 //! ```
 
 mod blind_spots;
@@ -30,7 +30,7 @@ use self::{
 
 /// The seeds of a test that takes so many by default, and so many at full size.
 fn seeds(usual: u64, full: u64) -> Range<u64> {
-    let default = crate::testing::size(usual, full);
+    let default = rollcall_testing::size(usual, full);
     let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     number("WORLD_SEED")
         .map_or_else(|| 0..number("WORLD_SEEDS").unwrap_or(default), |it| it..it + 1)

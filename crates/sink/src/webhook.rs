@@ -22,24 +22,23 @@ mod change;
 #[cfg(test)]
 mod tests;
 
+use rollcall_model::{
+    Cause, CheckId, CheckKey, Outcome, Reason, ServiceName, Status, Transition, clock, pattern,
+};
+use rollcall_monitor::{
+    checks::Check,
+    events::{Event, Missed, Subscription},
+    posts::{Inbox, Origin, Post, Posts},
+};
+use rollcall_outbound::http::{Client, Error};
+use rollcall_runtime::{cpu::Stopwatch, metrics::outbound::Outbound as Metrics};
+
 pub(super) use self::change::Change;
 use self::change::{REMOVED, Subject};
 use super::{
     Hook,
     delivery::{Delivery, Receiver},
     observed::{Condition, Evidence, Observed, Snapshot},
-};
-use crate::{
-    model::{
-        Cause, CheckId, CheckKey, Outcome, Reason, ServiceName, Status, Transition, clock, pattern,
-    },
-    monitor::{
-        checks::Check,
-        events::{Event, Missed, Subscription},
-        posts::{Inbox, Origin, Post, Posts},
-    },
-    outbound::http::{Client, Error},
-    runtime::{cpu::Stopwatch, metrics::outbound::Outbound as Metrics},
 };
 
 /// How often the receiver's knowledge is compared with the present state, if either has changed.
@@ -62,7 +61,7 @@ pub(crate) type Encode = fn(&Event) -> Value;
 
 /// The task of one webhook.
 #[derive(Debug)]
-pub(crate) struct Poster {
+pub struct Poster {
     observed: Arc<Observed>,
     /// Patterns of the only services whose changes are posted; all if there are none.
     services: Vec<String>,
@@ -97,7 +96,7 @@ type Catalog = HashMap<ServiceName, HashMap<(ArcStr, ArcStr), Status>>;
 
 impl Poster {
     /// Continues with the receiver's `file`.
-    pub(crate) async fn open(
+    pub async fn open(
         hook: &Hook,
         (name, metrics): (&str, &Metrics),
         file: PathBuf,
@@ -109,7 +108,7 @@ impl Poster {
         Self { observed, services: hook.config.services.clone(), encode, posts, delivery }
     }
 
-    pub(crate) async fn run(self, client: Client, events: Subscription, stop: CancellationToken) {
+    pub async fn run(self, client: Client, events: Subscription, stop: CancellationToken) {
         self.run_with(&client, events, &stop).await;
     }
 

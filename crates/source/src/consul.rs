@@ -18,24 +18,22 @@ mod list;
 #[cfg(test)]
 mod tests;
 
+use rollcall_definition::CheckTls;
+use rollcall_model::clock;
+use rollcall_outbound::consul::Api;
+
 use self::list::{Converter, Listing};
-pub(crate) use self::list::{Followed, HealthCheck};
-#[doc(hidden)]
-pub use crate::compat::moved::consul::*;
+pub use self::list::{Followed, HealthCheck};
 use crate::{
-    model::clock,
-    outbound::consul::Api,
-    source::{
-        Discovered, SourceId,
-        feed::{Reading, Source},
-    },
+    Discovered, SourceId,
+    feed::{Reading, Source},
 };
 pub use config::Config;
 
-pub(crate) const SOURCE: SourceId = SourceId("consul");
+pub const SOURCE: SourceId = SourceId("consul");
 
 /// The source of Consul's external nodes.
-pub(crate) struct Catalog {
+pub struct Catalog {
     name: String,
     updates: BoxStream<'static, Update>,
     /// The one that has arrived and has not been read.
@@ -46,7 +44,7 @@ pub(crate) struct Catalog {
     /// The checks of the last instances, until those are stored.
     pending: Vec<Followed>,
     /// The checks that are probed, as Consul has shown them last; none until it has.
-    pub(crate) followed: watch::Sender<Arc<[Followed]>>,
+    pub followed: watch::Sender<Arc<[Followed]>>,
 }
 
 /// The answer to one of the two blocking queries.
@@ -73,7 +71,7 @@ impl Progress {
 
 impl Catalog {
     /// `selection` is the query that selects the nodes.
-    pub(crate) fn new(api: &Arc<Api>, selection: &str, tls: CheckTls) -> Self {
+    pub fn new(api: &Arc<Api>, selection: &str, tls: CheckTls) -> Self {
         let nodes = Arc::clone(api).follow(format!("/v1/catalog/nodes?{selection}"));
         let checks = Arc::clone(api).follow(format!("/v1/health/state/any?{selection}"));
         Self {

@@ -13,17 +13,16 @@ use tokio::{
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::warn;
 
+use rollcall_runtime::{files, metrics, refreshes::Refreshes};
+use rollcall_store::row::Service;
+
 use super::{Change, Differ, Discovered, SourceId, sharding::Share};
-use crate::{
-    runtime::{files, metrics, refreshes::Refreshes},
-    store::row::Service,
-};
 
 /// The wait before instances that could not be stored are applied again, and a copy is saved again.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Finds instances elsewhere.
-pub(crate) trait Source: Send + 'static {
+pub trait Source: Send + 'static {
     /// What it reads, in the form in which a copy is kept.
     type Contents: Default + Serialize + DeserializeOwned + Send + Sync;
 
@@ -57,48 +56,48 @@ pub(crate) trait Source: Send + 'static {
 
 /// How an attempt to read has gone.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// Whether the contents are complete, and may be others than before.
-    pub(crate) is_new: bool,
+    pub is_new: bool,
     /// Whether their instances are to be applied even if they are not new.
-    pub(crate) is_due: bool,
+    pub is_due: bool,
     /// Why some of them may be out of date.
-    pub(crate) problem: Option<String>,
+    pub problem: Option<String>,
 }
 
 /// The task that follows one source.
 #[derive(Debug)]
-pub(crate) struct Feed {
-    pub(crate) id: SourceId,
+pub struct Feed {
+    pub id: SourceId,
     /// The file that keeps the last contents, if any.
-    pub(crate) copy: Option<PathBuf>,
+    pub copy: Option<PathBuf>,
     /// Where its readings are counted, unless it has metrics of its own.
-    pub(crate) metrics: Option<metrics::Daemon>,
+    pub metrics: Option<metrics::Daemon>,
     /// This daemon's share of the instances, if it shares them with others.
-    pub(crate) sharding: Option<watch::Receiver<Option<Share>>>,
+    pub sharding: Option<watch::Receiver<Option<Share>>>,
     /// Turns true once there has been a list, or an attempt to get one.
-    pub(crate) listed: watch::Sender<bool>,
+    pub listed: watch::Sender<bool>,
     /// What the registry has of the source at the start.
-    pub(crate) registered: Option<Registered>,
+    pub registered: Option<Registered>,
 }
 
 /// Instances that an earlier run has left in the registry.
 #[derive(Debug)]
-pub(crate) struct Registered {
-    pub(crate) rows: Vec<Service>,
+pub struct Registered {
+    pub rows: Vec<Service>,
     /// Held while they are not probed and not known to be gone, so that their alerts go on.
-    pub(crate) unknown: TaskTrackerToken,
+    pub unknown: TaskTrackerToken,
 }
 
 impl Feed {
     /// A feed that keeps no copy, counts nothing, and applies all instances.
-    pub(crate) fn new(id: SourceId) -> Self {
+    pub fn new(id: SourceId) -> Self {
         let listed = watch::Sender::default();
         Self { id, copy: None, metrics: None, sharding: None, listed, registered: None }
     }
 
     /// Runs for ever. `apply` returns whether a change has been stored.
-    pub(crate) async fn run<S: Source, F: Future<Output = bool>>(
+    pub async fn run<S: Source, F: Future<Output = bool>>(
         mut self,
         mut source: S,
         apply: impl Fn(Change) -> F,
@@ -245,9 +244,11 @@ mod tests {
 
     use tokio::sync::mpsc;
 
+    use rollcall_runtime::tasks::Tasks;
+
     use super::*;
-    use crate::source::sharding::Sharding;
-    use crate::{runtime::tasks::Tasks, source::testing::discovered};
+    use crate::sharding::Sharding;
+    use crate::testing::discovered;
 
     const ID: SourceId = SourceId("test");
 

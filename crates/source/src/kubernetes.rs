@@ -5,39 +5,39 @@ use std::{num::NonZeroU8, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{
-    model::{
-        duration::Period,
-        pattern,
-        section::{Flaw, Section, flaws},
-    },
-    monitor::{hub, profiles::LabelKeys},
-    source::SourceId,
+use rollcall_model::{
+    duration::Period,
+    pattern,
+    section::{Flaw, Section, flaws},
 };
+use rollcall_monitor::{hub, profiles::LabelKeys};
 
-pub(crate) const PODS: SourceId = SourceId("kubernetes-pods");
-pub(crate) const SERVICES: SourceId = SourceId("kubernetes-services");
-pub(crate) const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
-pub(crate) const HTTP_ROUTES: SourceId = SourceId("kubernetes-httproutes");
-pub(crate) const GRPC_ROUTES: SourceId = SourceId("kubernetes-grpcroutes");
-pub(crate) const AGENTS: SourceId = SourceId("kubernetes-agents");
+use crate::SourceId;
+
+pub const PODS: SourceId = SourceId("kubernetes-pods");
+pub const SERVICES: SourceId = SourceId("kubernetes-services");
+pub const INGRESSES: SourceId = SourceId("kubernetes-ingresses");
+pub const HTTP_ROUTES: SourceId = SourceId("kubernetes-httproutes");
+pub const GRPC_ROUTES: SourceId = SourceId("kubernetes-grpcroutes");
+pub const AGENTS: SourceId = SourceId("kubernetes-agents");
 
 /// Watches that have metrics like a source, but no instances.
-pub(crate) const SLICES: SourceId = SourceId("kubernetes-endpointslices");
-pub(crate) const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
+pub const SLICES: SourceId = SourceId("kubernetes-endpointslices");
+pub const GATEWAYS: SourceId = SourceId("kubernetes-gateways");
 
 /// The variable that names an agent's Lease. By it, the hub knows the agents that read their work.
-pub(crate) const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
+pub const REPORT_LEASE: &str = "ROLLCALL_REPORT_LEASE";
 
 /// The service of the other agents. The shipped rules know it by this name.
-pub(crate) const PEERS: &str = "rollcall-peers";
+pub const PEERS: &str = "rollcall-peers";
 
 /// What the daemon probes as the agent of a Kubernetes node, which `node_name` must name. See
 /// [Kubernetes](../kubernetes.md).
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Kubernetes")]
-#[non_exhaustive]
+// Tests in other crates write it as a literal.
+#[cfg_attr(not(feature = "testing"), non_exhaustive)]
 #[expect(clippy::struct_excessive_bools, reason = "independent switches of a file")]
 pub struct Config {
     /// Whether to follow a cluster: that of `KUBECONFIG` or `~/.kube/config` if there is one, else
@@ -49,7 +49,8 @@ pub struct Config {
     pub exclude_namespaces: Vec<String>,
     /// Only the objects of Namespaces with these labels are probed, such as `env in (prod, staging),!legacy`.
     /// Default: all.
-    pub(crate) namespace_selector: String,
+    #[doc(hidden)]
+    pub namespace_selector: String,
     /// Only pods, Services, Ingresses and routes with these labels are seen, such as
     /// `team=shop,tier!=batch`. A pod that is not seen does not get its readiness gate set. Default: all.
     pub label_selector: String,
@@ -77,45 +78,52 @@ pub struct Config {
     pub readiness_gate: bool,
     /// Makes this daemon the [hub](hub.md) instead of an agent. The other keys should be those of its
     /// agents, and `node_name` must be the name of its pod. Default: none.
-    pub(crate) hub: Option<HubConfig>,
+    #[doc(hidden)]
+    pub hub: Option<HubConfig>,
     /// Whether a hub tells people of kubelet's probes; see [`Config::read_environment`].
     #[serde(skip)]
-    pub(crate) has_hub: bool,
+    #[doc(hidden)]
+    pub has_hub: bool,
     /// The name of the Lease through which an agent reports to it and gets its work, if it does.
     #[serde(skip)]
-    pub(crate) report_lease: Option<String>,
+    #[doc(hidden)]
+    pub report_lease: Option<String>,
     /// The name of the Lease that its hub renews.
     #[serde(skip)]
-    pub(crate) hub_lease: Option<String>,
+    #[doc(hidden)]
+    pub hub_lease: Option<String>,
     /// The Service that leads back to it, as `NAME.NAMESPACE`, by which it checks that Services work.
     /// Without it, the agent does not check DNS either.
     #[serde(skip)]
-    pub(crate) local_service: Option<String>,
+    #[doc(hidden)]
+    pub local_service: Option<String>,
     /// Whether such an agent's loopback is its node's. Any other sees that in its pod.
     #[serde(skip)]
-    pub(crate) has_host_network: bool,
+    #[doc(hidden)]
+    pub has_host_network: bool,
     /// Those of `alerting.service_labels`.
     #[serde(skip)]
-    pub(crate) label_keys: LabelKeys,
+    #[doc(hidden)]
+    pub label_keys: LabelKeys,
 }
 
 /// The settings of the [hub](hub.md).
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Hub")]
-pub(crate) struct HubConfig {
+pub struct HubConfig {
     /// The name of the hub's Deployment and of its Lease, in its own namespace. Its state is in the
     /// `ConfigMap` with this name and `-state`.
-    pub(crate) name: String,
+    pub name: String,
     /// How long pods may take to start, 1s to 1d, unless their startup probe or annotation allows another time.
-    pub(crate) grace: Period,
+    pub grace: Period,
     /// The keys of further taints, and the types of further conditions, that announce the removal of a node.
-    pub(crate) removal_taints: Vec<String>,
+    pub removal_taints: Vec<String>,
     /// Whether a cause quotes the cluster's own words, such as termination messages and Events.
-    pub(crate) quotes: bool,
+    pub quotes: bool,
     /// Has the hub create a Lease for each node, named by this prefix and the node, through which it gives the agent
     /// its work and reads its reports. Default: none.
-    pub(crate) lease_prefix: Option<String>,
+    pub lease_prefix: Option<String>,
 }
 
 impl Default for HubConfig {
@@ -170,7 +178,8 @@ impl Default for Config {
 impl Config {
     /// An agent learns of its hub from its environment. In the file, these keys would be refused by the agents of an
     /// earlier release, which reload it while an upgrade replaces them.
-    pub(crate) fn read_environment(&mut self) {
+    #[doc(hidden)]
+    pub fn read_environment(&mut self) {
         let is_true = |name| std::env::var(name).is_ok_and(|it| it == "true");
         self.has_hub = is_true("ROLLCALL_HAS_HUB");
         self.has_host_network = is_true("ROLLCALL_HOST_NETWORK");
@@ -179,17 +188,20 @@ impl Config {
         self.local_service = text("ROLLCALL_LOCAL_SERVICE");
     }
 
-    pub(crate) const fn is_hub(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_hub(&self) -> bool {
         self.enabled && self.hub.is_some()
     }
 
     /// Whether a pod is watched, given whether it opts in or out.
-    pub(crate) fn watches(&self, opts_in: Option<bool>) -> bool {
+    #[doc(hidden)]
+    pub fn watches(&self, opts_in: Option<bool>) -> bool {
         self.pods != Pods::Off && opts_in.unwrap_or(self.pods == Pods::All)
     }
 
     /// The sources that run.
-    pub(crate) fn sources(&self) -> Vec<SourceId> {
+    #[doc(hidden)]
+    pub fn sources(&self) -> Vec<SourceId> {
         if self.is_hub() {
             return vec![SourceId(hub::SOURCE)];
         }
@@ -199,7 +211,8 @@ impl Config {
     }
 
     /// Those of the targets that belong to no node.
-    pub(crate) fn shared_sources(&self) -> impl Iterator<Item = SourceId> + use<> {
+    #[doc(hidden)]
+    pub fn shared_sources(&self) -> impl Iterator<Item = SourceId> + use<> {
         let routes = self.routes.unwrap_or(self.ingresses);
         let all = [
             (SERVICES, self.services),
@@ -210,12 +223,14 @@ impl Config {
         all.into_iter().filter(|(_, is_on)| *is_on).map(|(id, _)| id)
     }
 
-    pub(crate) const fn has_namespace_selector(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn has_namespace_selector(&self) -> bool {
         !self.namespace_selector.is_empty()
     }
 
     /// Whether a namespace is selected by its name.
-    pub(crate) fn selects(&self, namespace: &str) -> bool {
+    #[doc(hidden)]
+    pub fn selects(&self, namespace: &str) -> bool {
         let has = |patterns: &[String]| pattern::any_matches(patterns, namespace);
         (self.namespaces.is_empty() || has(&self.namespaces)) && !has(&self.exclude_namespaces)
     }

@@ -5,40 +5,38 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    model::{CheckId, InstanceId},
-    monitor::checks::{Registration, grace::Grace},
-};
+use rollcall_model::{CheckId, InstanceId};
+use rollcall_monitor::checks::{Registration, grace::Grace};
 
 pub mod consul;
-pub(crate) mod feed;
+pub mod feed;
 pub mod kubernetes;
 pub mod sd;
-pub(crate) mod sharding;
+pub mod sharding;
 
 /// The name of a source, in metrics and in the metadata of its instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SourceId(pub(crate) &'static str);
+pub struct SourceId(pub &'static str);
 
 /// An instance that a source has found.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Discovered {
-    /// Its metadata must name the source ([`crate::monitor::checks::discovered::SOURCE`]).
-    pub(crate) registration: Registration,
-    pub(crate) graces: Vec<(CheckId, Grace)>,
+pub struct Discovered {
+    /// Its metadata must name the source ([`rollcall_monitor::checks::discovered::SOURCE`]).
+    pub registration: Registration,
+    pub graces: Vec<(CheckId, Grace)>,
     /// Changes whenever the source learns something that a probe should confirm at once.
-    pub(crate) revision: u64,
+    pub revision: u64,
 }
 
 impl Discovered {
-    pub(crate) const fn id(&self) -> &InstanceId {
+    pub const fn id(&self) -> &InstanceId {
         &self.registration.instance.id
     }
 }
 
 /// A change in the instances of one source.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Change {
+pub enum Change {
     /// These are all instances. Those that stay the same continue undisturbed.
     Reset(Vec<Discovered>),
     /// This instance is new or has changed.
@@ -99,8 +97,8 @@ impl Differ {
     }
 }
 
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 
 #[cfg(test)]
 mod tests {

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 use tracing::warn;
 
-pub(crate) mod etcd;
+pub mod etcd;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -18,15 +18,14 @@ mod read;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::group::Template;
+use rollcall_outbound::{Outbound, http::Destination};
+use rollcall_store::row::Service;
+
+pub use self::group::Template;
 use self::{format::Group, read::Reader};
 use super::{
     Discovered, SourceId,
     feed::{Reading, Source},
-};
-use crate::{
-    outbound::{Outbound, http::Destination},
-    store::row::Service,
 };
 
 /// The groups of targets by the file or key that they are from; those from a URL have an empty key.
@@ -38,15 +37,19 @@ const RECOVERED: &str = "\u{10ffff}registry";
 
 /// A validated entry of `discovery`.
 #[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
 pub struct List {
-    pub(crate) origin: Origin,
-    pub(crate) refresh: Duration,
-    pub(crate) template: Template,
+    #[doc(hidden)]
+    pub origin: Origin,
+    #[doc(hidden)]
+    pub refresh: Duration,
+    #[doc(hidden)]
+    pub template: Template,
 }
 
 /// Where a list comes from.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Origin {
+pub enum Origin {
     /// Paths, which may have wildcards.
     Files(Vec<String>),
     Url(Box<Destination>),
@@ -54,15 +57,21 @@ pub(crate) enum Origin {
 }
 
 impl List {
+    #[doc(hidden)]
+    pub const fn new(origin: Origin, refresh: Duration, template: Template) -> Self {
+        Self { origin, refresh, template }
+    }
+
     /// Makes the id of its source, which lives as long as the process: call it only at startup.
-    pub(crate) fn source(&self) -> SourceId {
+    #[doc(hidden)]
+    pub fn source(&self) -> SourceId {
         SourceId(format!("sd-{}", self.template.name).leak())
     }
 }
 
 /// The source of one list.
 #[derive(Debug)]
-pub(crate) struct Targets {
+pub struct Targets {
     id: SourceId,
     template: Template,
     reader: Reader,
@@ -71,7 +80,7 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    pub(crate) fn new(id: SourceId, list: &List, outbound: &Outbound) -> Self {
+    pub fn new(id: SourceId, list: &List, outbound: &Outbound) -> Self {
         let (reader, mut ticks) = (Reader::new(list, outbound), interval(list.refresh));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { id, template: list.template.clone(), reader, ticks, has_listed: false }

@@ -8,24 +8,21 @@ use std::{collections::HashMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use crate::{
-    model::{InstanceId, hash},
-    monitor::checks::{
-        Registration,
-        discovered::{REPORTED, SHARED_INSTANCES},
-    },
-    probe::Host,
+use rollcall_model::{InstanceId, hash};
+use rollcall_monitor::checks::{
+    Registration,
+    discovered::{REPORTED, SHARED_INSTANCES},
 };
+use rollcall_probe::Host;
 
 /// A hub divides so many slots among its agents, which then need not know each other.
-pub(crate) const SLOTS: Slot = 1024;
+pub const SLOTS: Slot = 1024;
 
-pub(crate) type Slot = u16;
+pub type Slot = u16;
 
 /// Which targets one daemon probes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[cfg_attr(not(any(test, feature = "kubernetes")), expect(dead_code, reason = "only agents share"))]
-pub(crate) enum Share {
+pub enum Share {
     All,
     Among(Sharding),
     /// Those in these slots, which are sorted.
@@ -41,16 +38,16 @@ pub(crate) enum Share {
 
 /// A daemon and those with which it shares targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sharding {
+pub struct Sharding {
     /// The name of this daemon. If it is not a member, it probes nothing.
-    pub(crate) own: ArcStr,
-    pub(crate) members: Vec<ArcStr>,
+    pub own: ArcStr,
+    pub members: Vec<ArcStr>,
     /// How many members probe each target.
-    pub(crate) replicas: usize,
+    pub replicas: usize,
 }
 
 impl Share {
-    pub(crate) fn has(&self, target: &InstanceId) -> bool {
+    pub fn has(&self, target: &InstanceId) -> bool {
         match self {
             Self::All => true,
             Self::Among(sharding) => sharding.owns(target),
@@ -63,7 +60,7 @@ impl Share {
 
 impl Sharding {
     /// Whether this daemon probes a target.
-    pub(crate) fn owns(&self, target: &InstanceId) -> bool {
+    pub fn owns(&self, target: &InstanceId) -> bool {
         let own = rank(&self.own, target);
         self.members.contains(&self.own)
             && self.members.iter().filter(|member| rank(member, target) > own).count()
@@ -72,7 +69,7 @@ impl Sharding {
 }
 
 /// It is the same in every release.
-pub(crate) fn slot_of(target: &InstanceId) -> Slot {
+pub fn slot_of(target: &InstanceId) -> Slot {
     Slot::try_from(hash::check(target.as_str(), "") % u64::from(SLOTS)).unwrap_or_default()
 }
 
@@ -88,7 +85,7 @@ pub(crate) fn is_own(one: &Registration, share: Option<&Share>) -> bool {
 }
 
 /// The configured instances that a daemon probes.
-pub(crate) fn share(all: &[Registration], share: Option<&Share>) -> Vec<Registration> {
+pub fn share(all: &[Registration], share: Option<&Share>) -> Vec<Registration> {
     let Some(Share::Judged { configured, is_covered, .. }) = share else {
         return all.iter().filter(|one| is_own(one, share)).cloned().collect();
     };
@@ -126,7 +123,7 @@ fn is_local(registration: &Registration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::{SourceId, testing::discovered};
+    use crate::{SourceId, testing::discovered};
 
     /// The members that probe a target.
     fn owners(members: &[&str], replicas: usize, target: usize) -> Vec<String> {

@@ -2,19 +2,18 @@
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
-use super::{Discovered, SourceId};
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{Pace, Schedule},
-    monitor::checks::{
-        CheckSpec, Definition, Instance, Registration,
-        discovered::{NAMESPACE, POD, SOURCE, UID},
-    },
-    probe::{Probe, parse_short},
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{Pace, Schedule};
+use rollcall_monitor::checks::{
+    CheckSpec, Definition, Instance, Registration,
+    discovered::{NAMESPACE, POD, SOURCE, UID},
 };
+use rollcall_probe::{Probe, parse_short};
+
+use super::{Discovered, SourceId};
 
 /// An instance of `web.shop` with the check `tcp`, for which a single result decides.
-pub(crate) fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
+pub fn discovered(source: SourceId, id: &str, uid: &str) -> Discovered {
     let (spec, endpoint) = parse_short("tcp://127.0.0.1:1").unwrap();
     let one = NonZeroU32::MIN;
     let definition = Definition {

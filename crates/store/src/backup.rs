@@ -12,12 +12,13 @@ use std::{
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::clock;
+
 use super::{
     Seen, Store, log,
     row::{Index, Pair, Row, Stamp},
     wire::{self, Step},
 };
-use crate::model::clock;
 
 const FORMAT: &str = "rollcall snapshot";
 
@@ -39,21 +40,21 @@ struct Preamble {
 
 /// The first line.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Header {
+pub struct Header {
     format: String,
     version: u32,
     /// When it was taken, in RFC 3339.
-    pub(crate) taken: String,
-    pub(crate) index: Index,
-    pub(crate) instances: usize,
-    pub(crate) checks: usize,
-    pub(crate) keys: usize,
-    pub(crate) sessions: usize,
+    pub taken: String,
+    pub index: Index,
+    pub instances: usize,
+    pub checks: usize,
+    pub keys: usize,
+    pub sessions: usize,
 }
 
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("it is not a snapshot of rollcall")]
     Foreign,
     #[error(
@@ -70,7 +71,8 @@ pub(crate) enum Error {
 impl Store {
     /// A backup of the current state, which may not be on disk yet: see [`Store::settled`]. Writers
     /// wait only while the rows are collected, not while they are encoded.
-    pub(crate) fn backup(&self) -> io::Result<(Vec<u8>, Seen)> {
+    #[doc(hidden)]
+    pub fn backup(&self) -> io::Result<(Vec<u8>, Seen)> {
         let tables = self.read();
         let (mut rows, marks, seen) = (tables.all(), tables.marks(), tables.seen());
         let (index, count) = (tables.index(), tables.count());
@@ -102,13 +104,13 @@ impl Store {
 
 /// A backup that has been read to its end and found intact.
 #[derive(Debug)]
-pub(crate) struct Backup<'a> {
+pub struct Backup<'a> {
     file: &'a [u8],
-    pub(crate) header: Header,
+    pub header: Header,
 }
 
 impl<'a> Backup<'a> {
-    pub(crate) fn verify(file: &'a [u8]) -> Result<Self, Error> {
+    pub fn verify(file: &'a [u8]) -> Result<Self, Error> {
         if !file.starts_with(b"\x1f\x8b") {
             return Err(Error::Foreign);
         }
@@ -141,7 +143,7 @@ impl<'a> Backup<'a> {
     /// Writes it as a store in an empty directory. If it replaces a store that has reached a later
     /// index, everything counts as changed after that: fencing tokens keep growing, and clients that
     /// wait for a change read again.
-    pub(crate) fn unpack(&self, directory: &Path, reached: Index) -> Result<(), Error> {
+    pub fn unpack(&self, directory: &Path, reached: Index) -> Result<(), Error> {
         let is_behind = reached > self.header.index;
         let index = if is_behind { reached + 1 } else { self.header.index };
         let mut log = log::open(directory, log::Options::default(), &mut |_| Ok(()))?;
@@ -189,7 +191,7 @@ fn lines(file: &[u8]) -> impl Iterator<Item = io::Result<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Topic, WriteError, row::Node};
+    use crate::{Topic, WriteError, row::Node};
 
     async fn put(store: &Store, keys: &[&str], value: &[u8]) {
         let written = store.write(|tx| {

@@ -10,13 +10,14 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+use rollcall_model::clock::{Anchor, Timestamp};
+
 use super::{
     row::{Key, Note},
     session::MAX_DELAY,
     tables::Tables,
     tx::Tx,
 };
-use crate::model::clock::{Anchor, Timestamp};
 
 /// The kind of notes that hold the time until which a key cannot be acquired.
 const DELAY: &str = "delay/";

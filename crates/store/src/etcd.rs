@@ -16,8 +16,9 @@ use std::sync::Arc;
 
 use tokio::sync::{Mutex, mpsc, watch};
 
+use rollcall_outbound::etcd::{self, Client, pb};
+
 use super::{Index, Store, Tables, WriteError};
-use crate::outbound::etcd::{self, Client, pb};
 
 mod commit;
 mod copy;
@@ -28,13 +29,13 @@ mod keys;
 mod request;
 mod sessions;
 mod steps;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
 pub(super) use self::sessions::end_sessions;
-pub(crate) use self::{follower::Follower, steps::Removal};
+pub use self::{follower::Follower, steps::Removal};
 
 /// How many locks the keys share by which this daemon's writers take turns.
 const TURNS: usize = 1024;
@@ -55,16 +56,16 @@ pub(super) struct Mirror {
 
 /// Further conditions and operations for the etcd transaction of a write.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Fence {
+pub struct Fence {
     /// At most 64.
-    pub(crate) compares: Vec<pb::Compare>,
+    pub compares: Vec<pb::Compare>,
     /// On keys outside the catalog.
-    pub(crate) ops: Vec<pb::RequestOp>,
+    pub ops: Vec<pb::RequestOp>,
 }
 
 /// The result of a write behind a [`Fence`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fenced<T> {
+pub enum Fenced<T> {
     /// The write was made at this index, or had nothing to change at it.
     Held { value: T, index: Index },
     /// A comparison of the fence has failed, and nothing was written.
@@ -73,7 +74,7 @@ pub(crate) enum Fenced<T> {
 
 /// Why etcd has not confirmed a write. Only after `Unknown` may it have been made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Failure {
+pub enum Failure {
     #[error("etcd is unavailable: {0}")]
     Unavailable(String),
     #[error("other writers keep changing what it depends on; try again")]
@@ -105,19 +106,21 @@ impl From<etcd::Error> for Failure {
 
 impl WriteError {
     // Not `From`, with which callers of `Store::write` would have to name their error types.
-    pub(crate) fn of(failure: Failure) -> Self {
+    #[doc(hidden)]
+    pub fn of(failure: Failure) -> Self {
         Self(Arc::new(failure))
     }
 
     /// What went wrong, if it was with etcd.
-    pub(crate) fn failure(&self) -> Option<&Failure> {
+    #[doc(hidden)]
+    pub fn failure(&self) -> Option<&Failure> {
         self.0.downcast_ref()
     }
 }
 
 /// Creates a mirror of the catalog under a prefix, which ends in a slash. It is empty and stale
 /// until the follower has reached etcd.
-pub(crate) fn open(client: Client, prefix: &str) -> (Arc<Store>, Follower) {
+pub fn open(client: Client, prefix: &str) -> (Arc<Store>, Follower) {
     let (catch_ups, requests) = mpsc::channel(CATCH_UP_DEPTH);
     let mirror = Mirror {
         client,
@@ -132,7 +135,8 @@ pub(crate) fn open(client: Client, prefix: &str) -> (Arc<Store>, Follower) {
 
 impl Store {
     /// Whether this is a mirror of etcd.
-    pub(crate) const fn is_mirror(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_mirror(&self) -> bool {
         self.mirror.is_some()
     }
 }

@@ -18,10 +18,9 @@ use tokio_util::{
 };
 use tracing::{error, info};
 
-use crate::{
-    runtime::{housekeeping, metrics},
-    store::{Change, Delta, Key, Row, Store, Subscription, WriteError, etcd, row::Session},
-};
+use rollcall_runtime::{housekeeping, metrics};
+
+use crate::{Change, Delta, Key, Row, Store, Subscription, WriteError, etcd, row::Session};
 
 /// Number of renewals in flight; further ones wait.
 const RENEWAL_DEPTH: usize = 256;
@@ -37,7 +36,8 @@ const SWEEP: Duration = Duration::from_secs(60);
 pub struct Renewer {
     requests: mpsc::Sender<Renewal>,
     /// The store that has the sessions: the catalog.
-    pub(crate) store: Arc<Store>,
+    #[doc(hidden)]
+    pub store: Arc<Store>,
 }
 
 /// The daemon is stopping: sessions are no longer renewed and no longer expire.

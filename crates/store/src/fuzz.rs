@@ -73,6 +73,6 @@ fn damaged(mut file: Vec<u8>, damage: &[u8]) -> Vec<u8> {
 mod tests {
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {
-        crate::probe::fuzz::run_seeds("log", super::log);
+        rollcall_testing::run_seeds("log", super::log);
     }
 }

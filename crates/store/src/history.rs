@@ -74,7 +74,7 @@ fn weight(delta: &Delta) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::row::{Key, Note, Pair};
+    use crate::row::{Key, Note, Pair};
 
     fn delta(index: Index, changes: usize) -> Arc<Delta> {
         let change = || Change {

@@ -15,6 +15,8 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 use tracing::{debug, error, info, warn};
 
+use rollcall_model::sync::Mutex;
+
 use super::{
     Delta, Store, WriteError,
     log::{self, Log, SnapshotWriter},
@@ -23,7 +25,6 @@ use super::{
     tx::Done,
     wire, with_causes,
 };
-use crate::model::sync::Mutex;
 
 /// Minimum size of the log, in bytes, that justifies a new snapshot.
 pub(super) const SNAPSHOT_AFTER: u64 = 64 << 20;

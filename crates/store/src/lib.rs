@@ -24,10 +24,10 @@ use std::{
 
 use tokio::sync::{broadcast, oneshot, watch};
 
-pub(crate) mod backup;
+pub mod backup;
 mod counts;
 mod delay;
-pub(crate) mod etcd;
+pub mod etcd;
 pub mod expiry;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -48,7 +48,13 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::veto::with_veto;
+use rollcall_model::{
+    clock::Anchor,
+    error::with_causes,
+    sync::{Mutex, RwLock},
+};
+
+pub use self::veto::with_veto;
 use self::{
     counts::Counts,
     history::History,
@@ -63,14 +69,6 @@ pub use self::{
     topic::{Listener, Topic},
     tx::Tx,
 };
-use crate::model::{
-    clock::Anchor,
-    error::with_causes,
-    sync::{Mutex, RwLock},
-};
-
-#[doc(hidden)]
-pub use self::{Compacted as Gone, WriteError as Unwritten, Writer as Keeper};
 
 /// The lowest index of a new store, as in Consul.
 const FIRST_INDEX: Index = 10;
@@ -198,7 +196,7 @@ pub struct Store {
     /// The connection to etcd, if the rows are a mirror of those there.
     mirror: Option<etcd::Mirror>,
     /// Whether every write fails.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     is_failing: std::sync::atomic::AtomicBool,
 }
 
@@ -285,14 +283,15 @@ impl Store {
             counts: Arc::default(),
             is_durable,
             mirror: None,
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             is_failing: std::sync::atomic::AtomicBool::new(false),
         }
     }
 
     /// Makes every write fail from now on, or stops doing so.
-    #[cfg(test)]
-    pub(crate) fn fail(&self, is_failing: bool) {
+    #[cfg(any(test, feature = "testing"))]
+    #[doc(hidden)]
+    pub fn fail(&self, is_failing: bool) {
         self.is_failing.store(is_failing, std::sync::atomic::Ordering::Relaxed);
     }
 
@@ -332,7 +331,7 @@ impl Store {
         let mut tables = self.tables.write();
         let mut tx = Tx::new(&mut tables, Anchor::read());
         match change(&mut tx).and_then(|value| Ok(veto::ask(&tx).map(|()| value)?)) {
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             Ok(_) if self.is_failing.load(std::sync::atomic::Ordering::Relaxed) => {
                 tx.abandon();
                 Err((WriteError(Arc::new(Closed)).into(), tables.seen()))

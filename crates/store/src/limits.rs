@@ -1,14 +1,16 @@
-//! Applies the limits of [`crate::model::limits`] to rows that clients write.
+//! Applies the limits of [`rollcall_model::limits`] to rows that clients write.
 
-use super::{Row, Tables, Tx, row::Check};
-use crate::model::{
+use rollcall_model::{
     MAX_ID_LEN,
     limits::{Exceeded, MAX_CHECKS, MAX_KEY, MAX_NAME, count, list, map, size},
 };
 
+use super::{Row, Tables, Tx, row::Check};
+
 impl Tx<'_> {
     /// Like [`Tx::put`], if the row is within the limits.
-    pub(crate) fn put_limited(&mut self, row: impl Into<Row>) -> Result<(), Exceeded> {
+    #[doc(hidden)]
+    pub fn put_limited(&mut self, row: impl Into<Row>) -> Result<(), Exceeded> {
         let row = row.into();
         self.admit(&row)?;
         self.put(row);
@@ -19,7 +21,8 @@ impl Tx<'_> {
 impl Tables {
     /// Rejects a row that is beyond a limit, unless the one that it replaces is too: whoever stored
     /// that under a release with other limits can go on updating it.
-    pub(crate) fn admit(&self, row: &Row) -> Result<(), Exceeded> {
+    #[doc(hidden)]
+    pub fn admit(&self, row: &Row) -> Result<(), Exceeded> {
         if let Err(exceeded) = validate(row)
             && self.row(&row.key()).is_none_or(|existing| validate(&existing).is_ok())
         {
@@ -29,7 +32,8 @@ impl Tables {
     }
 
     /// Rejects a key that is too long, unless it exists.
-    pub(crate) fn admit_key(&self, key: &str) -> Result<(), Exceeded> {
+    #[doc(hidden)]
+    pub fn admit_key(&self, key: &str) -> Result<(), Exceeded> {
         size("the key", key.len(), MAX_KEY).or_else(|error| self.pair(key).map(drop).ok_or(error))
     }
 

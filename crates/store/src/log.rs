@@ -45,9 +45,10 @@ mod tests;
 
 pub use snapshot::SnapshotWriter;
 
-use crate::runtime::file_lock::FileLock;
+use rollcall_runtime::file_lock::FileLock;
+
 #[cfg(test)]
-pub(in crate::store) use disk::{Disk, Os};
+pub(crate) use disk::{Disk, Os};
 #[cfg(not(test))]
 use disk::{Disk, Os};
 use frame::Frame;
@@ -250,7 +251,7 @@ pub fn open(
     open_on(Box::new(Os), directory, options, replay)
 }
 
-pub(in crate::store) fn open_on(
+pub(crate) fn open_on(
     disk: Box<dyn Disk>,
     directory: &Path,
     options: Options,
@@ -300,7 +301,7 @@ impl Log {
 
     /// Fails if the next start would not find the last segment. Writes to an open file succeed even
     /// after it has been deleted.
-    pub(in crate::store) fn ensure_in_place(&self) -> Result<(), Error> {
+    pub(crate) fn ensure_in_place(&self) -> Result<(), Error> {
         let segment = ensure_in_place(&self.path(), self.file.as_ref(), self.length);
         if segment.is_err() || self.file.is_none() {
             self.directory.ensure_in_place()?;
@@ -310,7 +311,7 @@ impl Log {
 
     /// Closes the log and records how far it reaches, so that opening it fails if it has lost any of
     /// its batches.
-    pub(in crate::store) fn close(self) -> Result<(), Error> {
+    pub(crate) fn close(self) -> Result<(), Error> {
         self.directory.ensure_in_place()?;
         closed::write(&self.directory, self.header.sequence, self.length, self.number)
     }

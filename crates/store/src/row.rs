@@ -9,17 +9,14 @@ use arcstr::ArcStr;
 use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{clock::Timestamp, closed_set, compact::Pairs, verbatim};
+use rollcall_model::{clock::Timestamp, closed_set, compact::Pairs, verbatim};
 
 mod form;
 mod kind;
 mod remarks;
 
 pub use kind::{Key, Row};
-pub(crate) use remarks::Remarks;
-
-#[doc(hidden)]
-pub use self::TaggedAddress as Place;
+pub use remarks::Remarks;
 
 /// The sequence number of a committed change. It starts at 1 and only grows, even across restarts.
 pub type Index = u64;

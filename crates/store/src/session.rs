@@ -4,11 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
+use rollcall_model::duration::Period;
+
 use super::{
     row::{Behavior, Health, Key, Pair, Session},
     tx::Tx,
 };
-use crate::model::duration::Period;
 
 /// The longest lock delay, as in Consul. Longer ones are reduced to it.
 pub const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -30,7 +31,7 @@ pub enum Untenable {
     Critical(ArcStr),
     /// Its time to live cannot be parsed.
     #[error("Session TTL '{0}' invalid: {1}")]
-    Ttl(ArcStr, crate::model::duration::ParseError),
+    Ttl(ArcStr, rollcall_model::duration::ParseError),
     /// Its time to live, given here in nanoseconds, is too short or too long.
     #[error("Invalid Session TTL '{0}', must be between [10s=24h0m0s]")]
     TtlOutside(u128),

@@ -21,11 +21,12 @@ mod text;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::compact::Sorted;
+
 use super::{
     row::{Check, Coordinate, Index, Key, Node, Note, Pair, Row, Service, Session, Tombstone},
     topic::Topic,
 };
-use crate::model::compact::Sorted;
 pub(super) use mark::{Mark, Trace};
 pub use node::Checked;
 use node::{Instances, NodeEntry};
@@ -166,7 +167,8 @@ impl Tables {
 
     /// Whether these are the rows of a mirror as an earlier process has saved them. They may be of any
     /// age, so their statuses are no reason for an alert.
-    pub(crate) const fn is_saved_copy(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_saved_copy(&self) -> bool {
         self.is_saved_copy
     }
 
@@ -291,7 +293,8 @@ impl Tables {
     }
 
     /// The checks of an instance, or of the node itself if the id is empty, ordered by id.
-    pub(crate) fn checks_of(
+    #[doc(hidden)]
+    pub fn checks_of(
         &self,
         node: &str,
         id: &str,
@@ -307,7 +310,8 @@ impl Tables {
     }
 
     /// How many checks of the node itself are neither passing nor warning.
-    pub(crate) fn failing_node_checks(&self, node: &str) -> usize {
+    #[doc(hidden)]
+    pub fn failing_node_checks(&self, node: &str) -> usize {
         self.noting(|| Read::ChecksOf(node.into(), ArcStr::new()));
         self.entry(node).map_or(0, NodeEntry::failing)
     }
@@ -345,7 +349,8 @@ impl Tables {
     }
 
     /// The sessions that are bound to a check, or to the node if `check` is empty, ordered by id.
-    pub(crate) fn sessions_bound_to(
+    #[doc(hidden)]
+    pub fn sessions_bound_to(
         &self,
         node: &str,
         check: &ArcStr,

@@ -13,7 +13,7 @@ use arcstr::ArcStr;
 use futures_util::future::select_all;
 use tokio::sync::watch;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// A part of the store with its own index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, mem, ops::Deref, sync::Arc};
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+use rollcall_model::clock::{Anchor, Timestamp};
+
 use super::{
     Delta,
     delay::Deadlines,
@@ -12,7 +14,6 @@ use super::{
     tables::{Change, CheckRef, Tables, Trace},
     topic::Topic,
 };
-use crate::model::clock::{Anchor, Timestamp};
 
 /// A transaction in progress. Reads see what it has written so far.
 #[derive(Debug)]

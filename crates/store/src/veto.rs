@@ -14,7 +14,7 @@ tokio::task_local! {
 
 /// Does `work`, and rolls back each of its transactions for which `veto` fails. Tasks that it spawns
 /// are not affected.
-pub(crate) fn with_veto<F: Future>(veto: Veto, work: F) -> impl Future<Output = F::Output> {
+pub fn with_veto<F: Future>(veto: Veto, work: F) -> impl Future<Output = F::Output> {
     VETO.scope(veto, work)
 }
 

@@ -1,14 +1,18 @@
 //! What makes a test independent of its machine: a network namespace of its own, a clock that load
-//! does not affect, and notices of what it has to skip. The tests in `tests/` include this file too.
+//! does not affect, and notices of what it has to skip. Its modules start programs, such as etcd.
 
-#![allow(dead_code, reason = "each test program uses a part of this")]
+pub mod etcd;
+pub mod pki;
+pub mod ports;
+pub mod process;
+pub mod wait;
 
 use std::{
     cell::Cell,
     env, fs,
     io::{self, Write as _},
     net::{Ipv4Addr, SocketAddr, UdpSocket},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::Mutex,
     thread,
@@ -19,7 +23,10 @@ use rustix::time::{ClockId, clock_gettime};
 use socket2::{Domain, Socket, Type};
 use tokio::{task::JoinHandle, time};
 
-const NETNS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/netns.sh");
+/// Any error of a test.
+pub type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+const NETNS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/netns.sh");
 
 /// Set for the process that runs a test in its namespace. It names the namespace that was left.
 const LEFT: &str = "ROLLCALL_TEST_LEFT_NETNS";
@@ -37,7 +44,7 @@ const LEFT: &str = "ROLLCALL_TEST_LEFT_NETNS";
 /// namespace the test is skipped, with a notice.
 #[must_use]
 #[allow(clippy::print_stdout, reason = "it passes the output of a test on")]
-pub(crate) fn in_own_network() -> bool {
+pub fn in_own_network() -> bool {
     let namespace = fs::read_link("/proc/self/ns/net").unwrap_or_default();
     if let Some(left) = env::var_os(LEFT) {
         assert_ne!(namespace, left, "the test is still in the namespace that it should have left");
@@ -74,14 +81,14 @@ pub(crate) fn in_own_network() -> bool {
 
 /// Like [`in_own_network`], for a test that starts etcd.
 #[must_use]
-pub(crate) fn in_own_network_with_etcd() -> bool {
+pub fn in_own_network_with_etcd() -> bool {
     is_installed(&["etcd", "etcdctl", "setpriv"]) && in_own_network()
 }
 
 /// Whether a test has the programs that it needs besides `sh` and coreutils. If not, a notice names
 /// the missing ones, and the test is to return.
 #[must_use]
-pub(crate) fn is_installed(programs: &[&str]) -> bool {
+pub fn is_installed(programs: &[&str]) -> bool {
     let missing: Vec<_> = programs.iter().copied().filter(|it| find(it).is_none()).collect();
     if !missing.is_empty() {
         not_installed(&format!("needs {}", missing.join(", ")));
@@ -90,14 +97,14 @@ pub(crate) fn is_installed(programs: &[&str]) -> bool {
 }
 
 /// Where a program is. The `PATH` of a user who is not root may lack the folders of servers.
-pub(crate) fn find(program: &str) -> Option<PathBuf> {
+pub fn find(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let folders = env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
     folders.map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
 /// An address that refuses TCP and UDP. No other test can be given its port.
-pub(crate) fn closed_port() -> SocketAddr {
+pub fn closed_port() -> SocketAddr {
     static TAKEN: Mutex<Vec<(Socket, UdpSocket)>> = Mutex::new(Vec::new());
     loop {
         // It does not listen.
@@ -114,15 +121,28 @@ pub(crate) fn closed_port() -> SocketAddr {
 }
 
 /// How long this thread has computed. A wait for a core does not count.
-pub(crate) fn cpu_time() -> Duration {
+pub fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().expect("it is not negative")
 }
 
 /// How many seeds, cases or items a costly test takes: `full` with `ROLLCALL_TEST_SIZE=full`.
-pub(crate) fn size<T>(usual: T, full: T) -> T {
+pub fn size<T>(usual: T, full: T) -> T {
     let Some(asked) = env::var_os("ROLLCALL_TEST_SIZE") else { return usual };
     assert_eq!(asked, "full", "ROLLCALL_TEST_SIZE has no other value");
     full
+}
+
+/// Gives an entry point of a fuzzer each file in `fuzz/seeds/NAME`.
+#[allow(clippy::print_stdout, reason = "a test that fails shows the seed")]
+pub fn run_seeds(name: &str, entry: fn(&[u8])) {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds").join(name);
+    let seeds = fs::read_dir(folder).expect("the fuzzer has seeds");
+    let seeds: Vec<_> = seeds.map(|seed| seed.expect("it can be listed").path()).collect();
+    assert!(!seeds.is_empty());
+    for seed in seeds {
+        println!("{}", seed.display());
+        entry(&fs::read(seed).expect("it can be read"));
+    }
 }
 
 thread_local! {
@@ -132,7 +152,7 @@ thread_local! {
 
 /// Real time returns when the last of these is dropped.
 #[derive(Debug)]
-pub(crate) struct SteppedClock(JoinHandle<()>);
+pub struct SteppedClock(JoinHandle<()>);
 
 /// Paused time for a test with real sockets, whose two ends both run on the test's thread.
 ///
@@ -141,7 +161,7 @@ pub(crate) struct SteppedClock(JoinHandle<()>);
 /// time. So neither computing nor a wait for a core counts towards a timeout.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "the task ends with the clock")]
-pub(crate) fn stepped_clock() -> SteppedClock {
+pub fn stepped_clock() -> SteppedClock {
     if STEPPED.replace(STEPPED.get() + 1) == 0 {
         time::pause();
     }
@@ -164,12 +184,12 @@ impl Drop for SteppedClock {
 }
 
 /// Tells that the test skips something that this machine does not allow.
-pub(crate) fn not_tested(reason: &str) {
+pub fn not_tested(reason: &str) {
     notice("NOT TESTED", reason);
 }
 
 /// Tells that the test skips something for want of a program that `tests/run.sh` installs.
-pub(crate) fn not_installed(reason: &str) {
+pub fn not_installed(reason: &str) {
     notice("NOT INSTALLED", reason);
 }
 

@@ -7,7 +7,7 @@ use anyhow::{Context as _, anyhow, bail};
 use http::{HeaderValue, uri::Authority};
 use rustls::{ClientConfig, crypto::ring, pki_types::ServerName};
 
-use crate::net::{pem, roots};
+use rollcall_net::{pem, roots};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 

@@ -2,15 +2,14 @@
 
 use futures_util::future::join_all;
 
-use super::{Finding, Level};
-use crate::{
-    daemon::config::Settings,
-    model::{pattern, spelling::nearest},
-    outbound::{
-        etcd::{self, Client},
-        proxy::Proxies,
-    },
+use rollcall_model::{pattern, spelling::nearest};
+use rollcall_outbound::{
+    etcd::{self, Client},
+    proxy::Proxies,
 };
+
+use super::{Finding, Level};
+use crate::daemon::config::Settings;
 
 /// Warns of each entry of `shared_services` that matches no configured service.
 pub(super) fn shared_services(config: &Settings) -> Vec<Finding> {

@@ -4,13 +4,12 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 
+use rollcall_api::native::Report;
+use rollcall_probe::{Host, Network, Probe, Prober as _, Target, egress::Policy, parse_short};
+use rollcall_source::sd::Origin;
+
 use super::{Finding, many};
-use crate::{
-    api::native::Report,
-    daemon::config::Settings,
-    probe::{Host, Network, Probe, Prober as _, Target, egress::Policy, parse_short},
-    source::sd::Origin,
-};
+use crate::daemon::config::Settings;
 
 /// Most targets that are probed, all at once, and most failures that are listed of each kind.
 const MAX_TARGETS: usize = 50;
@@ -99,7 +98,7 @@ fn targets(config: &Settings) -> (Vec<(Target, Duration)>, usize) {
 fn back_ends(config: &Settings) -> Vec<(Target, Duration)> {
     let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
     let webhooks = config.webhooks.iter().map(|webhook| Ok(webhook.read()?.destination));
-    let consul = config.consul.iter().map(crate::source::consul::Config::destination);
+    let consul = config.consul.iter().map(rollcall_source::consul::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {
         Origin::Url(destination) => vec![destination.address()],
         Origin::Etcd(source) => source.etcd.addresses(),
@@ -170,7 +169,7 @@ fn or_ok(failed: Vec<Finding>, subject: &'static str, tried: usize, what: &str) 
 #[cfg(feature = "kubernetes")]
 async fn kubernetes() -> Finding {
     const SUBJECT: &str = "kubernetes";
-    let client = match crate::kubernetes::discovery::client().await {
+    let client = match rollcall_kubernetes::discovery::client().await {
         Ok((client, _)) => client,
         Err(error) => {
             let help = "set KUBECONFIG, run in a pod with a service account, or turn off \

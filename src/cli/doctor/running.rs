@@ -4,12 +4,10 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::Deserialize;
 
+use rollcall_api::native::{SELF, self_health::BlindSpot};
+
 use super::{Finding, host};
-use crate::{
-    api::native::{SELF, self_health::BlindSpot},
-    cli::client::Client,
-    daemon::config::Settings,
-};
+use crate::{cli::client::Client, daemon::config::Settings};
 
 const SUBJECT: &str = "blind spots";
 
@@ -38,7 +36,7 @@ pub(super) async fn blind_spots(config: &Settings) -> Vec<Finding> {
         return vec![Finding::ok(SUBJECT, "the running daemon has none".to_owned())];
     }
     let finding = |BlindSpot { text, detail, .. }| Finding {
-        help: Some(crate::runtime::printable::line(&detail).to_string())
+        help: Some(rollcall_runtime::printable::line(&detail).to_string())
             .filter(|it| !it.is_empty()),
         ..Finding::warning(SUBJECT, text, "")
     };

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use rollcall_api::native::Attempt;
+use rollcall_model::Phase;
+use rollcall_probe::{ProbeType, http::components_first};
+
 use super::{Explanation, Timestamp, age, message, millis, short};
-use crate::{
-    api::native::Attempt,
-    cli::columns::{aligned, cut, or_dash},
-    model::Phase,
-    probe::{ProbeType, http::components_first},
-};
+use crate::cli::columns::{aligned, cut, or_dash};
 
 /// Maximum length of the last column, in characters; `--json` shows the full text.
 const MAX_DETAIL: usize = 80;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::model::duration::Period;
+use rollcall_model::duration::Period;
 
 use super::{
     acquire::{PAUSE, RETRY},

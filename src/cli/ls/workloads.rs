@@ -1,14 +1,13 @@
 //! The table of a hub: workloads, nodes and what agents probe, with the failures first.
 
+use rollcall_api::native::{Instance, Workload};
+use rollcall_model::clock::Timestamp;
+use rollcall_runtime::printable;
+
 use super::{current, painted};
-use crate::{
-    api::native::{Instance, Workload},
-    cli::{
-        columns::{aligned, or_dash},
-        text::age,
-    },
-    model::clock::Timestamp,
-    runtime::printable,
+use crate::cli::{
+    columns::{aligned, or_dash},
+    text::age,
 };
 
 const ORDER: [&str; 5] = ["critical", "warning", "unknown", "maintenance", "passing"];

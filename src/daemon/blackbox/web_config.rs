@@ -22,15 +22,13 @@ use rustls::{
 };
 use serde::Deserialize;
 
-use crate::{
-    api::{
-        blackbox::access::Access,
-        tls::{self, Terms},
-    },
-    model::{duration::Period, redact},
-    net::watched::Watched,
-    probe::blackbox::yaml::{self, entries, items, or_default},
+use rollcall_api::{
+    blackbox::access::Access,
+    tls::{self, Terms},
 };
+use rollcall_model::{duration::Period, redact};
+use rollcall_net::watched::Watched;
+use rollcall_probe::blackbox::yaml::{self, entries, items, or_default};
 
 /// The headers that can be added to responses.
 const HEADERS: [&str; 5] = [

@@ -1,7 +1,8 @@
 //! Validates the section `auth`, and reports its problems with their positions.
 
+use rollcall_api::auth::Policy;
+
 use super::{ConfigFile, Node, Problem, Reader};
-use crate::api::auth::Policy;
 
 /// The policy, if the file has a valid one. Reads the files of its tokens.
 pub(super) fn policy(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile) -> Option<Policy> {

@@ -1,14 +1,13 @@
 //! Reads the section `blackbox`, and the file of modules that it names.
 
+use rollcall_api::blackbox::{Config, Listener};
+use rollcall_probe::{
+    blackbox::Modules,
+    egress::{Cidr, Policy},
+};
+
 use super::{
     ConfigFile, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node,
-};
-use crate::{
-    api::blackbox::{Config, Listener},
-    probe::{
-        blackbox::Modules,
-        egress::{Cidr, Policy},
-    },
 };
 
 impl super::Settings {
@@ -65,7 +64,7 @@ pub(super) fn read(
             Modules::default()
         }
     };
-    Some(Config { settings, modules })
+    Some(Config::new(settings, modules))
 }
 
 #[cfg(test)]

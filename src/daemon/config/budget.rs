@@ -8,6 +8,10 @@ use std::{fs, ops::AddAssign};
 
 use serde::Serialize;
 
+use rollcall_monitor::checks::Registration;
+use rollcall_probe::{Endpoint, Host, ProbeType, ephemeral_ports};
+use rollcall_scheduler as scheduler;
+
 use super::{
     HashMap,
     diagnostic::{Location, Problem},
@@ -15,11 +19,6 @@ use super::{
     service::Roll,
     setting::Setting,
     tree::Node,
-};
-use crate::{
-    monitor::checks::Registration,
-    probe::{Endpoint, Host, ProbeType, ephemeral_ports},
-    scheduler,
 };
 
 #[cfg(test)]

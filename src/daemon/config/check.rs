@@ -18,6 +18,11 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::json;
 
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{CheckId, Pace, Schedule, Tripwire, duration::Period};
+use rollcall_monitor::checks::Definition;
+use rollcall_probe::{self as probe, Probe};
+
 use self::target::Target;
 use super::{
     destination,
@@ -28,12 +33,6 @@ use super::{
     tree::Node,
 };
 pub use crate::compat::file::Check;
-use crate::{
-    judge::{Thresholds, Verdict},
-    model::{CheckId, Pace, Schedule, Tripwire, duration::Period},
-    monitor::checks::Definition,
-    probe::{self, Probe},
-};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 const DEFAULT_FAILURES: NonZeroU32 = NonZeroU32::new(3).expect("not zero");

@@ -17,6 +17,12 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_agent::FileDefinitions;
+use rollcall_definition::{CheckDefinition, Naming, ServiceDefinition};
+use rollcall_model::{InstanceId, compact::Pairs};
+use rollcall_monitor::checks::{CheckSpec, Instance, Registration};
+use rollcall_probe::{Endpoint, Host};
+
 pub(super) use self::contents::is_service_file;
 pub(crate) use self::requests::Requests;
 use self::{
@@ -35,13 +41,6 @@ use super::{
     service::Roll,
     text,
     tree::{self, Node, Value},
-};
-use crate::{
-    agent::FileDefinitions,
-    definition::{CheckDefinition, Naming, ServiceDefinition},
-    model::{InstanceId, compact::Pairs},
-    monitor::checks::{CheckSpec, Instance, Registration},
-    probe::{Endpoint, Host},
 };
 
 /// What the meaning of a service file depends on.

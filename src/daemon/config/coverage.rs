@@ -11,21 +11,20 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::incident::list;
+use rollcall_model::pattern;
+use rollcall_monitor::{
+    checks::{Instance, NODE_INSTANCE},
+    profiles::Profile,
+};
+use rollcall_sink::{WebhookConfig, recipients::Recipient};
+
 use super::{
     Settings,
     check::head,
     diagnostic::{Location, Problem, Source},
     slips,
     tree::{Node, Span},
-};
-use crate::{
-    judge::incident::list,
-    model::pattern,
-    monitor::{
-        checks::{Instance, NODE_INSTANCE},
-        profiles::Profile,
-    },
-    sink::{WebhookConfig, recipients::Recipient},
 };
 
 /// The last help of a guess.

@@ -1,15 +1,14 @@
 //! Warns about the distribution of checks: hosts with so many checks that a hang would cause
 //! skipped probes, and instances without any check.
 
+use rollcall_model::{Schedule, ServiceName};
+use rollcall_probe::Host;
+
 use super::{
     HashMap,
     diagnostic::{Location, Problem},
     read::Reader,
     service::Roll,
-};
-use crate::{
-    model::{Schedule, ServiceName},
-    probe::Host,
 };
 
 /// Warn above this number of checks for one host. It is probably a proxy, or a name with many

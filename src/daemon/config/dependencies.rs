@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use rollcall_judge::incident::dependencies::{self, Declared, KEY, MAX_DEPENDENCIES};
+use rollcall_model::{ServiceName, limits};
+
 use super::{
     HashMap,
     diagnostic::{Location, Problem},
     read::Reader,
     service::ServiceEntry,
     slips::{self, Mention},
-};
-use crate::{
-    judge::incident::dependencies::{self, Declared, KEY, MAX_DEPENDENCIES},
-    model::{ServiceName, limits},
 };
 
 /// The dependencies that have been read so far, and where each service declares its own.

@@ -3,12 +3,13 @@
 //! Only literal addresses can be validated here. The results of name resolution and the targets of
 //! redirects are validated when the connection is made.
 
+use rollcall_probe::{Host, egress::Cidr};
+
 use super::{
     diagnostic::{Location, Problem},
     read::Reader,
     tree::Node,
 };
-use crate::probe::{Host, egress::Cidr};
 
 /// Reports a host with a denied address.
 pub(super) fn validate(reader: &mut Reader<'_>, host: &Host, location: Location) {

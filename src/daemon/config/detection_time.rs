@@ -10,7 +10,8 @@
 
 use std::time::Duration;
 
-use crate::{judge::Thresholds, model::Schedule};
+use rollcall_judge::Thresholds;
+use rollcall_model::Schedule;
 
 /// The length of a year in seconds.
 const YEAR: f64 = 365.25 * 86_400.0;
@@ -146,8 +147,9 @@ fn next_run(last: Duration, end: Duration, interval: Duration) -> Duration {
 mod tests {
     use std::num::NonZeroU32;
 
+    use rollcall_model::Pace;
+
     use super::*;
-    use crate::model::Pace;
 
     fn thresholds(failures: u32) -> Thresholds {
         let failures = NonZeroU32::new(failures).unwrap();

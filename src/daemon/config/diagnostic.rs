@@ -16,7 +16,7 @@ use std::{
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use tracing::{error, warn};
 
-use crate::model::redact;
+use rollcall_model::redact;
 
 #[doc(hidden)]
 pub use self::Location as Place;

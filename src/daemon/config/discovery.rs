@@ -5,6 +5,14 @@ use std::{num::NonZeroU16, ops::RangeInclusive, path::Path, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use rollcall_model::duration::Period;
+use rollcall_outbound::{etcd, http::Destination};
+use rollcall_probe::{http::AuthSpec, tls};
+use rollcall_source::sd::{
+    List, Origin, Template,
+    etcd::{Prefix, SERVICE_LABEL},
+};
+
 use super::{
     check::{CheckEntry, Common, head},
     diagnostic::Problem,
@@ -14,15 +22,6 @@ use super::{
     tree::Node,
 };
 pub use crate::compat::file::Discovery;
-use crate::{
-    model::duration::Period,
-    outbound::{etcd, http::Destination},
-    probe::{http::AuthSpec, tls},
-    source::sd::{
-        List, Origin, Template,
-        etcd::{Prefix, SERVICE_LABEL},
-    },
-};
 
 /// Above ten minutes, `RollcallDiscoveryFailing` would fire between two refreshes.
 const REFRESH: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
@@ -96,7 +95,7 @@ pub(super) fn read_all(
                 let service_label =
                     if is_keyed { SERVICE_LABEL.to_owned() } else { entry.service_label };
                 let template = Template { name, service_label, port, checks: specs };
-                lists.push(List { origin, refresh, template });
+                lists.push(List::new(origin, refresh, template));
             }
             Err(problem) => reader.report(Problem::error(problem).at(location, "in this list")),
         }

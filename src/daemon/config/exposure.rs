@@ -1,9 +1,10 @@
 //! Validates `limits.identities`, and what protects the listeners that other hosts can reach.
 
+use rollcall_api::tls::Port;
+
 use super::{
     ConfigFile, Overrides, diagnostic::Problem, read::Reader, setting::Setting, tree::Node,
 };
-use crate::api::tls::Port;
 
 /// Warns of limits for an identity that does not exist. It is no error, so that nothing stands in the
 /// way of revoking a token.

@@ -8,8 +8,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use rollcall_net::watched::Version;
+
 use super::{Inputs, consul::paths, text, tree};
-use crate::net::watched::Version;
 
 /// The files of a configuration, as they were at one moment.
 #[derive(Debug, PartialEq, Eq)]

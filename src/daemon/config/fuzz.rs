@@ -44,7 +44,7 @@ pub fn hcl(data: &[u8]) {
 mod tests {
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {
-        crate::probe::fuzz::run_seeds("yaml", super::yaml);
-        crate::probe::fuzz::run_seeds("hcl", super::hcl);
+        rollcall_testing::run_seeds("yaml", super::yaml);
+        rollcall_testing::run_seeds("hcl", super::hcl);
     }
 }

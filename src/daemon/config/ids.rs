@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use rollcall_definition::numbered;
+use rollcall_model::CheckId;
+use rollcall_monitor::checks::Definition;
+
 use super::HashMap;
-use crate::{definition::numbered, model::CheckId, monitor::checks::Definition};
 
 /// The ids in use, each with the last number that was appended to it.
 #[derive(Debug, Default)]

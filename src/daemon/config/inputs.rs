@@ -6,6 +6,8 @@ use std::{
     sync::Arc,
 };
 
+use rollcall_probe::PatternBudget;
+
 use super::{
     Accepted, Overrides, Rejected, assemble, consul,
     diagnostic::{Problem, Report, Severity, Source},
@@ -14,7 +16,6 @@ use super::{
     scalar, text,
     tree::{self, Node},
 };
-use crate::probe::PatternBudget;
 
 /// Everything that determines a configuration. A reload uses the same again.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,11 +1,10 @@
 //! Applies the limits on instances and on the node to what files define.
 
+use rollcall_model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS};
+use rollcall_monitor::checks::{CheckSpec, Registration};
+use rollcall_probe::Passive;
+
 use super::{diagnostic::Problem, read::Reader, service::Roll};
-use crate::{
-    model::limits::{self, Exceeded, MAX_ALIASES, MAX_CHECKS},
-    monitor::checks::{CheckSpec, Registration},
-    probe::Passive,
-};
 
 /// Reports the instances that are beyond a limit.
 pub(super) fn validate(reader: &mut Reader<'_>, roll: &Roll) {

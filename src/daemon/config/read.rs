@@ -23,15 +23,14 @@ use std::{cell::RefCell, sync::Arc};
 
 use serde::Deserialize;
 
+use rollcall_definition::same_key;
+use rollcall_probe::{egress::Policy, exec};
+
 pub(super) use self::ignored::Ignored;
 use self::{de::De, fault::Kind};
 use super::{
     diagnostic::{Location, Problem, Severity, Source},
     tree::{Entry, Node, Span, Value},
-};
-use crate::{
-    definition::same_key,
-    probe::{egress::Policy, exec},
 };
 
 /// Maximum number of errors to find in one value, since each requires deserializing it once more.
@@ -74,7 +73,7 @@ pub(super) struct May<'a> {
     /// Who may define checks that run a program.
     pub exec: exec::Allowed,
     /// The files that checks in Consul's form use for TLS.
-    pub tls: &'a crate::definition::CheckTls,
+    pub tls: &'a rollcall_definition::CheckTls,
 }
 
 /// Reads the trees of one file and collects their problems.

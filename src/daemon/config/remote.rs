@@ -12,6 +12,10 @@ use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use rollcall_model::duration::Period;
+use rollcall_outbound::{etcd, http::Destination, proxy::Proxies};
+use rollcall_probe::{http::AuthSpec, tls};
+
 use self::document::{Document, PublicKey};
 use super::{
     ConfigFile, Inputs,
@@ -22,11 +26,6 @@ use super::{
     service::{self, Roll},
     setting::Setting,
     tree::{self, Entry, Node, Value},
-};
-use crate::{
-    model::duration::Period,
-    outbound::{etcd, http::Destination, proxy::Proxies},
-    probe::{http::AuthSpec, tls},
 };
 
 /// The keys that a document may have.

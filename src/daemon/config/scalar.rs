@@ -5,11 +5,10 @@ use std::{borrow::Cow, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, de::Error};
 
+use rollcall_model::{CheckId, IdError, InstanceId, MAX_ID_LEN, ServiceName, share};
+use rollcall_probe::{Host, HostError};
+
 use super::tree::{Node, Value};
-use crate::{
-    model::{CheckId, IdError, InstanceId, MAX_ID_LEN, ServiceName, share},
-    probe::{Host, HostError},
-};
 
 /// An id or a name, validated while deserializing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use rollcall_probe::ProbeType;
+
 use super::ConfigFile;
-use crate::probe::ProbeType;
 
 const DEFS: &str = "#/$defs/";
 

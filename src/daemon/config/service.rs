@@ -10,6 +10,15 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use rollcall_agent::FileDefinitions;
+use rollcall_model::{CheckId, InstanceId, ServiceName, compact::Pairs, duration::Period, limits};
+use rollcall_monitor::{
+    checks::{CheckSpec, Instance, Registration},
+    profiles::{self, DESCRIPTION, MAX_DESCRIPTION, RUNBOOK_URL},
+    services::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
+};
+use rollcall_probe::Endpoint;
+
 use super::{
     HashMap, HashSet,
     check::{self, CheckDefaults, CheckEntry, Common, Defined, head},
@@ -21,16 +30,6 @@ use super::{
     tree::Node,
 };
 pub use crate::compat::file::{Endpointed, Service};
-use crate::{
-    agent::FileDefinitions,
-    model::{CheckId, InstanceId, ServiceName, compact::Pairs, duration::Period, limits},
-    monitor::{
-        checks::{CheckSpec, Instance, Registration},
-        profiles::{self, DESCRIPTION, MAX_DESCRIPTION, RUNBOOK_URL},
-        services::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
-    },
-    probe::Endpoint,
-};
 
 /// Maximum number of checks over all instances. A short file can define very many: every check of a
 /// service applies to each of its instances.

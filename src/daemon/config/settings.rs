@@ -11,40 +11,39 @@ use std::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use rollcall_agent::{
+    FileDefinitions,
+    jobs::Job,
+    upkeep::{maintenance, tag_expiry},
+};
+use rollcall_api::{self as api, dns};
+use rollcall_cluster as cluster;
+use rollcall_definition::CheckTls;
+use rollcall_judge::policy;
+use rollcall_model::{
+    duration::Period,
+    section::{Flaw, Section},
+};
+use rollcall_monitor::{checks::Registration, recording, state};
+use rollcall_outbound::{
+    datacenters::{self, DATACENTER},
+    proxy, traces,
+};
+use rollcall_probe::{
+    TestZone,
+    egress::{self, Policy},
+    exec,
+};
+use rollcall_runtime::{log, metrics};
+use rollcall_scheduler::{self as scheduler, canary};
+use rollcall_sink::{self as sink, recipients::Recipients};
+use rollcall_source::{self as source, kubernetes, sd};
+
 use super::{
     Overrides, RemoteConfig,
     check::{CheckDefaults, CheckEntry},
     discovery,
     service::{ServiceEntry, heartbeat},
-};
-use crate::{
-    agent::{
-        FileDefinitions,
-        jobs::Job,
-        upkeep::{maintenance, tag_expiry},
-    },
-    api::{self, dns},
-    cluster,
-    definition::CheckTls,
-    judge::policy,
-    model::{
-        duration::Period,
-        section::{Flaw, Section},
-    },
-    monitor::{checks::Registration, recording, state},
-    outbound::{
-        datacenters::{self, DATACENTER},
-        proxy, traces,
-    },
-    probe::{
-        TestZone,
-        egress::{self, Policy},
-        exec,
-    },
-    runtime::{log, metrics},
-    scheduler::{self, canary},
-    sink::{self, recipients::Recipients},
-    source::{self, kubernetes, sd},
 };
 
 /// When a change of a key takes effect.

@@ -1,11 +1,12 @@
 //! Warns of names of services that are likely misspelt. Any other name may be registered later.
 
+use rollcall_model::{ServiceName, spelling};
+
 use super::{
     HashMap,
     diagnostic::{Location, Problem},
     read::Reader,
 };
-use crate::model::{ServiceName, spelling};
 
 /// Most unknown names that are compared with the names of all services.
 const MAX_COMPARED: usize = 100;

@@ -1,5 +1,7 @@
 //! Checks that are given as URLs on the command line. Each host is a service.
 
+use rollcall_probe::ProbeType;
+
 use super::{
     HashMap,
     check::{Common, target},
@@ -8,7 +10,6 @@ use super::{
     service::{self, Roll},
     tree::{Entry, Node, Value},
 };
-use crate::probe::ProbeType;
 
 /// How many redirects are followed. Many sites answer their bare address with one, and the command
 /// line has no other way to ask for that.

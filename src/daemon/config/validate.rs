@@ -1,15 +1,14 @@
 //! Reports what the sections find wrong with themselves, and checks the rules that involve several.
 
+use rollcall_model::{
+    self as model,
+    section::{Flaw, flaws},
+};
+use rollcall_outbound::datacenters::validate_name;
+
 use super::{
     ConfigFile, Overrides, destination, diagnostic::Problem, exposure, read::Reader,
     setting::Setting, tree::Node,
-};
-use crate::{
-    model::{
-        self,
-        section::{Flaw, flaws},
-    },
-    outbound::datacenters::validate_name,
 };
 
 /// Checks constraints that involve several keys.
@@ -30,7 +29,7 @@ pub(super) fn file(reader: &mut Reader<'_>, root: &Node, file: &ConfigFile, over
         );
     }
     let filter = overrides.log_filter.as_ref().unwrap_or(&file.log.filter);
-    if let Err(error) = crate::runtime::log::read_filter(filter) {
+    if let Err(error) = rollcall_runtime::log::read_filter(filter) {
         let problem = Problem::error(format!("invalid log filter: {error}"))
             .help("use a level such as `info`, or a filter such as `rollcall=debug,info`");
         setting("log", "filter", overrides.log_filter.is_some()).blame(

@@ -18,18 +18,17 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::{
-    api::Readiness,
-    daemon::{core::Core, receivers::Switch},
-    kubernetes::hub::{
-        Verdicts,
-        lease::{Contact, Election},
-        state::{Error, State, Store},
-    },
-    model::sync::Mutex,
-    monitor::{checks::CheckTable, hub::Role, incidents::Incidents},
-    runtime::{files, tasks::blocking},
+use rollcall_api::Readiness;
+use rollcall_kubernetes::hub::{
+    Verdicts,
+    lease::{Contact, Election},
+    state::{Error, State, Store},
 };
+use rollcall_model::sync::Mutex;
+use rollcall_monitor::{checks::CheckTable, hub::Role, incidents::Incidents};
+use rollcall_runtime::{files, tasks::blocking};
+
+use crate::daemon::{core::Core, receivers::Switch};
 
 /// How often the role and the receivers' files are looked at.
 const TICK: Duration = Duration::from_millis(500);

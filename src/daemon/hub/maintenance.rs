@@ -5,15 +5,14 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::{
-    agent::upkeep::maintenance::{Planner, State, instance_of},
-    daemon::core::Core,
-    kubernetes::hub::{
-        maintenance::Requests,
-        state::{Error, Store},
-    },
-    monitor::checks::CheckTable,
+use rollcall_agent::upkeep::maintenance::{Planner, State, instance_of};
+use rollcall_kubernetes::hub::{
+    maintenance::Requests,
+    state::{Error, Store},
 };
+use rollcall_monitor::checks::CheckTable;
+
+use crate::daemon::core::Core;
 
 const EVERY: Duration = Duration::from_secs(1);
 

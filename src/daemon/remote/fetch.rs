@@ -10,18 +10,17 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use crate::{
-    daemon::config::remote::{Origin, RemoteConfig},
-    outbound::{
-        Outbound, consul,
-        etcd::{Follow, Update},
-        http::{
-            Client, Error, TIMEOUT,
-            exchange::{Call, read_body},
-        },
+use rollcall_outbound::{
+    Outbound, consul,
+    etcd::{Follow, Update},
+    http::{
+        Client, Error, TIMEOUT,
+        exchange::{Call, read_body},
     },
-    runtime::{metrics, refreshes::Refreshes},
 };
+use rollcall_runtime::{metrics, refreshes::Refreshes};
+
+use crate::daemon::config::remote::{Origin, RemoteConfig};
 
 /// The least time between two blocking queries, and between two attempts that fail.
 const PAUSE: Duration = Duration::from_secs(1);

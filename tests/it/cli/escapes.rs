@@ -30,7 +30,7 @@ fn assert_harmless(what: &str, output: &str) {
 
 #[test]
 fn what_clients_have_written_is_shown_as_text() {
-    if !crate::testing::is_installed(&["script"]) {
+    if !rollcall_testing::is_installed(&["script"]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -45,7 +45,7 @@ fn reload_reports_what_has_changed_or_what_is_wrong() {
 
 #[test]
 fn bash_completes_commands_and_options() {
-    if !crate::testing::is_installed(&["bash"]) {
+    if !rollcall_testing::is_installed(&["bash"]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -213,16 +213,16 @@ fn many_instances_share_their_checks() {
         "scheduler: { max_in_flight: 100 }\n\
          services:\n- name: web\n  checks: [{ tcp: {} }]\n  instances:\n",
     );
-    let instances = crate::testing::size(10_000, 100_000);
+    let instances = rollcall_testing::size(10_000, 100_000);
     for n in 0..instances {
         let (a, b) = (n / 250, n % 250);
         writeln!(text, "  - {{ id: web-{n}, address: 10.0.{}.{b}, port: {} }}", a % 250, 1 + a)
             .unwrap();
     }
-    let limit = crate::testing::cpu_time() + Duration::from_secs(60);
+    let limit = rollcall_testing::cpu_time() + Duration::from_secs(60);
     let loaded = load(&text).unwrap();
     // At full size some ten seconds without optimisation on a slow machine; a quadratic step takes minutes.
-    assert!(crate::testing::cpu_time() < limit);
+    assert!(rollcall_testing::cpu_time() < limit);
     let config = loaded.config;
     assert_eq!(config.registrations.len(), instances);
     let first = &config.registrations[0].checks[0].definition;
@@ -238,9 +238,9 @@ fn many_checks_of_one_service_are_read_in_time() {
         writeln!(text, "  - {{ id: c{n}, tcp: {{}} }}").unwrap();
     }
     text.push_str("  instances: [{ address: 10.0.0.1, port: 1 }]\n");
-    let limit = crate::testing::cpu_time() + Duration::from_secs(60);
+    let limit = rollcall_testing::cpu_time() + Duration::from_secs(60);
     assert_eq!(load(&text).unwrap().config.registrations[0].checks.len(), 20_000);
-    assert!(crate::testing::cpu_time() < limit);
+    assert!(rollcall_testing::cpu_time() < limit);
 }
 
 #[test]

@@ -10,7 +10,7 @@ const GRPCURL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/conda/grpcurl
 
 #[test]
 fn it_lists_and_calls_the_health_service() {
-    if !crate::testing::is_installed(&[GRPCURL]) {
+    if !rollcall_testing::is_installed(&[GRPCURL]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

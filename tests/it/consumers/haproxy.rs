@@ -32,7 +32,7 @@ fn start(folder: &Path, settings: &str, resolver: &str) -> (Daemon, Process) {
         daemon.dns.unwrap(),
     );
     fs::write(folder.join("haproxy.cfg"), config).unwrap();
-    let mut haproxy = Command::new(crate::testing::find("haproxy").unwrap());
+    let mut haproxy = Command::new(rollcall_testing::find("haproxy").unwrap());
     (daemon, Process::start(folder, "haproxy", haproxy.args(["-db", "-f", "haproxy.cfg"])))
 }
 
@@ -52,7 +52,7 @@ fn servers(folder: &Path) -> usize {
 
 #[test]
 fn it_gets_what_fits_and_all_with_a_larger_buffer() {
-    if !crate::testing::is_installed(&["haproxy", "setpriv"]) {
+    if !rollcall_testing::is_installed(&["haproxy", "setpriv"]) {
         return;
     }
     for (resolver, least) in [("", 29), ("accepted_payload_size 4096", INSTANCES)] {
@@ -64,7 +64,7 @@ fn it_gets_what_fits_and_all_with_a_larger_buffer() {
 
 #[test]
 fn it_discards_truncated_answers() {
-    if !crate::testing::is_installed(&["haproxy", "setpriv"]) {
+    if !rollcall_testing::is_installed(&["haproxy", "setpriv"]) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -60,7 +60,7 @@ fn a_site_is_down_although_another_port_of_its_host_answers() {
 
 #[test]
 fn one_failing_node_of_a_cluster_pages_and_is_named() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let (etcd, inbox, web) = (Etcd::start(1), Inbox::start(), Web::start());

@@ -7,7 +7,7 @@ use std::{
 
 use syn::{UseTree, visit::Visit};
 
-/// The code of files by their module, such as `api/web/page`.
+/// The code of files by their module, such as `web/page`.
 type Modules = BTreeMap<PathBuf, String>;
 
 /// What a file names, in `use` and elsewhere, such as `super/page/Frame`.
@@ -38,7 +38,7 @@ impl Visit<'_> for Named {
         syn::visit::visit_path(self, path);
     }
 
-    /// `pub(in crate::api)` imports nothing.
+    /// `pub(in crate::web)` imports nothing.
     fn visit_visibility(&mut self, _: &syn::Visibility) {}
 }
 

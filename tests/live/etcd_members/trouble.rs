@@ -26,7 +26,7 @@ pub(super) fn is_not_ready(daemon: &Daemon, reason: &str) {
 
 #[test]
 fn a_daemon_that_starts_without_etcd_serves_its_last_catalog_or_is_not_ready() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut cluster = Cluster::new();
@@ -64,7 +64,7 @@ fn a_daemon_that_starts_without_etcd_serves_its_last_catalog_or_is_not_ready() {
 
 #[test]
 fn after_a_restore_a_daemon_knows_the_key_of_its_earlier_run() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut cluster = Cluster::new();
@@ -93,7 +93,7 @@ fn after_a_restore_a_daemon_knows_the_key_of_its_earlier_run() {
 #[test]
 fn a_node_that_was_marked_as_failed_by_a_wrong_clock_is_not_forgotten() {
     const KEY: &str = "/rollcall/v1/catalog/nodes/b/check/serfHealth";
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let cluster = Cluster::new();
@@ -115,7 +115,7 @@ fn a_node_that_was_marked_as_failed_by_a_wrong_clock_is_not_forgotten() {
 
 #[test]
 fn watches_and_leases_work_through_the_grpc_proxy() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let (cluster, [port]) = (Cluster::new(), free_ports());
@@ -141,7 +141,7 @@ fn watches_and_leases_work_through_the_grpc_proxy() {
 #[test]
 fn refusals_of_etcd_are_told_and_one_for_lack_of_space_costs_no_login() {
     const REFUSALS: u64 = 30;
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut etcd = Etcd::start_with(1, &["--quota-backend-bytes=3000000"]);

@@ -33,7 +33,7 @@ fn pages_with_the_incident(rig: &Rig) -> Vec<String> {
 
 #[test]
 fn maintenance_in_etcd_resolves_an_alert_moves_with_its_check_and_ends() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = three_daemons("shared-maintenance", |port| web(port, 1));
@@ -84,7 +84,7 @@ fn maintenance_in_etcd_resolves_an_alert_moves_with_its_check_and_ends() {
 fn a_window_covers_external_instances_in_etcd_until_an_operator_ends_it() {
     static START: LazyLock<String> =
         LazyLock::new(|| jiff::Timestamp::now().strftime("%H:00").to_string());
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-windows", |_| {

@@ -10,7 +10,7 @@ fn incidents(rig: &Rig, daemon: usize) -> Vec<Value> {
 
 #[test]
 fn a_daemon_that_has_joined_during_an_outage_resolves_the_page_of_the_former_leader() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-pager", |port| web(port, 1));

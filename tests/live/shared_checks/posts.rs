@@ -22,7 +22,7 @@ fn posted(rig: &Rig) -> BTreeSet<(i64, u64)> {
 
 #[test]
 fn another_daemon_posts_what_an_owner_has_only_committed_to_etcd() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-posts", |port| web(port, 1));

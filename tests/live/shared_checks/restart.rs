@@ -13,7 +13,7 @@ fn saved_slots(rig: &Rig, daemon: usize) -> u64 {
 
 #[test]
 fn after_a_start_without_etcd_the_last_share_is_probed_and_old_statuses_raise_no_alert() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut rig = Rig::new("shared-restart", |_| String::new());

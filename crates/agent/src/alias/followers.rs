@@ -8,19 +8,18 @@ use std::{
 use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
-use crate::{
-    agent::rows::NODE_INSTANCE,
-    model::{CheckKey, InstanceId},
-    probe::Alias,
-    store::{Change, Key, Row, folded},
-};
+use rollcall_model::{CheckKey, InstanceId};
+use rollcall_probe::Alias;
+use rollcall_store::{Change, Key, Row, folded};
+
+use crate::rows::NODE_INSTANCE;
 
 /// A node in lower case, and the id of one of its instances, or nothing for the node itself.
 type Target = (ArcStr, ArcStr);
 
 /// The aliases among the checks that run here.
 #[derive(Debug)]
-pub(in crate::agent) struct Aliases {
+pub(crate) struct Aliases {
     /// The name of the daemon's own node in lower case.
     own: ArcStr,
     all: HashMap<CheckKey, Alias, RandomState>,
@@ -33,7 +32,7 @@ pub(in crate::agent) struct Aliases {
 
 impl Aliases {
     /// No aliases, on the node with this name.
-    pub(in crate::agent) fn new(own: &str) -> Self {
+    pub(crate) fn new(own: &str) -> Self {
         Self {
             own: folded(own).into(),
             all: HashMap::default(),
@@ -43,23 +42,23 @@ impl Aliases {
         }
     }
 
-    pub(in crate::agent) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    pub(in crate::agent) fn get(&self, key: &CheckKey) -> Option<&Alias> {
+    pub(crate) fn get(&self, key: &CheckKey) -> Option<&Alias> {
         self.all.get(key)
     }
 
     /// Adds an alias with a key that no other has.
-    pub(in crate::agent) fn insert(&mut self, key: CheckKey, alias: Alias) {
+    pub(crate) fn insert(&mut self, key: CheckKey, alias: Alias) {
         self.followers.entry(self.target(&alias)).or_default().insert(key.clone());
         self.changed.insert(self.owner(&key));
         self.outdated.insert(key.clone());
         self.all.insert(key, alias);
     }
 
-    pub(in crate::agent) fn remove(&mut self, key: &CheckKey) {
+    pub(crate) fn remove(&mut self, key: &CheckKey) {
         let Some(alias) = self.all.remove(key) else { return };
         let target = self.target(&alias);
         if let Some(followers) = self.followers.get_mut(&target) {
@@ -72,7 +71,7 @@ impl Aliases {
     }
 
     /// Marks the aliases as outdated on which a change may have an effect.
-    pub(in crate::agent) fn invalidate(&mut self, change: &Change) {
+    pub(crate) fn invalidate(&mut self, change: &Change) {
         let mut changed = |node: &str, id: &ArcStr| {
             self.changed.insert((folded(node).into(), id.clone()));
         };
@@ -95,22 +94,22 @@ impl Aliases {
     }
 
     /// Marks one alias as outdated.
-    pub(in crate::agent) fn outdate(&mut self, key: &CheckKey) {
+    pub(crate) fn outdate(&mut self, key: &CheckKey) {
         self.outdated.insert(key.clone());
     }
 
     /// Marks all aliases as outdated.
-    pub(in crate::agent) fn invalidate_all(&mut self) {
+    pub(crate) fn invalidate_all(&mut self) {
         self.outdated.extend(self.all.keys().cloned());
     }
 
     /// Whether any alias may be outdated.
-    pub(in crate::agent) fn has_outdated(&self) -> bool {
+    pub(crate) fn has_outdated(&self) -> bool {
         !(self.changed.is_empty() && self.outdated.is_empty())
     }
 
     /// Takes the outdated aliases, with those that follow a changed target through other aliases.
-    pub(in crate::agent) fn take_outdated(&mut self) -> HashSet<CheckKey, RandomState> {
+    pub(crate) fn take_outdated(&mut self) -> HashSet<CheckKey, RandomState> {
         let (mut seen, mut outdated) =
             (mem::take(&mut self.changed), mem::take(&mut self.outdated));
         let mut queue: Vec<_> = seen.iter().cloned().collect();

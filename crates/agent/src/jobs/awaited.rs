@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use rollcall_judge::incident::why::MAY_BE_LOST;
+use rollcall_model::{clock::Timestamp, duration::Period};
+
 use super::Timetable;
-use crate::{
-    judge::incident::why::MAY_BE_LOST,
-    model::{clock::Timestamp, duration::Period},
-};
 
 /// A report that comes this long before a run counts for it, since the job's clock may be ahead.
 pub(super) const EARLY: Duration = Duration::from_secs(120);

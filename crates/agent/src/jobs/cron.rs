@@ -10,7 +10,9 @@ use jiff::{SignedDuration, Zoned, civil, tz::AmbiguousOffset};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{agent::upkeep::maintenance::Zone, model::duration::Period};
+use rollcall_model::duration::Period;
+
+use crate::upkeep::maintenance::Zone;
 
 /// Most bytes of an expression.
 const MAX_LENGTH: usize = 256;
@@ -22,7 +24,7 @@ const WHOLE_NAMES: &str = "sunday monday tuesday wednesday thursday friday satur
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
-pub(crate) enum Dialect {
+pub enum Dialect {
     /// The cron of Debian, Red Hat and the BSDs.
     Crontab,
     /// A `CronJob`.
@@ -32,11 +34,11 @@ pub(crate) enum Dialect {
 /// A schedule as it is written.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Cron {
+pub struct Cron {
     /// Without its zone.
     text: String,
     /// That of `CRON_TZ=`.
-    pub(crate) zone: Option<Zone>,
+    pub zone: Option<Zone>,
 }
 
 /// When the runs of a job begin.
@@ -109,12 +111,12 @@ impl Cron {
     }
 
     /// What follows `@every`.
-    pub(crate) fn period(&self) -> Option<&str> {
+    pub fn period(&self) -> Option<&str> {
         self.text.strip_prefix("@every ")
     }
 
     /// Whether a crontab and Kubernetes start it on different days.
-    pub(crate) fn is_ambiguous(&self) -> bool {
+    pub fn is_ambiguous(&self) -> bool {
         self.needs_both_days(Dialect::Crontab) != self.needs_both_days(Dialect::Kubernetes)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use nix::time::ClockId;
 use tokio::time::Instant;
 
-use crate::model::clock::{self, Timestamp};
+use rollcall_model::clock::{self, Timestamp};
 
 /// A longer time between two rounds is a gap.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);

@@ -4,15 +4,14 @@ use std::{fmt::Write as _, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    agent::output::MAX_OUTPUT,
-    judge::incident::why::{JOB_FAILED, JOB_SUCCEEDED},
-    model::{clock::Timestamp, duration::Period},
-    store::row::Health,
-};
+use rollcall_judge::incident::why::{JOB_FAILED, JOB_SUCCEEDED};
+use rollcall_model::{clock::Timestamp, duration::Period};
+use rollcall_store::row::Health;
+
+use crate::output::MAX_OUTPUT;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Success,
     /// With the exit status, if that is known.
     Failure(Option<u8>),
@@ -20,22 +19,22 @@ pub(crate) enum Outcome {
 
 /// The end of a run.
 #[derive(Debug)]
-pub(crate) struct Report {
-    pub(crate) outcome: Outcome,
+pub struct Report {
+    pub outcome: Outcome,
     /// The job's own words, such as the start of its log.
-    pub(crate) text: String,
+    pub text: String,
 }
 
 /// The times of a job that reports when it begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Timing {
+pub struct Timing {
     started_millis: Option<i64>,
     took_millis: Option<u64>,
 }
 
 impl Report {
     /// Most bytes of a text that are used.
-    pub(crate) const MAX_TEXT: usize = MAX_OUTPUT;
+    pub const MAX_TEXT: usize = MAX_OUTPUT;
 
     pub(super) const fn status(&self) -> Health {
         match self.outcome {
@@ -71,12 +70,12 @@ fn rounded(time: Duration) -> Period {
 
 impl Timing {
     /// When the run began that has not reported its end.
-    pub(crate) fn started(self) -> Option<Timestamp> {
+    pub fn started(self) -> Option<Timestamp> {
         self.started_millis.map(Timestamp::from_millis)
     }
 
     /// How long the latest run took that has reported its beginning and its end.
-    pub(crate) fn took(self) -> Option<Duration> {
+    pub fn took(self) -> Option<Duration> {
         self.took_millis.map(Duration::from_millis)
     }
 

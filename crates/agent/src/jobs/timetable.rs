@@ -2,22 +2,24 @@
 
 use std::{fmt, time::Duration};
 
+use rollcall_model::clock::Timestamp;
+
 use super::cron::{Cron, Dialect, Runs};
-use crate::{agent::upkeep::maintenance::Zone, model::clock::Timestamp};
+use crate::upkeep::maintenance::Zone;
 
 /// The time of a run that never comes.
 const NEVER: Timestamp = Timestamp::from_millis(i64::MAX);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Timetable {
+pub struct Timetable {
     cron: Cron,
     runs: Runs,
     zone: Zone,
-    pub(crate) grace: Duration,
+    pub grace: Duration,
 }
 
 impl Timetable {
-    pub(crate) fn new(
+    pub fn new(
         cron: &Cron,
         dialect: Option<Dialect>,
         zone: Zone,

@@ -4,20 +4,19 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::mpsc, time::Instant};
 
+use rollcall_model::CheckKey;
+use rollcall_probe::Passive;
+use rollcall_store::{WriteError, row::Health};
+
 use super::Heartbeat;
 use crate::{
-    agent::{
-        LocalNode, Reconciler,
-        notes::{forget_output, keep_output},
-        output,
-        publish::Publisher,
-        refused::Refused,
-        rows::key,
-        ttl_clock::TtlClock,
-    },
-    model::CheckKey,
-    probe::Passive,
-    store::{WriteError, row::Health},
+    LocalNode, Reconciler,
+    notes::{forget_output, keep_output},
+    output,
+    publish::Publisher,
+    refused::Refused,
+    rows::key,
+    ttl_clock::TtlClock,
 };
 
 /// Most heartbeats that may be queued. Further senders wait until there is room.
@@ -25,16 +24,16 @@ const DEPTH: usize = 1024;
 
 /// The way in for pushed results.
 #[derive(Debug)]
-pub(crate) struct Heartbeats {
+pub struct Heartbeats {
     local: LocalNode,
     reconciler: Arc<Reconciler>,
     publisher: Arc<Publisher>,
     ttl_clock: Arc<TtlClock>,
-    pub(in crate::agent) queue: mpsc::Sender<Heartbeat>,
+    pub(crate) queue: mpsc::Sender<Heartbeat>,
 }
 
 impl Heartbeats {
-    pub(in crate::agent) fn new(
+    pub(crate) fn new(
         local: &LocalNode,
         reconciler: &Arc<Reconciler>,
         publisher: &Arc<Publisher>,
@@ -47,17 +46,12 @@ impl Heartbeats {
     }
 
     /// Records a pushed result. Returns once it is on disk.
-    pub(crate) async fn record(
-        &self,
-        id: &str,
-        status: Health,
-        output: &str,
-    ) -> Result<(), Refused> {
+    pub async fn record(&self, id: &str, status: Health, output: &str) -> Result<(), Refused> {
         self.push(id, Some(status), output).await
     }
 
     /// Records that a heartbeat has not come when it was due. Returns once that is on disk.
-    pub(in crate::agent) async fn miss(&self, id: &str, output: &str) -> Result<(), Refused> {
+    pub(crate) async fn miss(&self, id: &str, output: &str) -> Result<(), Refused> {
         self.push(id, None, output).await
     }
 
@@ -104,7 +98,7 @@ impl Heartbeats {
 
     /// Takes the hint that the sender of a check's heartbeats is gone. Unless there has been one since
     /// `last`, the check expires within [`super::GRACE`].
-    pub(crate) fn suspect(&self, id: &str, last: Instant) {
+    pub fn suspect(&self, id: &str, last: Instant) {
         let Some(key) = self.local.store.read().check_ref(&self.local.node, id).and_then(key)
         else {
             return;
@@ -123,7 +117,7 @@ impl Heartbeats {
     }
 
     /// Restarts the time to live of checks that have been registered again.
-    pub(in crate::agent) async fn renew(&self, ids: &[String]) {
+    pub(crate) async fn renew(&self, ids: &[String]) {
         let keys: Vec<_> = {
             let tables = self.local.store.read();
             ids.iter().filter_map(|id| key(tables.check_ref(&self.local.node, id)?)).collect()

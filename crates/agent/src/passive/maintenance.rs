@@ -8,15 +8,14 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+use rollcall_judge::{Machine, Maintenance};
+use rollcall_model::{CheckKey, InstanceId, Status, clock};
+use rollcall_monitor::checks::Check;
+use rollcall_probe::{Alias, Passive, ProbeType};
+use rollcall_store::{folded, row::Health};
+
 use super::Engine;
-use crate::{
-    agent::{LocalNode, rows},
-    judge::{Machine, Maintenance},
-    model::{CheckKey, InstanceId, Status, clock},
-    monitor::checks::Check,
-    probe::{Alias, Passive, ProbeType},
-    store::{folded, row::Health},
-};
+use crate::{LocalNode, rows};
 
 /// How often an alias that waits is looked at. A result that confirms a row does not change it.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(250);

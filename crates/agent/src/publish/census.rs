@@ -7,15 +7,14 @@ use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 use tokio::time::Instant;
 
-use crate::{
-    agent::rows,
-    judge::{
-        Verdict,
-        policy::{Crowd, Groups},
-    },
-    runtime::cpu::Stopwatch,
-    store::{Checked, Tables},
+use rollcall_judge::{
+    Verdict,
+    policy::{Crowd, Groups},
 };
+use rollcall_runtime::cpu::Stopwatch;
+use rollcall_store::{Checked, Tables};
+
+use crate::rows;
 
 /// The minimum age at which a count is repeated.
 const CENSUS: Duration = Duration::from_secs(1);
@@ -144,6 +143,6 @@ fn is_watched(instance: &Checked) -> bool {
 }
 
 /// The zone named in an instance's metadata.
-pub(super) fn zone(meta: &crate::model::compact::Pairs) -> Option<&ArcStr> {
+pub(super) fn zone(meta: &rollcall_model::compact::Pairs) -> Option<&ArcStr> {
     ZONE.iter().find_map(|key| meta.get(key))
 }

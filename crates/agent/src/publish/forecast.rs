@@ -2,12 +2,10 @@
 //! a `certificate` check is observed, and published as passing. The row records that, for a restart and
 //! for other daemons that read it.
 
-use crate::{
-    judge::Verdict,
-    model::{Outcome, Reason},
-    monitor::{checks::Check, state::Stats},
-    store::row::Health,
-};
+use rollcall_judge::Verdict;
+use rollcall_model::{Outcome, Reason};
+use rollcall_monitor::{checks::Check, state::Stats};
+use rollcall_store::row::Health;
 
 /// Whether a check's verdict is a warning that consumers are not told of. `published` is what they see
 /// now.

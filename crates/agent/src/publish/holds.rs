@@ -13,34 +13,32 @@ use std::{
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use rollcall_definition::consul_type;
+use rollcall_judge::{
+    Verdict,
+    policy::{
+        Decision, Evidence, Groups, Held, HeldBy, Input, Policy, damping, guard, survey::Context,
+    },
+    self_health::{Confidence, SelfHealth},
+};
+use rollcall_model::{
+    Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_monitor::{checks, events::Event, state::Stats};
+use rollcall_probe::{Passive, ProbeType};
+use rollcall_store::{CheckRef, Tables, row::Check};
+
 use super::census::{Census, zone};
 use crate::{
-    agent::{
-        LocalNode, rows,
-        survey::{self, Surveyor},
-    },
-    definition::consul_type,
-    judge::{
-        Verdict,
-        policy::{
-            Decision, Evidence, Groups, Held, HeldBy, Input, Policy, damping, guard,
-            survey::Context,
-        },
-        self_health::{Confidence, SelfHealth},
-    },
-    model::{
-        Cause, CheckKey, InstanceId, Outcome, Publication, Reason, Status, Transition,
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    monitor::{checks, events::Event, state::Stats},
-    probe::{Passive, ProbeType},
-    store::{CheckRef, Tables, row::Check},
+    LocalNode, rows,
+    survey::{self, Surveyor},
 };
 
 /// The policy that decides what is held back from consumers, with the state it needs.
 #[derive(Debug)]
-pub(crate) struct Holds {
+pub struct Holds {
     state: Mutex<State>,
     local: LocalNode,
     scope: Scope,
@@ -52,7 +50,7 @@ pub(crate) struct Holds {
 
 /// The instances of which the guard's limits are shares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// Those on the node of a check.
     Node,
     /// Those on all nodes.
@@ -77,17 +75,17 @@ struct State {
 
 /// A decision of the policy, to be reported once it has been written.
 #[derive(Debug)]
-pub(crate) struct Report {
+pub struct Report {
     transition: Transition,
     limit: Option<guard::Limit>,
 }
 
 /// A check whose status is to be published, with its current row.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Candidate<'a> {
-    pub(crate) check: &'a checks::Check,
-    pub(crate) stats: &'a Stats,
-    pub(crate) row: &'a Check,
+pub struct Candidate<'a> {
+    pub check: &'a checks::Check,
+    pub stats: &'a Stats,
+    pub row: &'a Check,
 }
 
 /// How consumers see a check of this daemon.
@@ -117,7 +115,7 @@ pub struct Hold {
 }
 
 impl Holds {
-    pub(crate) fn new(scope: Scope, local: &LocalNode, self_health: SelfHealth) -> Self {
+    pub fn new(scope: Scope, local: &LocalNode, self_health: SelfHealth) -> Self {
         let policy = Policy::new(guard::Config::default(), damping::Config::default());
         let (gauged, census, surveyor) = Default::default();
         Self {
@@ -130,7 +128,7 @@ impl Holds {
     }
 
     /// Sets the limits of the guard and the damping.
-    pub(crate) fn configure(&self, guard: guard::Config, damping: damping::Config) {
+    pub fn configure(&self, guard: guard::Config, damping: damping::Config) {
         self.state.lock().policy.configure(guard, damping);
     }
 
@@ -140,18 +138,18 @@ impl Holds {
 
     /// Whether all clients are on this host. Then a missed heartbeat is published at once, however
     /// many there are: it was not lost on the way.
-    pub(crate) fn set_local_clients(&self, is_so: bool) {
+    pub fn set_local_clients(&self, is_so: bool) {
         self.has_local_clients.store(is_so, Relaxed);
     }
 
     /// The period within which failures count as simultaneous.
-    pub(crate) fn window(&self) -> Duration {
+    pub fn window(&self) -> Duration {
         self.state.lock().policy.window()
     }
 
     /// Counts an instance that any daemon has just published as critical by this row, if that rests on
     /// an observation.
-    pub(crate) fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
+    pub fn count_out(&self, id: InstanceId, tables: &Tables, row: &Check) {
         let is_seen = !row.run.is_empty() && *row.kind != *consul_type(ProbeType::Alias);
         let Some(instance) = tables.instance(&row.node, &row.service).filter(|_| is_seen) else {
             return;
@@ -162,7 +160,7 @@ impl Holds {
     }
 
     /// Stops counting an instance as published critical.
-    pub(crate) fn discount(&self, id: &InstanceId) {
+    pub fn discount(&self, id: &InstanceId) {
         self.state.lock().policy.discount(id);
     }
 
@@ -171,19 +169,19 @@ impl Holds {
     }
 
     /// Starts a round of decisions.
-    pub(crate) fn begin(&self) {
+    pub fn begin(&self) {
         let state = &mut *self.state.lock();
         state.policy.begin(self.now(), state.self_health.confidence());
         state.surveyor.get_mut().begin();
     }
 
     /// Held checks to probe now, because only their next result is missing for a decision.
-    pub(crate) fn overdue(&self) -> Vec<CheckKey> {
+    pub fn overdue(&self) -> Vec<CheckKey> {
         self.state.lock().policy.overdue(self.now(), MAX_OVERDUE)
     }
 
     /// The checks whose decisions have to be reviewed as time passes.
-    pub(crate) fn pending(&self) -> Vec<CheckKey> {
+    pub fn pending(&self) -> Vec<CheckKey> {
         self.state.lock().policy.pending()
     }
 
@@ -246,17 +244,17 @@ impl Holds {
     }
 
     /// Forgets a check that no longer exists.
-    pub(crate) fn forget(&self, key: &CheckKey) {
+    pub fn forget(&self, key: &CheckKey) {
         self.state.lock().policy.forget(self.now(), key);
     }
 
     /// Forgets instances that no longer exist.
-    pub(crate) fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
+    pub fn forget_instances(&self, is_gone: impl Fn(&InstanceId) -> bool) {
         self.state.lock().policy.bury(is_gone);
     }
 
     /// Decides what is published for a check, given its current row.
-    pub(crate) fn decide(
+    pub fn decide(
         &self,
         tables: &Tables,
         Candidate { check, stats, row }: Candidate<'_>,
@@ -330,7 +328,7 @@ impl Holds {
     }
 
     /// Reports decisions of the policy as log messages, events and metrics.
-    pub(crate) fn report(&self, reports: Vec<Report>) {
+    pub fn report(&self, reports: Vec<Report>) {
         for Report { transition, limit } in reports {
             let Cause::Publication { what, detail } = &transition.cause else { continue };
             match what {
@@ -399,7 +397,7 @@ fn evidence(check: &checks::Check, stats: &Stats, has_local_clients: bool) -> Ev
     }
 }
 
-pub(crate) const fn status(verdict: Verdict) -> Status {
+pub const fn status(verdict: Verdict) -> Status {
     match verdict {
         Verdict::Unknown => Status::Unknown,
         Verdict::Passing => Status::Passing,

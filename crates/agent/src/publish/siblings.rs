@@ -6,12 +6,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use rollcall_judge::Verdict;
+use rollcall_model::{Status, clock};
+use rollcall_monitor::checks::Check;
+
 use super::Publisher;
-use crate::{
-    judge::Verdict,
-    model::{Status, clock},
-    monitor::checks::Check,
-};
 
 /// A check whose last probe started less than this long ago is not probed again. Otherwise the checks
 /// of an instance that recover one by one would each cause probes of all the rest.
@@ -19,7 +18,7 @@ const RECENT: Duration = Duration::from_millis(250);
 
 impl Publisher {
     /// Probes the critical checks of the instances that have had a recovery since the last call.
-    pub(in crate::agent) async fn probe_siblings(&self) {
+    pub(crate) async fn probe_siblings(&self) {
         let recovered = self.local.check_table.dirty().take_recovered();
         // The recovery of a flapping check is no news.
         let steady = recovered.filter(|key| !self.standing(key).is_some_and(|it| it.is_flapping));

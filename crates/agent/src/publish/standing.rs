@@ -4,19 +4,18 @@ use std::collections::HashMap;
 
 use arcstr::ArcStr;
 
+use rollcall_judge::policy::{damping, guard};
+use rollcall_model::{CheckKey, Status};
+use rollcall_monitor::checks;
+use rollcall_store::{CheckRef, row::Health};
+
 use super::{
     Publisher,
     holds::{Holds, Standing, status},
 };
 use crate::{
-    agent::{
-        Delegate, output,
-        rows::{self, key},
-    },
-    judge::policy::{damping, guard},
-    model::{CheckKey, Status},
-    monitor::checks,
-    store::{CheckRef, row::Health},
+    Delegate, output,
+    rows::{self, key},
 };
 
 impl Publisher {
@@ -29,12 +28,12 @@ impl Publisher {
     }
 
     /// Sets the limits of the guard and the damping.
-    pub(crate) fn configure_holds(&self, guard: &guard::Config, damping: &damping::Config) {
+    pub fn configure_holds(&self, guard: &guard::Config, damping: &damping::Config) {
         self.all_holds().for_each(|holds| holds.configure(guard.clone(), damping.clone()));
     }
 
     /// How consumers see a check; `None` if there is no such check.
-    pub(crate) fn standing(&self, of: &CheckKey) -> Option<Standing> {
+    pub fn standing(&self, of: &CheckKey) -> Option<Standing> {
         let check = self.local.check_table.check(of)?;
         if let Some(delegate) = self.delegate_of(&check) {
             let published = rows::published(delegate.published(&check)?.status);
@@ -49,17 +48,17 @@ impl Publisher {
     }
 
     /// How consumers see all checks that are held back or flapping.
-    pub(crate) fn standings(&self) -> HashMap<CheckKey, Standing> {
+    pub fn standings(&self) -> HashMap<CheckKey, Standing> {
         let keys = self.all_holds().flat_map(Holds::pending);
         keys.filter_map(|key| Some((key.clone(), self.standing(&key)?))).collect()
     }
 
     /// The published status of an instance.
-    pub(crate) fn published(&self, view: &checks::InstanceView) -> Status {
+    pub fn published(&self, view: &checks::InstanceView) -> Status {
         if view.maintenance.is_some() {
             return Status::Maintenance;
         }
-        crate::judge::worst(view.checks.iter().map(|check| {
+        rollcall_judge::worst(view.checks.iter().map(|check| {
             let delegated = self.delegate_of(check).and_then(|delegate| delegate.published(check));
             if let Some(row) = delegated.filter(|row| row.judged) {
                 return status(rows::published(row.status));
@@ -72,7 +71,7 @@ impl Publisher {
 
     /// The observed status of a check and its latest output, which may not have been published yet;
     /// `None` if its row tells all there is.
-    pub(crate) fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
+    pub fn freshest(&self, row: CheckRef<'_>) -> Option<(Health, ArcStr)> {
         let check = self.local.check_table.check(&key(row)?)?;
         let stats = check.slot.read();
         let (reported, published) = (self.output(&check, &stats), row.output());

@@ -10,18 +10,17 @@ use arcstr::ArcStr;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use tracing::error;
 
-use super::{Reconciler, sources::Scope};
-use crate::{
-    agent::{maintain, notes, reconcile::again, rows},
-    definition::UniqueIds,
-    model::{InstanceId, compact::Pairs},
-    monitor::checks::{self, Difference, Registration},
-    probe::Passive,
-    store::{
-        CheckRef, Key, Tables, Tx, WriteError,
-        row::{CheckShape, Origin, Service},
-    },
+use rollcall_definition::UniqueIds;
+use rollcall_model::{InstanceId, compact::Pairs};
+use rollcall_monitor::checks::{self, Difference, Registration};
+use rollcall_probe::Passive;
+use rollcall_store::{
+    CheckRef, Key, Tables, Tx, WriteError,
+    row::{CheckShape, Origin, Service},
 };
+
+use super::{Reconciler, sources::Scope};
+use crate::{maintain, notes, reconcile::again, rows};
 
 /// Instances whose rows are written in one transaction.
 const CHUNK: usize = 500;
@@ -33,7 +32,7 @@ impl Reconciler {
     /// Makes these the only instances from the configuration; those registered through the API
     /// remain. They are probed even if their rows cannot be written; [`Self::settle`] writes them
     /// later.
-    pub(crate) async fn configure(&self, mut registrations: Vec<Registration>) -> Difference {
+    pub async fn configure(&self, mut registrations: Vec<Registration>) -> Difference {
         let _turn = self.turn.write().await;
         if !*self.configured.borrow() {
             self.restore_all_state();
@@ -70,7 +69,7 @@ impl Reconciler {
 
     /// Keeps the configured instances in the registry that are not among these, because a part of
     /// the configuration cannot be read. Returns how many they are.
-    pub(crate) fn spare_others(&self, registrations: &[Registration]) -> usize {
+    pub fn spare_others(&self, registrations: &[Registration]) -> usize {
         let rows = self.rows_within(self.configuration()).into_iter();
         let mut others: HashSet<_> = rows
             .filter_map(|key| if let Key::Service(_, id) = key { Some(id) } else { None })
@@ -84,7 +83,7 @@ impl Reconciler {
     }
 
     /// Undoes [`Self::spare_others`], as of the next configuration.
-    pub(crate) fn spare_none(&self) {
+    pub fn spare_none(&self) {
         self.spared.lock().clear();
     }
 
@@ -97,12 +96,12 @@ impl Reconciler {
 
     /// Whether rows of configured instances are still to be written. Until then consumers do not
     /// see new instances, and still see removed ones.
-    pub(crate) fn owes(&self) -> bool {
+    pub fn owes(&self) -> bool {
         self.unwritten.lock().is_some()
     }
 
     /// Writes the rows that could not be written before, if there are any.
-    pub(crate) async fn settle(&self) -> Result<(), WriteError> {
+    pub async fn settle(&self) -> Result<(), WriteError> {
         let _turn = self.turn.write().await;
         let Some(unwritten) = self.unwritten.lock().clone() else { return Ok(()) };
         let displaced = self.store_rows(&unwritten).await?;
@@ -134,7 +133,7 @@ impl Reconciler {
 
     /// Makes the rows of the configured instances match these. Returns the instances that have lost
     /// a check to another one.
-    pub(in crate::agent) async fn store_rows(
+    pub(crate) async fn store_rows(
         &self,
         registrations: &[Registration],
     ) -> Result<BTreeSet<ArcStr>, WriteError> {

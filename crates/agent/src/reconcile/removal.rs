@@ -2,21 +2,15 @@
 
 use std::collections::HashSet;
 
+use rollcall_model::clock::Timestamp;
+use rollcall_store::{CheckRef, Key, Tx, row::Tombstone};
+
 use super::Reconciler;
-use crate::{
-    agent::notes,
-    model::clock::Timestamp,
-    store::{CheckRef, Key, Tx, row::Tombstone},
-};
+use crate::notes;
 
 impl Reconciler {
     /// Deletes the checks of an instance, but not its maintenance nor those in `except`.
-    pub(in crate::agent) fn drop_checks(
-        &self,
-        tx: &mut Tx<'_>,
-        service: &str,
-        except: &HashSet<&str>,
-    ) {
+    pub(crate) fn drop_checks(&self, tx: &mut Tx<'_>, service: &str, except: &HashSet<&str>) {
         let ids: Vec<_> = tx
             .instance_checks(&self.local.node, service)
             .filter(|check| !except.contains(&*check.id()) && !check.run.is_empty())
@@ -28,13 +22,13 @@ impl Reconciler {
     }
 
     /// Deletes an instance and its checks.
-    pub(in crate::agent) fn drop_instance(&self, tx: &mut Tx<'_>, id: &str) {
+    pub(crate) fn drop_instance(&self, tx: &mut Tx<'_>, id: &str) {
         self.drops(tx, id);
         self.drop_checks(tx, id, &HashSet::new());
         tx.delete(Key::Service(self.local.node.clone(), id.into()));
     }
 
-    pub(in crate::agent) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
+    pub(crate) fn drop_check(&self, tx: &mut Tx<'_>, id: &str) {
         self.ttl_clock.forget(tx, id);
         notes::forget_output(tx, id);
         tx.delete(Key::Note(notes::mark_name(id).into()));
@@ -42,7 +36,7 @@ impl Reconciler {
     }
 
     /// Deletes an instance and its checks, keeping them in a tombstone.
-    pub(in crate::agent) fn drop_with_tombstone(&self, tx: &mut Tx<'_>, id: &str, at: Timestamp) {
+    pub(crate) fn drop_with_tombstone(&self, tx: &mut Tx<'_>, id: &str, at: Timestamp) {
         let Some(service) = tx.instance(&self.local.node, id).cloned() else {
             return;
         };

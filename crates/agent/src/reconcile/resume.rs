@@ -7,12 +7,11 @@ use std::{panic::resume_unwind, sync::Arc};
 
 use tokio::{sync::mpsc, task::spawn_blocking};
 
+use rollcall_monitor::checks::{Registration, Source};
+use rollcall_store::row::{Origin, Service};
+
 use super::Reconciler;
-use crate::{
-    agent::reconcile::run_for,
-    monitor::checks::{Registration, Source},
-    store::row::{Origin, Service},
-};
+use crate::reconcile::run_for;
 
 /// Instances per message between the threads.
 const SOME: usize = 256;
@@ -26,7 +25,7 @@ type Described = (Service, Registration);
 impl Reconciler {
     /// Schedules everything that was registered through the API before the restart, from its state
     /// in the store. One thread reads the rows while this one registers the instances.
-    pub(crate) async fn resume(self: &Arc<Self>) {
+    pub async fn resume(self: &Arc<Self>) {
         let (to, mut described) = mpsc::channel(DEPTH);
         let reconciler = Arc::clone(self);
         let reading = spawn_blocking(move || reconciler.describe_all(&to));
@@ -65,7 +64,7 @@ impl Reconciler {
     }
 
     /// Sends the registrations of all instances, as described by their rows.
-    pub(in crate::agent) fn describe_all(&self, to: &mpsc::Sender<Vec<Described>>) {
+    pub(crate) fn describe_all(&self, to: &mpsc::Sender<Vec<Described>>) {
         let all: Vec<_> = {
             let tables = self.local.store.read();
             let here = tables.each_instance_on(&self.local.node);
@@ -91,7 +90,7 @@ impl Reconciler {
     }
 
     /// Registers these instances, except for those that a request has scheduled meanwhile.
-    pub(in crate::agent) fn resume_some(&self, some: Vec<Described>) {
+    pub(crate) fn resume_some(&self, some: Vec<Described>) {
         let _latest = self.latest.lock();
         let (still, changed) = {
             let tables = self.local.store.read();
@@ -116,7 +115,7 @@ impl Reconciler {
 
     /// Has an instance scheduled whose rows exist, but not all of its checks yet: because it was registered
     /// before a restart, or only now. The instance is the node itself if the id is empty.
-    pub(in crate::agent) async fn awake(&self, service: &str, origin: Origin) {
+    pub(crate) async fn awake(&self, service: &str, origin: Origin) {
         if origin == Origin::Config {
             self.configured().await;
         } else {

@@ -6,20 +6,19 @@
 
 use tracing::error;
 
-use super::Reconciler;
-use crate::{
-    judge::Verdict,
-    model::{CheckKey, InstanceId, Outcome, compact::Pairs},
-    monitor::checks::{
-        Registration,
-        discovered::{self, UID},
-    },
-    source::{Change, Discovered, SourceId},
-    store::{
-        WriteError,
-        row::{Origin, Service},
-    },
+use rollcall_judge::Verdict;
+use rollcall_model::{CheckKey, InstanceId, Outcome, compact::Pairs};
+use rollcall_monitor::checks::{
+    Registration,
+    discovered::{self, UID},
 };
+use rollcall_source::{Change, Discovered, SourceId};
+use rollcall_store::{
+    WriteError,
+    row::{Origin, Service},
+};
+
+use super::Reconciler;
 
 /// The instances that a list replaces.
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +58,7 @@ impl Reconciler {
     }
 
     /// The instances in the registry that a source has found.
-    pub(crate) fn rows_of(&self, source: SourceId) -> Vec<Service> {
+    pub fn rows_of(&self, source: SourceId) -> Vec<Service> {
         let tables = self.local.store.read();
         let all = tables.each_instance_on(&self.local.node);
         let is_own = |row: &Service| {
@@ -70,7 +69,7 @@ impl Reconciler {
 
     /// Applies a change of a source. Probing follows it even if the rows cannot be written; the
     /// source should then send a [`Change::Reset`] later.
-    pub(crate) async fn apply(&self, source: SourceId, change: Change) -> Result<(), WriteError> {
+    pub async fn apply(&self, source: SourceId, change: Change) -> Result<(), WriteError> {
         self.configured().await;
         let result = match change {
             Change::Reset(all) => self.upsert(source, Scope::Source(source), all).await,

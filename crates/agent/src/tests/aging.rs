@@ -1,7 +1,8 @@
 //! What becomes of what is critical, or unheard of, for too long; and what is told of it.
 
+use rollcall_store::row::{Node, ServiceShape};
+
 use super::*;
-use crate::store::row::{Node, ServiceShape};
 
 const HOUR: i64 = 3_600_000;
 

@@ -319,7 +319,7 @@ fn outline(rig: &Rig) -> (Vec<String>, Vec<String>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(20, 60)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(20, 60)))]
 
     #[test]
     fn whatever_is_done_the_registry_is_what_the_rows_say(

@@ -2,8 +2,9 @@
 
 use arcstr::ArcStr;
 
+use rollcall_store::row::{Check, CheckShape};
+
 use super::*;
-use crate::store::row::{Check, CheckShape};
 
 const ALIAS: &str = "service:lb";
 
@@ -163,7 +164,7 @@ async fn an_alias_of_a_node_mirrors_the_checks_of_the_node_alone() {
     let put = |status: Health| {
         let (node, store) = (ArcStr::from("node-2"), Arc::clone(&rig.store));
         async move {
-            let row = crate::store::row::Node { name: node.clone(), ..Default::default() };
+            let row = rollcall_store::row::Node { name: node.clone(), ..Default::default() };
             let shape = CheckShape { node, name: "c".into(), ..CheckShape::default() };
             let shape = shape.into();
             let check = Check { id: "c".into(), status, shape, ..Check::default() };

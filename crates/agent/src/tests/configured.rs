@@ -2,13 +2,12 @@
 
 use std::num::NonZeroU32;
 
+use rollcall_judge::Thresholds;
+use rollcall_model::{Pace, Schedule};
+use rollcall_monitor::checks::{Definition, Instance};
+use rollcall_probe::{Endpoint, Probe, ProbeSpec};
+
 use super::*;
-use crate::{
-    judge::Thresholds,
-    model::{Pace, Schedule},
-    monitor::checks::{Definition, Instance},
-    probe::{Endpoint, Probe, ProbeSpec},
-};
 
 /// An instance of the configuration with checks by TCP.
 pub(super) fn registration(service: &str, id: &str, checks: &[&str]) -> Registration {
@@ -25,7 +24,7 @@ pub(super) fn registration(service: &str, id: &str, checks: &[&str]) -> Registra
 }
 
 fn tcp() -> ProbeSpec {
-    ProbeSpec::Tcp(crate::probe::tcp::Spec::default())
+    ProbeSpec::Tcp(rollcall_probe::tcp::Spec::default())
 }
 
 /// A check every ten seconds, or told.
@@ -118,7 +117,7 @@ async fn a_check_added_to_a_configured_instance_outlives_reload_and_restart() {
     is(&rig, &["db-1: beat up"]);
     wait(5.0).await;
     let difference = rig.agent.configure(config()).await;
-    assert_eq!(difference, crate::monitor::checks::Difference::default());
+    assert_eq!(difference, rollcall_monitor::checks::Difference::default());
     is(&rig, &["db-1: beat up"]);
     wait(5.1).await;
     rig.publish().await;
@@ -214,7 +213,7 @@ async fn the_configuration_takes_an_id_over_and_leaves_nothing_behind() {
 #[tokio::test(start_paused = true)]
 async fn an_alias_of_the_configuration_finds_what_it_mirrors_from_the_start() {
     let rig = Rig::new().await;
-    let of = crate::probe::Alias { node: None, service: Some("db-1".parse().unwrap()) };
+    let of = rollcall_probe::Alias { node: None, service: Some("db-1".parse().unwrap()) };
     let mut alias = registration("a", "a-1", &[]);
     alias.checks.push(assigned("like", &ProbeSpec::Alias(of)));
     rig.agent.configure(vec![alias, registration("db", "db-1", &[])]).await;

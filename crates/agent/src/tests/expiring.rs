@@ -1,7 +1,9 @@
 //! Tags and metadata that expire.
 
+use rollcall_model::clock::played;
+
 use super::*;
-use crate::{agent::upkeep::tag_expiry::Config, model::clock::played};
+use crate::upkeep::tag_expiry::Config;
 
 fn config(more: &Value) -> Config {
     let mut config = json!({

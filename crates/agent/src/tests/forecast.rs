@@ -4,19 +4,17 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::{FAILED, Rig, configured, observation};
-use crate::{
-    judge::service::Condition,
-    judge::{Machine, Maintenance},
-    model::{Certificate, CheckKey, Observation, Outcome, Reason, Status, clock},
-    monitor::checks::Check,
-    monitor::{
-        incidents::Incidents,
-        services::{Local, Services},
-    },
-    probe::ProbeSpec,
-    runtime::metrics::Daemon,
+use rollcall_judge::{Machine, Maintenance, service::Condition};
+use rollcall_model::{Certificate, CheckKey, Observation, Outcome, Reason, Status, clock};
+use rollcall_monitor::{
+    checks::Check,
+    incidents::Incidents,
+    services::{Local, Services},
 };
+use rollcall_probe::ProbeSpec;
+use rollcall_runtime::metrics::Daemon;
+
+use super::{FAILED, Rig, configured, observation};
 
 const SOON: Outcome = Outcome::Warning(Reason::TlsExpired);
 const TOO_SOON: Outcome = Outcome::Failure(Reason::TlsExpired);

@@ -275,7 +275,7 @@ async fn a_reload_does_not_start_the_time_again() {
     let rig = Rig::new().await;
     let at = |port: u16| {
         let one =
-            configured::assigned("up", &crate::probe::ProbeSpec::Ttl(Duration::from_secs(10)));
+            configured::assigned("up", &rollcall_probe::ProbeSpec::Ttl(Duration::from_secs(10)));
         let mut registration = configured::registration("web", "web-1", &[]);
         registration.instance.endpoint.port = port;
         vec![Registration { checks: vec![one], ..registration }]
@@ -327,9 +327,9 @@ async fn one_that_has_gone_does_not_expire() {
 #[tokio::test(start_paused = true)]
 async fn thousands_expire_on_time() {
     const TTL: Duration = Duration::from_secs(10);
-    let checks: u64 = crate::testing::size(5_000, 100_000);
+    let checks: u64 = rollcall_testing::size(5_000, 100_000);
     let rig = Rig::new().await;
-    let one = configured::assigned("up", &crate::probe::ProbeSpec::Ttl(TTL));
+    let one = configured::assigned("up", &rollcall_probe::ProbeSpec::Ttl(TTL));
     let registrations = (0..checks).map(|n| {
         let bare = configured::registration("web", &format!("web-{n}"), &[]);
         Registration { checks: vec![one.clone()], ..bare }

@@ -1,18 +1,17 @@
 //! What consumers are told when much fails at once, or comes and goes.
 
-use super::*;
-use crate::{
-    agent::publish::holds::Holds,
-    judge::{
-        policy::{
-            HeldBy, damping,
-            guard::{self, Limit},
-        },
-        self_health::{Confidence, SelfHealth},
+use rollcall_judge::{
+    policy::{
+        HeldBy, damping,
+        guard::{self, Limit},
     },
-    model::Publication,
-    monitor::events::Event,
+    self_health::{Confidence, SelfHealth},
 };
+use rollcall_model::Publication;
+use rollcall_monitor::events::Event;
+
+use super::*;
+use crate::publish::holds::Holds;
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 

@@ -1,11 +1,10 @@
 //! Scheduled jobs over reloads, restarts, maintenance and changes of the clock.
 
+use rollcall_judge::incident::why::MAY_BE_LOST;
+use rollcall_model::clock::played;
+
 use super::{configured::registration, *};
-use crate::{
-    agent::jobs::{Dialect, Due, Job, Jobs, Outcome, Report, Timetable},
-    judge::incident::why::MAY_BE_LOST,
-    model::clock::played,
-};
+use crate::jobs::{Dialect, Due, Job, Jobs, Outcome, Report, Timetable};
 
 const MINUTE: f64 = 60.0;
 const WELL: &str = "passing the job has succeeded";

@@ -1,7 +1,8 @@
 //! The end of maintenance, for checks that are not probed and across a restart.
 
+use rollcall_model::{Status, clock::played};
+
 use super::*;
-use crate::model::{Status, clock::played};
 
 const PAGE: &str = "service:app";
 

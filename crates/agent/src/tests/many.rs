@@ -1,7 +1,8 @@
 //! Instances and nodes with many checks, and many aliases.
 
+use rollcall_model::limits::MAX_ALIASES_RESOLVED;
+
 use super::*;
-use crate::model::limits::MAX_ALIASES_RESOLVED;
 
 fn ttl(id: &str, service: &str) -> Value {
     json!({"ID": id, "Name": "beat", "ServiceID": service, "TTL": "1h"})

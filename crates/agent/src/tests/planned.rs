@@ -1,10 +1,9 @@
 //! Maintenance that begins and ends by the clock.
 
+use rollcall_model::clock::played;
+
 use super::*;
-use crate::{
-    agent::upkeep::maintenance::{End, Planner, Request, Window},
-    model::clock::played,
-};
+use crate::upkeep::maintenance::{End, Planner, Request, Window};
 
 /// Friday, 2026-11-20T14:00:00Z.
 const START: Timestamp = Timestamp::from_seconds(1_795_183_200);

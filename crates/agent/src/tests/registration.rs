@@ -295,7 +295,7 @@ async fn programs_are_run_where_that_is_allowed() {
     assert_eq!(rig.checks(""), ["df"]);
     let df = Arc::clone(&rig.check_table.instance("_node").unwrap().checks[0]);
     assert!(
-        matches!(df.definition.probe.to_spec(), crate::probe::ProbeSpec::Exec(exec) if exec.is_stopped)
+        matches!(df.definition.probe.to_spec(), rollcall_probe::ProbeSpec::Exec(exec) if exec.is_stopped)
     );
 }
 

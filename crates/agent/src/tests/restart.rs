@@ -2,8 +2,9 @@
 
 use arcstr::ArcStr;
 
+use rollcall_store::row::{Node, Session};
+
 use super::*;
-use crate::store::row::{Node, Session};
 
 fn several() -> Value {
     json!([
@@ -100,7 +101,7 @@ fn counted() -> Registration {
     let three = NonZeroU32::new(3).unwrap();
     for check_spec in &mut registration.checks {
         let definition = Arc::get_mut(&mut check_spec.definition).unwrap();
-        definition.thresholds = crate::judge::Thresholds::new(three, three, three).unwrap();
+        definition.thresholds = rollcall_judge::Thresholds::new(three, three, three).unwrap();
     }
     registration
 }
@@ -160,7 +161,7 @@ async fn the_output_of_a_success_is_the_same_after_a_restart() {
     filled(&rig).await;
     let key = CheckKey { instance: "web-1".parse().unwrap(), check: "page".parse().unwrap() };
     let output = Observation {
-        answer: crate::model::Answer::Http(200),
+        answer: rollcall_model::Answer::Http(200),
         detail: Some("ok".into()),
         ..observation(Outcome::Success)
     };

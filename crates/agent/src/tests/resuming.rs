@@ -24,7 +24,7 @@ fn numbered(n: usize) -> Value {
 
 /// An instance of the configuration that reports every ten seconds.
 fn timed() -> Registration {
-    let ttl = crate::probe::ProbeSpec::Ttl(Duration::from_secs(10));
+    let ttl = rollcall_probe::ProbeSpec::Ttl(Duration::from_secs(10));
     Registration { checks: vec![assigned("beat", &ttl)], ..registration("db", "db-1", &[]) }
 }
 

@@ -1,7 +1,8 @@
 //! The recovery of one check has the others of its instance probed.
 
+use rollcall_model::clock::played;
+
 use super::*;
-use crate::model::clock::played;
 
 impl Rig {
     /// The checks that are to be probed at once, a second later.

@@ -1,12 +1,11 @@
 //! Instances of sources: who owns them, and when their failures count.
 
+use rollcall_judge::Verdict;
+use rollcall_model::Status;
+use rollcall_monitor::checks::{Definition, grace::Grace};
+use rollcall_source::{Change, Discovered, SourceId, testing::discovered};
+
 use super::*;
-use crate::{
-    judge::Verdict,
-    model::Status,
-    monitor::checks::{Definition, grace::Grace},
-    source::{Change, Discovered, SourceId, testing::discovered},
-};
 
 const PODS: SourceId = SourceId("pods");
 const SERVICES: SourceId = SourceId("services");
@@ -40,7 +39,7 @@ impl Rig {
         stored
     }
 
-    fn only_check(&self) -> Arc<crate::monitor::checks::Check> {
+    fn only_check(&self) -> Arc<rollcall_monitor::checks::Check> {
         self.check_table.check(&self.key("a:tcp")).unwrap()
     }
 }

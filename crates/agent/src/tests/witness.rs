@@ -1,7 +1,10 @@
 //! Which results of other checks tell the guard that the daemon's network works.
 
+use rollcall_model::clock::played;
+use rollcall_monitor::checks::Command;
+use rollcall_probe::parse_short;
+
 use super::*;
-use crate::{model::clock::played, monitor::checks::Command, probe::parse_short};
 
 const SILENT: Outcome = Outcome::Failure(Reason::TimeoutConnect);
 const REFUSED: Outcome = Outcome::Failure(Reason::ConnectionRefused);

@@ -15,26 +15,23 @@ use arcstr::ArcStr;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::{
-    agent::{Agent, LocalNode, Reconciler, maintain},
-    model::{clock, sync::Mutex},
-    monitor::{
-        checks::{UnknownInstance, discovered::MAINTENANCE_UNTIL},
-        mutes::Mutes,
-    },
-    runtime::{cpu::Stopwatch, housekeeping},
-    store::{Seen, Tables, WriteError, row::Service},
+use rollcall_model::{clock, sync::Mutex};
+use rollcall_monitor::{
+    checks::{UnknownInstance, discovered::MAINTENANCE_UNTIL},
+    mutes::Mutes,
 };
+use rollcall_runtime::{cpu::Stopwatch, housekeeping};
+use rollcall_store::{Seen, Tables, WriteError, row::Service};
+
+use crate::{Agent, LocalNode, Reconciler, maintain};
 
 mod plan;
 mod reason;
-#[cfg(feature = "kubernetes")]
 mod replica;
 mod window;
 
-#[cfg(feature = "kubernetes")]
-pub(crate) use self::replica::instance_of;
-pub(crate) use self::{
+pub use self::replica::instance_of;
+pub use self::{
     plan::Plan,
     reason::{End, Reason, Requester},
     window::{MAX_WINDOWS, Window, Zone},
@@ -50,16 +47,16 @@ const PAUSE_FACTOR: u32 = 20;
 const BATCH: usize = 500;
 
 /// The id of an instance, or an empty one for the node, and the reason of its maintenance, if any.
-pub(crate) type State = (ArcStr, Option<ArcStr>);
+pub type State = (ArcStr, Option<ArcStr>);
 
 /// Keeps the maintenance of the daemon's own instances and node in step with what is asked for.
 #[derive(Debug)]
-pub(crate) struct Planner {
+pub struct Planner {
     local: LocalNode,
     reconciler: Arc<Reconciler>,
     windows: ArcSwap<Vec<Window>>,
     /// What the open windows with `mute_only` cover.
-    pub(crate) mutes: Mutes,
+    pub mutes: Mutes,
     reads_annotations: bool,
     /// The state of the store in which no instance had an annotation that asks for maintenance.
     unannotated_at: Mutex<Option<Seen>>,
@@ -69,19 +66,19 @@ pub(crate) struct Planner {
 
 /// An operator's request for maintenance.
 #[derive(Debug)]
-pub(crate) struct Request {
-    pub(crate) reason: ArcStr,
+pub struct Request {
+    pub reason: ArcStr,
     /// `None` if it lasts until an operator ends it.
-    pub(crate) until: Option<End>,
+    pub until: Option<End>,
 }
 
 impl Request {
-    pub(crate) const fn without_end(reason: ArcStr) -> Self {
+    pub const fn without_end(reason: ArcStr) -> Self {
         Self { reason, until: None }
     }
 
     /// The last request decides about the end, but as in Consul, an operator's first reason stays.
-    pub(crate) fn replacing(&self, current: Option<&ArcStr>, plan: &Plan<'_>) -> ArcStr {
+    pub fn replacing(&self, current: Option<&ArcStr>, plan: &Plan<'_>) -> ArcStr {
         let first = current.map(|text| Reason::parse(text)).filter(|it| it.is_operators(plan.now));
         let text = first.map_or(self.reason.as_str(), |first| first.text);
         Reason { by: Requester::Operator, until: self.until, text }.to_string().into()
@@ -89,7 +86,7 @@ impl Request {
 }
 
 impl Planner {
-    pub(crate) fn new(agent: &Agent, windows: Vec<Window>, reads_annotations: bool) -> Self {
+    pub fn new(agent: &Agent, windows: Vec<Window>, reads_annotations: bool) -> Self {
         let planner = Self {
             local: agent.local.clone(),
             reconciler: Arc::clone(&agent.reconciler),
@@ -104,7 +101,7 @@ impl Planner {
     }
 
     /// Replaces the windows, from the next round on.
-    pub(crate) fn configure(&self, windows: Vec<Window>) {
+    pub fn configure(&self, windows: Vec<Window>) {
         self.windows.store(windows.into());
         self.mute();
     }
@@ -113,19 +110,19 @@ impl Planner {
         self.mutes.set(self.windows().iter().filter_map(|it| it.mutes(clock::now())).collect());
     }
 
-    pub(crate) fn windows(&self) -> Arc<Vec<Window>> {
+    pub fn windows(&self) -> Arc<Vec<Window>> {
         self.windows.load_full()
     }
 
     /// Whether an instance is in maintenance that no operator has asked for.
-    pub(crate) fn is_planned(&self, id: &str) -> bool {
+    pub fn is_planned(&self, id: &str) -> bool {
         let reason = maintain::reason(&self.local.store.read(), &self.local.node, id);
         reason.is_some_and(|text| Reason::parse(&text).by != Requester::Operator)
     }
 
     /// Begins the maintenance of instances for an operator, or ends it with `None`. An empty id stands
     /// for the node. Returns the new states of those that exist.
-    pub(crate) async fn set(
+    pub async fn set(
         &self,
         ids: &[ArcStr],
         request: Option<Request>,
@@ -163,7 +160,7 @@ impl Planner {
     }
 
     /// Like [`Self::set`], for one instance and without an end.
-    pub(crate) async fn set_instance(
+    pub async fn set_instance(
         &self,
         id: &str,
         request: Option<Request>,
@@ -176,12 +173,12 @@ impl Planner {
 
     /// Runs once the configured instances are scheduled. If their maintenance ended earlier, they would
     /// go on with the verdicts that they had during it.
-    pub(crate) async fn run_when_configured(self: Arc<Self>) {
+    pub async fn run_when_configured(self: Arc<Self>) {
         self.reconciler.configured().await;
         self.run().await;
     }
 
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let mut changes = self.local.check_table.changes();
         loop {
             changes.look();
@@ -203,7 +200,7 @@ impl Planner {
     }
 
     /// Changes what is due. Returns the CPU time that it took to find that.
-    pub(crate) async fn round(&self) -> Duration {
+    pub async fn round(&self) -> Duration {
         self.mute();
         let (stopwatch, windows) = (Stopwatch::start(), self.windows());
         let plan = Plan::new(&windows, self.reads_annotations, clock::now());

@@ -26,18 +26,17 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use rollcall_judge::{Change, Verdict};
+use rollcall_model::{
+    Registered, Status,
+    clock::{self, Ages, Timestamp},
+};
+use rollcall_runtime::housekeeping;
+use rollcall_store::{CheckRef, Checked, Key, Store, Tables, WriteError, folded, row::Health};
+
 use super::StaleMarker;
 use crate::{
-    agent::{
-        Agent, LocalNode, Reconciler, maintain::is_out, publish::Publisher, rows::key, sidecar,
-    },
-    judge::{Change, Verdict},
-    model::{
-        Registered, Status,
-        clock::{self, Ages, Timestamp},
-    },
-    runtime::housekeeping,
-    store::{CheckRef, Checked, Key, Store, Tables, WriteError, folded, row::Health},
+    Agent, LocalNode, Reconciler, maintain::is_out, publish::Publisher, rows::key, sidecar,
 };
 
 /// How often instances are examined, as in Consul.
@@ -60,7 +59,7 @@ type Overdue = BTreeMap<String, Vec<ArcStr>>;
 
 /// Deregisters instances that have been critical for too long.
 #[derive(Debug)]
-pub(crate) struct Reaper {
+pub struct Reaper {
     local: LocalNode,
     /// Has the instances of other nodes.
     catalog: Arc<Store>,
@@ -70,7 +69,7 @@ pub(crate) struct Reaper {
 }
 
 impl Reaper {
-    pub(crate) fn new(agent: &Agent, catalog: Arc<Store>) -> Self {
+    pub fn new(agent: &Agent, catalog: Arc<Store>) -> Self {
         Self {
             local: agent.local.clone(),
             catalog,
@@ -81,7 +80,7 @@ impl Reaper {
     }
 
     /// A round that has begun is finished at `stop`, so that every deregistration is reported.
-    pub(crate) async fn run(self, stop: CancellationToken) {
+    pub async fn run(self, stop: CancellationToken) {
         let started = clock::now();
         let mut ages = Ages::new(Instant::now(), started);
         let mut ticks = housekeeping::ticks(EVERY);
@@ -100,7 +99,7 @@ impl Reaper {
 
     /// Runs one round. Time before `started` does not count, since a recovery would have gone
     /// unnoticed while the daemon was not running.
-    pub(in crate::agent) async fn reap_once(
+    pub(crate) async fn reap_once(
         &self,
         started: Timestamp,
         ages: &Ages,
@@ -284,7 +283,7 @@ fn is_overdue(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::row::{
+    use rollcall_store::row::{
         Check, CheckShape, Node, Origin, Remarks, Service, ServiceShape, Tombstone,
     };
 

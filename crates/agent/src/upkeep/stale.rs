@@ -14,16 +14,15 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{
-    agent::LocalNode,
-    judge::Verdict,
-    model::{
-        Schedule,
-        clock::{self, Ages},
-    },
-    monitor::checks::{Check, checkpoint},
-    runtime::{cpu::Stopwatch, housekeeping},
+use rollcall_judge::Verdict;
+use rollcall_model::{
+    Schedule,
+    clock::{self, Ages},
 };
+use rollcall_monitor::checks::{Check, checkpoint};
+use rollcall_runtime::{cpu::Stopwatch, housekeeping};
+
+use crate::LocalNode;
 
 /// The pause between two passes over all checks.
 const EVERY: Duration = Duration::from_secs(5);
@@ -45,19 +44,19 @@ fn bound(schedule: &Schedule, verdict: Verdict, intervals: u32) -> Duration {
 
 /// Marks checks as they become stale. A new result removes the mark.
 #[derive(Debug)]
-pub(crate) struct StaleMarker {
+pub struct StaleMarker {
     local: LocalNode,
     /// After how many intervals without a result, plus the timeout, a check is stale.
     pub(crate) intervals: AtomicU32,
 }
 
 impl StaleMarker {
-    pub(in crate::agent) fn new(local: &LocalNode, intervals: Option<NonZeroU32>) -> Self {
+    pub(crate) fn new(local: &LocalNode, intervals: Option<NonZeroU32>) -> Self {
         let intervals = intervals.unwrap_or(Schedule::STALE_AFTER).get().into();
         Self { local: local.clone(), intervals }
     }
 
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let mut ages = Ages::new(Instant::now(), clock::now());
         loop {
             ages.look(Instant::now(), clock::now());
@@ -92,7 +91,7 @@ impl StaleMarker {
         stats.verdict != Verdict::Unknown && is_old
     }
 
-    pub(in crate::agent) async fn mark_once(&self, ages: &Ages) {
+    pub(crate) async fn mark_once(&self, ages: &Ages) {
         let mut count = 0;
         let mut stopwatch = Stopwatch::start();
         for part in self.local.check_table.walk() {

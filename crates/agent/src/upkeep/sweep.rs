@@ -8,11 +8,10 @@ use std::{sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use tracing::{info, warn};
 
-use crate::{
-    agent::{ALIVE, CONSUL},
-    runtime::housekeeping,
-    store::{Key, Row, Store, Tables, Tx, WriteError, row::Origin},
-};
+use rollcall_runtime::housekeeping;
+use rollcall_store::{Key, Row, Store, Tables, Tx, WriteError, row::Origin};
+
+use crate::{ALIVE, CONSUL};
 
 /// The time between sweeps.
 pub const SWEEP_EVERY: Duration = Duration::from_secs(60);
@@ -22,13 +21,13 @@ const BATCH: usize = 60;
 
 /// Sweeps one node of a catalog.
 #[derive(Debug)]
-pub(crate) struct Sweeper {
-    pub(crate) node: ArcStr,
-    pub(crate) catalog: Arc<Store>,
+pub struct Sweeper {
+    pub node: ArcStr,
+    pub catalog: Arc<Store>,
 }
 
 impl Sweeper {
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let mut ticks = housekeeping::ticks(SWEEP_EVERY);
         loop {
             ticks.tick().await;
@@ -48,7 +47,7 @@ impl Sweeper {
     }
 
     /// Removes instances and checks that others have put on this node. Returns their number.
-    pub(crate) async fn sweep(&self) -> Result<usize, WriteError> {
+    pub async fn sweep(&self) -> Result<usize, WriteError> {
         let catalog = &self.catalog;
         // A stale one cannot be written, and waits for the next sweep.
         let foreign = if catalog.is_stale() { Vec::new() } else { self.foreign(&catalog.read()) };

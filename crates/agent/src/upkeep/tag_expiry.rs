@@ -15,17 +15,16 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use crate::{
-    agent::{Agent, LocalNode, Reconciler},
-    model::{
-        clock::{self, Ages, Timestamp},
-        sync::Mutex,
-    },
-    store::{
-        Key, Tables, Tx, WriteError,
-        row::{Index, Note, Origin, Service},
-    },
+use rollcall_model::{
+    clock::{self, Ages, Timestamp},
+    sync::Mutex,
 };
+use rollcall_store::{
+    Key, Tables, Tx, WriteError,
+    row::{Index, Note, Origin, Service},
+};
+
+use crate::{Agent, LocalNode, Reconciler};
 
 mod config;
 
@@ -39,7 +38,7 @@ const SLICE: usize = 512;
 
 /// Removes what has expired.
 #[derive(Debug)]
-pub(crate) struct TagExpiry {
+pub struct TagExpiry {
     local: LocalNode,
     reconciler: Arc<Reconciler>,
     config: watch::Sender<Arc<Config>>,
@@ -69,10 +68,10 @@ struct Counts {
 
 /// An instance with tags or metadata that expire.
 #[derive(Debug)]
-pub(crate) struct Expiring {
-    pub(crate) row: Service,
-    pub(crate) failure_rate: f64,
-    pub(crate) items: Vec<Item>,
+pub struct Expiring {
+    pub row: Service,
+    pub failure_rate: f64,
+    pub items: Vec<Item>,
     /// The text of its note, if it has one.
     note: Option<ArcStr>,
     age: Age,
@@ -81,13 +80,13 @@ pub(crate) struct Expiring {
 
 /// A tag or a metadata key that expires.
 #[derive(Debug)]
-pub(crate) struct Item {
-    pub(crate) name: ArcStr,
-    pub(crate) is_tag: bool,
-    pub(crate) tier: &'static str,
-    pub(crate) ttl: Duration,
+pub struct Item {
+    pub name: ArcStr,
+    pub is_tag: bool,
+    pub tier: &'static str,
+    pub ttl: Duration,
     /// Zero if it has expired.
-    pub(crate) left: Duration,
+    pub left: Duration,
 }
 
 fn note_name(id: &str) -> ArcStr {
@@ -95,7 +94,7 @@ fn note_name(id: &str) -> ArcStr {
 }
 
 /// Starts the time to live of an instance's tags and metadata again.
-pub(in crate::agent) fn renew(tx: &mut Tx<'_>, id: &str) {
+pub(crate) fn renew(tx: &mut Tx<'_>, id: &str) {
     if tx.notes(AGE).next().is_some() {
         tx.delete(Key::Note(note_name(id)));
     }
@@ -139,7 +138,7 @@ impl Expiring {
 }
 
 impl TagExpiry {
-    pub(crate) fn new(agent: &Agent, config: Config) -> Self {
+    pub fn new(agent: &Agent, config: Config) -> Self {
         Self {
             local: agent.local.clone(),
             reconciler: Arc::clone(&agent.reconciler),
@@ -150,15 +149,15 @@ impl TagExpiry {
     }
 
     /// Sets which tags and metadata expire.
-    pub(crate) fn configure(&self, config: Config) {
+    pub fn configure(&self, config: Config) {
         self.config.send_replace(config.into());
     }
 
-    pub(crate) fn config(&self) -> Arc<Config> {
+    pub fn config(&self) -> Arc<Config> {
         Arc::clone(&self.config.borrow())
     }
 
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub async fn run(self: Arc<Self>) {
         let mut configs = self.config.subscribe();
         loop {
             let config = Arc::clone(&configs.borrow_and_update());
@@ -173,7 +172,7 @@ impl TagExpiry {
         }
     }
 
-    pub(in crate::agent) async fn expire_once(&self, config: &Config) -> Result<(), WriteError> {
+    pub(crate) async fn expire_once(&self, config: &Config) -> Result<(), WriteError> {
         let all = self.expiring(config).await;
         self.drop_stray_ages(&all).await?;
         let is_due = |one: &Expiring| !config.dry_run && one.expired().next().is_some();
@@ -238,7 +237,7 @@ impl TagExpiry {
     }
 
     /// The instances with tags or metadata that expire, ordered by id. Changes nothing.
-    pub(crate) async fn expiring(&self, config: &Config) -> Vec<Expiring> {
+    pub async fn expiring(&self, config: &Config) -> Vec<Expiring> {
         if config.tiers().next().is_none() {
             return Vec::new();
         }

@@ -24,7 +24,7 @@ use ipnet::IpNet;
 use tracing::{field::display, info, warn};
 
 use super::{Caller, Denied, caller::cut};
-use crate::api::{limits::nonzero, peer::Peer};
+use crate::{limits::nonzero, peer::Peer};
 
 /// The target of the log's lines, for filters.
 const TARGET: &str = "rollcall::audit";
@@ -91,7 +91,7 @@ impl Audit {
 /// it for a `logged` rule. Handlers that change maintenance or take a form do so themselves, since only they know
 /// which way.
 #[derive(Debug, Default)]
-pub(in crate::api) struct AuditLine {
+pub(crate) struct AuditLine {
     caller: Caller,
     client: Option<IpAddr>,
     method: Method,
@@ -115,18 +115,18 @@ impl AuditLine {
 
     /// Logs a request for maintenance with its `enable`, if valid. `instance` is for a path that
     /// does not name it.
-    pub(in crate::api) fn maintenance(&self, enable: Option<bool>, instance: Option<&str>) {
+    pub(crate) fn maintenance(&self, enable: Option<bool>, instance: Option<&str>) {
         let maintenance = enable.map(|is_on| if is_on { "on" } else { "off" });
         self.write(Details { maintenance, instance, ..Details::default() });
     }
 
     /// Logs a request that has ended maintenance without `enable`.
-    pub(in crate::api) fn maintenance_ended(&self, instance: Option<&str>) {
+    pub(crate) fn maintenance_ended(&self, instance: Option<&str>) {
         self.maintenance(Some(false), instance);
     }
 
     /// Logs a form that acknowledges an incident, or withdraws that.
-    pub(in crate::api) fn acknowledgement(&self, withdraws: Option<bool>, incident: Option<&str>) {
+    pub(crate) fn acknowledgement(&self, withdraws: Option<bool>, incident: Option<&str>) {
         let acknowledgement = withdraws.map(|it| if it { "withdrawn" } else { "given" });
         self.write(Details { acknowledgement, incident, ..Details::default() });
     }

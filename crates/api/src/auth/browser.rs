@@ -50,7 +50,7 @@ fn canonical(name: &str) -> String {
 /// Over plain HTTP, a page's `GET` to its own site has neither `Origin` nor `Sec-Fetch-*`, and some
 /// browsers let it replace `User-Agent`; it still has `Accept-Language`. So does Node's `fetch`, but
 /// with `Sec-Fetch-Mode`, which a page cannot set and a browser never sends without `Sec-Fetch-Site`.
-pub(in crate::api) fn is_browser(headers: &HeaderMap) -> bool {
+pub(crate) fn is_browser(headers: &HeaderMap) -> bool {
     let (mut has_language, mut has_mode) = (false, false);
     for (name, value) in headers {
         match name.as_str() {

@@ -65,7 +65,7 @@ impl Caller {
     }
 
     /// A caller without a name that may read everything, and change nothing.
-    pub(in crate::api) fn reader() -> Self {
+    pub(crate) fn reader() -> Self {
         Self::new(None, &Arc::new(Role::uniform(Level::Read)), None)
     }
 
@@ -83,7 +83,7 @@ impl Caller {
     }
 
     /// The caller of the request with these extensions.
-    pub(in crate::api) fn of(extensions: &Extensions) -> Self {
+    pub(crate) fn of(extensions: &Extensions) -> Self {
         extensions.get::<Self>().cloned().unwrap_or_default()
     }
 
@@ -93,34 +93,34 @@ impl Caller {
     }
 
     /// Whether access control is on.
-    pub(in crate::api) const fn is_checked(&self) -> bool {
+    pub(crate) const fn is_checked(&self) -> bool {
         self.0.is_some()
     }
 
-    pub(in crate::api) fn has_wrong_token(&self) -> bool {
+    pub(crate) fn has_wrong_token(&self) -> bool {
         self.0.as_ref().is_some_and(|identity| identity.has_wrong_token)
     }
 
     /// What tells its cached responses from those of others; `None` if access control is off.
-    pub(in crate::api) fn cache_key(&self) -> Option<u64> {
+    pub(crate) fn cache_key(&self) -> Option<u64> {
         self.0.as_ref().map(|identity| identity.serial)
     }
 
     /// What marks its registrations and requests as its own, even after a restart or with another
     /// token: zero if it is anonymous, `None` if access control is off.
-    pub(in crate::api) fn owner(&self) -> Option<u64> {
+    pub(crate) fn owner(&self) -> Option<u64> {
         self.0.as_ref().map(|identity| identity.owner)
     }
 
     /// Resolves once a reload has taken a permission from it.
-    pub(in crate::api) async fn revoked(&self) {
+    pub(crate) async fn revoked(&self) {
         match &self.0 {
             Some(identity) => identity.revoked.cancelled().await,
             None => std::future::pending().await,
         }
     }
 
-    pub(in crate::api) fn is_revoked(&self) -> bool {
+    pub(crate) fn is_revoked(&self) -> bool {
         self.0.as_ref().is_some_and(|identity| identity.revoked.is_cancelled())
     }
 
@@ -129,28 +129,28 @@ impl Caller {
     }
 
     /// Whether it has a permission on this name.
-    pub(in crate::api) fn may(&self, level: Level, resource: Resource, name: &str) -> bool {
+    pub(crate) fn may(&self, level: Level, resource: Resource, name: &str) -> bool {
         self.has(|role| role.level(resource, name) >= level)
     }
 
     /// Whether it may read this name.
-    pub(in crate::api) fn reads(&self, resource: Resource, name: &str) -> bool {
+    pub(crate) fn reads(&self, resource: Resource, name: &str) -> bool {
         self.may(Level::Read, resource, name)
     }
 
     /// Whether it has a permission on at least one name.
-    pub(in crate::api) fn may_any(&self, level: Level, resource: Resource) -> bool {
+    pub(crate) fn may_any(&self, level: Level, resource: Resource) -> bool {
         self.has(|role| role.has_any(level, resource))
     }
 
     /// Whether it has a permission on all names with this prefix.
-    pub(in crate::api) fn may_all(&self, level: Level, resource: Resource, prefix: &str) -> bool {
+    pub(crate) fn may_all(&self, level: Level, resource: Resource, prefix: &str) -> bool {
         self.has(|role| role.has_all(level, resource, prefix))
     }
 
     /// Requires a permission on a name. The refusal shows the name only to those who may read it,
     /// since it may have been looked up.
-    pub(in crate::api) fn require(
+    pub(crate) fn require(
         &self,
         level: Level,
         resource: Resource,
@@ -173,7 +173,7 @@ impl Caller {
     }
 
     /// Requires a permission on all names with this prefix.
-    pub(in crate::api) fn require_all(
+    pub(crate) fn require_all(
         &self,
         level: Level,
         resource: Resource,
@@ -214,7 +214,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// Why a request is refused. It is displayed as the client is told.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{}", .0.message)]
-pub(in crate::api) struct Denied(Arc<Reason>);
+pub(crate) struct Denied(Arc<Reason>);
 
 #[derive(Debug)]
 struct Reason {
@@ -231,7 +231,7 @@ impl Denied {
         Self::new(format!("Permission denied: {reason}"))
     }
 
-    pub(in crate::api) fn revoked() -> Self {
+    pub(crate) fn revoked() -> Self {
         Self::because("a reload has revoked permissions that this request began with")
     }
 

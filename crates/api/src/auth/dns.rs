@@ -5,13 +5,13 @@ use std::{net::IpAddr, sync::Arc};
 use arcstr::ArcStr;
 
 use super::{Access, Resource};
-use crate::api::dns::{Directory, Instance, Node};
+use crate::dns::{Directory, Instance, Node};
 
 /// A directory without the services and nodes that the role of DNS may not read.
 #[derive(Debug)]
-pub(crate) struct Permitted<D> {
-    pub(crate) directory: D,
-    pub(crate) access: Access,
+pub struct Permitted<D> {
+    pub directory: D,
+    pub access: Access,
 }
 
 impl<D> Permitted<D> {

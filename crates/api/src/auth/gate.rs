@@ -16,15 +16,14 @@ use futures_util::{
 use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body::Body as _;
 
+use rollcall_store::{WriteError, with_veto};
+
 use super::{
     Access, AuditLine, Caller, Denied, Level, audit,
     browser::{Site, is_browser},
     rule::{PUBLIC, Rule, Rules},
 };
-use crate::{
-    api::{error::ApiError, peer::Peer},
-    store::{WriteError, with_veto},
-};
+use crate::{error::ApiError, peer::Peer};
 
 static DEFAULT_POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
 
@@ -33,7 +32,7 @@ const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"rollcall\
 
 /// Enforces the rules of a router's routes.
 #[derive(Debug)]
-pub(in crate::api) struct Gate {
+pub(crate) struct Gate {
     access: Access,
     node: ArcStr,
     rules: Rules,
@@ -49,12 +48,12 @@ struct RequestSummary {
 }
 
 impl Gate {
-    pub(in crate::api) fn new(access: Access, node: ArcStr, rules: Rules) -> Self {
+    pub(crate) fn new(access: Access, node: ArcStr, rules: Rules) -> Self {
         Self { access, node, rules }
     }
 
     /// Puts the [`Caller`] into a request's extensions, if access control is on.
-    pub(in crate::api) fn identify(&self, request: &mut Request) {
+    pub(crate) fn identify(&self, request: &mut Request) {
         let (query, headers) = (request.uri().query(), request.headers());
         if let Some(caller) = self.access.identify(query, headers, request.extensions()) {
             request.extensions_mut().insert(caller);
@@ -62,7 +61,7 @@ impl Gate {
     }
 
     /// Answers an identified request with `handle`, if the rule of its route allows it.
-    pub(in crate::api) fn pass<'a>(
+    pub(crate) fn pass<'a>(
         &'a self,
         request: Request,
         handle: impl FnOnce(Request) -> BoxFuture<'a, Response>,
@@ -79,12 +78,12 @@ impl Gate {
     }
 
     /// Whether a handler takes the request. If none does, it has not been checked.
-    pub(in crate::api) fn has_rule(&self, request: &Request) -> bool {
+    pub(crate) fn has_rule(&self, request: &Request) -> bool {
         self.rule(request).is_some()
     }
 
     /// Whether a request may change something.
-    pub(in crate::api) fn may_write(&self, request: &Request) -> bool {
+    pub(crate) fn may_write(&self, request: &Request) -> bool {
         [Method::PUT, Method::POST, Method::DELETE].contains(request.method())
             && !self.rule(request).is_some_and(|rule| rule.changes_nothing)
     }
@@ -204,10 +203,7 @@ fn until_revoked(body: Body, caller: Caller) -> Body {
 
 /// Does the work of a request, whose transactions fail if they change a row that the caller may not
 /// write.
-pub(in crate::api) fn confined<F: Future>(
-    caller: Caller,
-    work: F,
-) -> impl Future<Output = F::Output> {
+pub(crate) fn confined<F: Future>(caller: Caller, work: F) -> impl Future<Output = F::Output> {
     if !caller.is_checked() {
         return Either::Left(work);
     }

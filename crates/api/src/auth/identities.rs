@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
 use super::{Caller, Digest, Policy, policy::Holder, role::Role};
-use crate::api::tls::ClientNames;
+use crate::tls::ClientNames;
 
 /// The callers of one policy.
 #[derive(Debug)]

@@ -34,14 +34,14 @@ pub(super) struct Holder {
 
 /// Something wrong in the section.
 #[derive(Debug)]
-pub(crate) struct Flaw {
+pub struct Flaw {
     /// The keys that lead to it from the section. An item of a list is given by its `name`.
-    pub(crate) path: Vec<String>,
-    pub(crate) text: String,
+    pub path: Vec<String>,
+    pub text: String,
 }
 
 /// Checks the name of an identity, which appears in the log.
-pub(crate) fn validate_name(name: &str) -> Result<(), String> {
+pub fn validate_name(name: &str) -> Result<(), String> {
     if name.trim().is_empty() || name.len() > MAX_NAME || name.contains(char::is_control) {
         return Err(format!("a name must have 1 to {MAX_NAME} bytes and no control characters"));
     }
@@ -50,7 +50,8 @@ pub(crate) fn validate_name(name: &str) -> Result<(), String> {
 
 impl Policy {
     /// Returns the policy, or everything that is wrong with it. Blocks while reading files.
-    pub(crate) fn new(config: &Config) -> Result<Self, Vec<Flaw>> {
+    #[doc(hidden)]
+    pub fn new(config: &Config) -> Result<Self, Vec<Flaw>> {
         let mut resolver = Resolver::new(config);
         let mut policy = Self {
             anonymous: resolver.role(&config.anonymous_role, &["anonymous_role"]),

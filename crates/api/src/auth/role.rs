@@ -8,9 +8,11 @@ use serde::{
     de::{Error, IntoDeserializer as _, MapAccess, Visitor},
 };
 
+use rollcall_model::closed_set;
+
+use rollcall_store::folded;
+
 use super::RoleConfig;
-use crate::model::closed_set;
-use crate::store::folded;
 
 /// What may be done with something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Deserialize, JsonSchema)]
@@ -38,7 +40,7 @@ impl fmt::Display for Level {
 
 closed_set! {
     /// A kind of thing that a role has permissions on.
-    pub(in crate::api) Resource {
+    pub(crate) Resource {
         Services = "services",
         Nodes = "nodes",
         Keys = "keys",

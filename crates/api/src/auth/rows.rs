@@ -16,20 +16,19 @@
 //! - Binding a session to a check other than `serfHealth`: read on the check.
 //! - Destroying a session: write on every key that it has locked.
 
-use super::{Caller, Denied, Level, Resource};
-use crate::{
-    agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    api::view::DaemonView,
-    definition::{CheckDefinition, Kind},
-    store::{
-        Change, CheckRef, Row, Tables,
-        row::{Check, Service},
-    },
+use rollcall_agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use rollcall_definition::{CheckDefinition, Kind};
+use rollcall_store::{
+    Change, CheckRef, Row, Tables,
+    row::{Check, Service},
 };
+
+use super::{Caller, Denied, Level, Resource};
+use crate::view::DaemonView;
 
 impl Caller {
     /// Whether it may read a check.
-    pub(in crate::api) fn reads_check(&self, check: CheckRef<'_>) -> bool {
+    pub(crate) fn reads_check(&self, check: CheckRef<'_>) -> bool {
         match check.instance {
             Some(instance) => self.reads(Resource::Services, &instance.name),
             None => self.reads(Resource::Nodes, &check.node),
@@ -37,28 +36,19 @@ impl Caller {
     }
 
     /// Whether it may read an instance of the check table.
-    pub(in crate::api) fn reads_observed(
-        &self,
-        view: &DaemonView,
-        service: &str,
-        id: &str,
-    ) -> bool {
+    pub(crate) fn reads_observed(&self, view: &DaemonView, service: &str, id: &str) -> bool {
         let (resource, name) = observed(view, service, id);
         self.reads(resource, name)
     }
 
     /// Requires write on a service of an incident, or on the node if it stands for the node's checks.
-    pub(in crate::api) fn require_owning(
-        &self,
-        view: &DaemonView,
-        service: &str,
-    ) -> Result<(), Denied> {
+    pub(crate) fn require_owning(&self, view: &DaemonView, service: &str) -> Result<(), Denied> {
         let (resource, name) = observed(view, service, service);
         self.require(Level::Write, resource, name)
     }
 
     /// Requires read on an instance of the check table.
-    pub(in crate::api) fn require_observed(
+    pub(crate) fn require_observed(
         &self,
         view: &DaemonView,
         service: &str,
@@ -69,7 +59,7 @@ impl Caller {
     }
 
     /// Requires a permission on the instance with this id, if there is one.
-    pub(in crate::api) fn require_instance(
+    pub(crate) fn require_instance(
         &self,
         level: Level,
         tables: &Tables,
@@ -81,7 +71,7 @@ impl Caller {
     }
 
     /// Requires a permission on the check with this id, if there is one.
-    pub(in crate::api) fn require_check(
+    pub(crate) fn require_check(
         &self,
         level: Level,
         tables: &Tables,
@@ -96,11 +86,7 @@ impl Caller {
     }
 
     /// Requires write on the instance of our own node with this id, if there is one.
-    pub(in crate::api) fn require_own_instance(
-        &self,
-        view: &DaemonView,
-        id: &str,
-    ) -> Result<(), Denied> {
+    pub(crate) fn require_own_instance(&self, view: &DaemonView, id: &str) -> Result<(), Denied> {
         if !self.is_checked() {
             return Ok(());
         }
@@ -108,11 +94,7 @@ impl Caller {
     }
 
     /// Requires write on the check of our own node with this id, if there is one.
-    pub(in crate::api) fn require_own_check(
-        &self,
-        view: &DaemonView,
-        id: &str,
-    ) -> Result<(), Denied> {
+    pub(crate) fn require_own_check(&self, view: &DaemonView, id: &str) -> Result<(), Denied> {
         if !self.is_checked() {
             return Ok(());
         }

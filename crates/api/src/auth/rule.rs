@@ -17,38 +17,38 @@ use super::{
 };
 
 /// Anybody, from anywhere, whatever token they send.
-pub(in crate::api) const PUBLIC: Rule = Rule::new(Read, Scope::Public, &[]);
+pub(crate) const PUBLIC: Rule = Rule::new(Read, Scope::Public, &[]);
 /// Anybody whose role allows anything.
-pub(in crate::api) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, Resource::ALL);
+pub(crate) const ANY_ROLE: Rule = Rule::new(Read, Scope::Any, Resource::ALL);
 
-pub(in crate::api) const READ_SERVICES: Rule = Rule::new(Read, Scope::Any, &[Services]);
-pub(in crate::api) const WRITE_SERVICES: Rule = Rule::new(Write, Scope::Any, &[Services]);
-pub(in crate::api) const READ_NODES: Rule = Rule::new(Read, Scope::Any, &[Nodes]);
-pub(in crate::api) const WRITE_NODES: Rule = Rule::new(Write, Scope::Any, &[Nodes]);
+pub(crate) const READ_SERVICES: Rule = Rule::new(Read, Scope::Any, &[Services]);
+pub(crate) const WRITE_SERVICES: Rule = Rule::new(Write, Scope::Any, &[Services]);
+pub(crate) const READ_NODES: Rule = Rule::new(Read, Scope::Any, &[Nodes]);
+pub(crate) const WRITE_NODES: Rule = Rule::new(Write, Scope::Any, &[Nodes]);
 /// Instances with their nodes. Without any node, every service would seem to have no instances.
-pub(in crate::api) const READ_CATALOG: Rule = Rule::new(Read, Scope::Each, &[Services, Nodes]);
+pub(crate) const READ_CATALOG: Rule = Rule::new(Read, Scope::Each, &[Services, Nodes]);
 /// What may belong to a service or to a node, such as a check.
-pub(in crate::api) const READ_CHECKS: Rule = Rule::new(Read, Scope::Any, &[Services, Nodes]);
-pub(in crate::api) const WRITE_CHECKS: Rule = Rule::new(Write, Scope::Any, &[Services, Nodes]);
-pub(in crate::api) const READ_OWN_NODE: Rule = Rule::new(Read, Scope::OwnNode, &[Nodes, Operator]);
-pub(in crate::api) const WRITE_OWN_NODE: Rule = Rule::new(Write, Scope::OwnNode, &[Nodes]);
-pub(in crate::api) const READ_KEYS: Rule = Rule::new(Read, Scope::Any, &[Keys]);
-pub(in crate::api) const WRITE_KEYS: Rule = Rule::new(Write, Scope::Any, &[Keys]);
-pub(in crate::api) const TRANSACTION: Rule = Rule::new(Read, Scope::Any, &[Keys, Services, Nodes]);
-pub(in crate::api) const READ_SESSIONS: Rule = Rule::new(Read, Scope::Any, &[Sessions]);
-pub(in crate::api) const WRITE_SESSIONS: Rule = Rule::new(Write, Scope::Any, &[Sessions]);
-pub(in crate::api) const READ_EVENTS: Rule = Rule::new(Read, Scope::Any, &[Events]);
-pub(in crate::api) const WRITE_EVENTS: Rule = Rule::new(Write, Scope::Any, &[Events]);
-pub(in crate::api) const PROBE: Rule = Rule::new(Write, Scope::Any, &[Probes]);
-pub(in crate::api) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metrics]);
-pub(in crate::api) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
-pub(in crate::api) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
+pub(crate) const READ_CHECKS: Rule = Rule::new(Read, Scope::Any, &[Services, Nodes]);
+pub(crate) const WRITE_CHECKS: Rule = Rule::new(Write, Scope::Any, &[Services, Nodes]);
+pub(crate) const READ_OWN_NODE: Rule = Rule::new(Read, Scope::OwnNode, &[Nodes, Operator]);
+pub(crate) const WRITE_OWN_NODE: Rule = Rule::new(Write, Scope::OwnNode, &[Nodes]);
+pub(crate) const READ_KEYS: Rule = Rule::new(Read, Scope::Any, &[Keys]);
+pub(crate) const WRITE_KEYS: Rule = Rule::new(Write, Scope::Any, &[Keys]);
+pub(crate) const TRANSACTION: Rule = Rule::new(Read, Scope::Any, &[Keys, Services, Nodes]);
+pub(crate) const READ_SESSIONS: Rule = Rule::new(Read, Scope::Any, &[Sessions]);
+pub(crate) const WRITE_SESSIONS: Rule = Rule::new(Write, Scope::Any, &[Sessions]);
+pub(crate) const READ_EVENTS: Rule = Rule::new(Read, Scope::Any, &[Events]);
+pub(crate) const WRITE_EVENTS: Rule = Rule::new(Write, Scope::Any, &[Events]);
+pub(crate) const PROBE: Rule = Rule::new(Write, Scope::Any, &[Probes]);
+pub(crate) const READ_METRICS: Rule = Rule::new(Read, Scope::Any, &[Metrics]);
+pub(crate) const READ_OPERATOR: Rule = Rule::new(Read, Scope::Any, &[Operator]);
+pub(crate) const OPERATE: Rule = Rule::new(Write, Scope::Any, &[Operator]).logged();
 /// What bypasses all other rules, such as a backup.
-pub(in crate::api) const ADMIN: Rule = Rule::new(Write, Scope::All, Resource::ALL).logged();
+pub(crate) const ADMIN: Rule = Rule::new(Write, Scope::All, Resource::ALL).logged();
 
 /// What a route requires of its callers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) struct Rule {
+pub(crate) struct Rule {
     pub(super) level: Level,
     scope: Scope,
     resources: &'static [Resource],
@@ -77,13 +77,13 @@ impl Rule {
     }
 
     /// The same rule, with a line in the log for every request that meets it.
-    pub(in crate::api) const fn logged(self) -> Self {
+    pub(crate) const fn logged(self) -> Self {
         Self { is_logged: true, ..self }
     }
 
     /// The same rule for a request that changes nothing, whatever its method. Such a request may wait for
     /// long, and ends with its client or its token, whereas a write is always finished.
-    pub(in crate::api) const fn changing_nothing(self) -> Self {
+    pub(crate) const fn changing_nothing(self) -> Self {
         Self { changes_nothing: true, ..self }
     }
 
@@ -108,14 +108,14 @@ impl Rule {
 
 /// The rules of a router, by the path of the route and the method.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Rules(
-    pub(in crate::api) HashMap<String, Vec<(Method, Rule)>, foldhash::fast::RandomState>,
+pub(crate) struct Rules(
+    pub(crate) HashMap<String, Vec<(Method, Rule)>, foldhash::fast::RandomState>,
 );
 
 impl Rules {
     /// The rule for a method of a route; `None` if no handler takes it. A route that has got into
     /// the router some other way is for administrators only.
-    pub(in crate::api) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
+    pub(crate) fn of(&self, route: &str, method: &Method) -> Option<Rule> {
         // The handler of `GET` also answers `HEAD`.
         let method = if method == Method::HEAD { &Method::GET } else { method };
         let Some(methods) = self.0.get(route) else { return Some(ADMIN) };
@@ -124,7 +124,7 @@ impl Rules {
 
     /// Every route and method with its rule.
     #[cfg(test)]
-    pub(in crate::api) fn iter(&self) -> impl Iterator<Item = (&str, &Method, Rule)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &Method, Rule)> {
         self.0.iter().flat_map(|(path, rules)| {
             rules.iter().map(move |(method, rule)| (path.as_str(), method, *rule))
         })

@@ -25,21 +25,23 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 static HEADER: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// How many characters a token in a file may have.
-pub(crate) const LENGTH: std::ops::RangeInclusive<usize> = 16..=4096;
+pub const LENGTH: std::ops::RangeInclusive<usize> = 16..=4096;
 
 /// The SHA-256 hash of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub(super) [u8; SHA256_OUTPUT_LEN]);
 
 impl Digest {
-    pub(crate) fn of(token: &[u8]) -> Self {
+    #[doc(hidden)]
+    pub fn of(token: &[u8]) -> Self {
         let mut bytes = [0; SHA256_OUTPUT_LEN];
         bytes.copy_from_slice(digest(&SHA256, token).as_ref());
         Self(bytes)
     }
 
     /// Hashes the token in a file. The error does not show the file's contents.
-    pub(crate) fn of_file(path: &Path) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn of_file(path: &Path) -> Result<Self, String> {
         let (shortest, longest) = LENGTH.into_inner();
         let mut bytes = Vec::new();
         File::open(path)
@@ -78,7 +80,7 @@ impl<'de> Deserialize<'de> for Digest {
 
 /// A new token of 256 random bits. Its prefix lets secret scanners find it, and keeps it from
 /// beginning like an option.
-pub(crate) fn create() -> io::Result<String> {
+pub fn create() -> io::Result<String> {
     let random = generate::<[u8; 32]>(&SystemRandom::new())
         .map_err(|_| io::Error::other("the system has no random numbers to give"))?;
     Ok(format!("rollcall_{}", BASE64_URL_SAFE_NO_PAD.encode(random.expose())))

@@ -23,7 +23,7 @@ static HASHING: Semaphore = Semaphore::const_new(1);
 
 /// What a web configuration says about requests. The default admits all.
 #[derive(Default)]
-pub(crate) struct Access {
+pub struct Access {
     users: BTreeMap<String, Arc<User>>,
     limiter: Option<DefaultDirectRateLimiter>,
     pub(super) headers: HeaderMap,
@@ -38,7 +38,7 @@ struct User {
 
 impl Access {
     /// `users` are names with the hashes of their passwords. Fails with a name whose hash is invalid.
-    pub(crate) fn new(
+    pub fn new(
         users: BTreeMap<String, String>,
         quota: Option<Quota>,
         headers: HeaderMap,

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{model::duration::Period, probe::blackbox::Modules};
+use rollcall_model::duration::Period;
+use rollcall_probe::blackbox::Modules;
 
 /// The modules of `blackbox_exporter`, for checks that name one with `module`, and for `/probe`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -42,7 +43,17 @@ pub enum Listener {
 
 /// The settings, and the modules in their file.
 #[derive(Debug, Clone, PartialEq, Default)]
+#[non_exhaustive]
 pub struct Config {
-    pub(crate) settings: Settings,
-    pub(crate) modules: Modules,
+    #[doc(hidden)]
+    pub settings: Settings,
+    #[doc(hidden)]
+    pub modules: Modules,
+}
+
+impl Config {
+    #[doc(hidden)]
+    pub const fn new(settings: Settings, modules: Modules) -> Self {
+        Self { settings, modules }
+    }
 }

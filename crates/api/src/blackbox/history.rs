@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use tracing::{debug, warn};
 
-use crate::probe::blackbox::Report;
+use rollcall_probe::blackbox::Report;
 
 /// What `--log.prober` sets the level of.
-pub(crate) const LOG_TARGET: &str = module_path!();
+pub const LOG_TARGET: &str = module_path!();
 
 /// The latest results, and as many failures from before those.
 #[derive(Debug)]

@@ -18,46 +18,47 @@ use axum::{
 use http::{Method, StatusCode, header, request::Parts};
 use tracing::{error, info, warn};
 
-pub(crate) use super::history::LOG_TARGET;
+use rollcall_model::{
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_net::watched::Watched;
+use rollcall_probe::blackbox::{Modules, Report};
+use rollcall_runtime::{
+    build,
+    metrics::{self, text::Writer},
+};
+
+pub use super::history::LOG_TARGET;
 use super::{Endpoint, access::Access, history::History, module_of, respond};
 use crate::{
-    api::{
-        error::{ApiError, ApiResult},
-        on_demand::ModuleRunner,
-        params::Params,
-    },
-    model::clock::{self, Timestamp},
-    model::sync::Mutex,
-    net::watched::Watched,
-    probe::blackbox::{Modules, Report},
-    runtime::{
-        build,
-        metrics::{self, text::Writer},
-    },
+    error::{ApiError, ApiResult},
+    on_demand::ModuleRunner,
+    params::Params,
 };
 
 /// Where the exporter's image has its configuration.
-pub(crate) const IMAGE_FILE: &str = "/etc/blackbox_exporter/config.yml";
+pub const IMAGE_FILE: &str = "/etc/blackbox_exporter/config.yml";
 
 /// What stands in for that file if none is mounted.
 const IMAGE_MODULES: &str = include_str!("modules.yml");
 
 /// How the server answers.
 #[derive(Debug, Clone)]
-pub(crate) struct Options {
-    pub(crate) file: PathBuf,
+pub struct Options {
+    pub file: PathBuf,
     /// In seconds.
-    pub(crate) timeout_offset: f64,
-    pub(crate) history_limit: usize,
+    pub timeout_offset: f64,
+    pub history_limit: usize,
     /// What all paths begin with; without a slash at its end.
-    pub(crate) route_prefix: String,
+    pub route_prefix: String,
     /// Where `/` leads if there is a prefix.
-    pub(crate) home: String,
+    pub home: String,
 }
 
 /// The state of the server.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub struct Server {
     options: Options,
     runner: ModuleRunner,
     modules: ArcSwap<Modules>,
@@ -91,7 +92,7 @@ struct Home {
 
 impl Options {
     /// Reads the modules. Also returns a warning for each whose probes will fail. Blocks.
-    pub(crate) fn check(&self) -> Result<(Modules, Vec<String>), String> {
+    pub fn check(&self) -> Result<(Modules, Vec<String>), String> {
         if self.file.as_os_str() == IMAGE_FILE && !self.file.exists() {
             warn!(file = IMAGE_FILE, "No such file; using the built-in modules");
             return Modules::parse(IMAGE_MODULES);
@@ -100,7 +101,7 @@ impl Options {
     }
 
     /// Reads the modules, and logs the warnings about them. Blocks.
-    pub(crate) fn read(&self) -> Result<Modules, String> {
+    pub fn read(&self) -> Result<Modules, String> {
         let (modules, warnings) = self.check()?;
         for warning in warnings {
             warn!(%warning, "Module is not usable");
@@ -110,11 +111,7 @@ impl Options {
 }
 
 impl Server {
-    pub(crate) fn new(
-        options: Options,
-        modules: Modules,
-        runner: impl Into<ModuleRunner>,
-    ) -> Arc<Self> {
+    pub fn new(options: Options, modules: Modules, runner: impl Into<ModuleRunner>) -> Arc<Self> {
         let started = clock::now();
         Arc::new(Self {
             history: Mutex::new(History::new(options.history_limit)),
@@ -128,7 +125,7 @@ impl Server {
     }
 
     /// Reads the file again. If it is invalid, the modules stay as they are.
-    pub(crate) async fn reload(&self) -> Result<(), String> {
+    pub async fn reload(&self) -> Result<(), String> {
         let mut reloaded = self.reloaded.lock().await;
         let options = self.options.clone();
         let read = tokio::task::spawn_blocking(move || options.read()).await;
@@ -148,7 +145,7 @@ impl Server {
     }
 
     /// Serves all paths, to those whom `access` admits.
-    pub(crate) fn router(self: Arc<Self>, access: Arc<Watched<Access>>) -> Router {
+    pub fn router(self: Arc<Self>, access: Arc<Watched<Access>>) -> Router {
         let handler = move |State(server): State<Arc<Self>>, head: Parts| async move {
             let access = access.get();
             let mut response = match access.refusal(&head.headers).await {

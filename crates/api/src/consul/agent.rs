@@ -7,6 +7,11 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 use axum::extract::{Path, State};
 
+use rollcall_agent::{
+    maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
+    upkeep::maintenance::Request,
+};
+
 use self::local::{local_checks, local_services};
 use super::{
     codec::{filter_of, json},
@@ -14,23 +19,17 @@ use super::{
     shape,
 };
 use crate::{
-    agent::{
-        maintain::{NO_NODE_REASON, NO_SERVICE_REASON, Unmaintained},
-        upkeep::maintenance::Request,
+    auth::{
+        AuditLine,
+        rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
     },
-    api::{
-        auth::{
-            AuditLine,
-            rule::{READ_CHECKS, READ_SERVICES, WRITE_OWN_NODE, WRITE_SERVICES},
-        },
-        error::{ApiError, ApiResult},
-        native::maintenance::set_if_shared,
-        offload::Shown as _,
-        params::Params,
-        request::ApiRequest,
-        route::{Routes, get, put},
-        state::App,
-    },
+    error::{ApiError, ApiResult},
+    native::maintenance::set_if_shared,
+    offload::Shown as _,
+    params::Params,
+    request::ApiRequest,
+    route::{Routes, get, put},
+    state::App,
 };
 
 mod control;

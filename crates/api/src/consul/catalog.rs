@@ -8,6 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::{extract::Path, response::Response};
 use serde_json::json;
 
+use rollcall_store::{
+    Tables, Topic, folded,
+    row::{Node, Service},
+};
+
 use super::{
     choice::{Choice, in_mesh},
     codec::json,
@@ -16,13 +21,7 @@ use super::{
     shape::{self, Placed},
     wire::OnNode,
 };
-use crate::{
-    api::{auth::Resource, blocking::Answer, error::ApiResult, request::ApiRequest},
-    store::{
-        Tables, Topic, folded,
-        row::{Node, Service},
-    },
-};
+use crate::{auth::Resource, blocking::Answer, error::ApiResult, request::ApiRequest};
 
 pub(super) mod body;
 pub(super) mod kept;

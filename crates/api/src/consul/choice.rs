@@ -3,22 +3,21 @@
 
 use std::sync::Arc;
 
+use rollcall_model::limits::{self, MAX_SELECTORS};
+use rollcall_store::{
+    CheckRef, Tables, Topic, folded,
+    row::{Node, Service},
+};
+
 use super::{
     codec::filter_of,
     filter::{Filter, field::Fields},
     shape::{Entry, OwnedCheck, Placed},
 };
 use crate::{
-    api::{
-        auth::{Caller, Level, Resource},
-        error::ApiResult,
-        request::ApiRequest,
-    },
-    model::limits::{self, MAX_SELECTORS},
-    store::{
-        CheckRef, Tables, Topic, folded,
-        row::{Node, Service},
-    },
+    auth::{Caller, Level, Resource},
+    error::ApiResult,
+    request::ApiRequest,
 };
 
 /// What a read asks for in its query, in addition to its path.

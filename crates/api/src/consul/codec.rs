@@ -5,7 +5,7 @@ use http::{HeaderName, HeaderValue, StatusCode, header};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::filter::{Filter, field::Fields};
-use crate::api::{
+use crate::{
     blocking::Answer,
     error::{ApiError, ApiResult},
     params::Params,
@@ -38,7 +38,7 @@ pub(super) fn encode(params: &Params, value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes a request body by Consul's rules.
 pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
-    crate::definition::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
+    rollcall_definition::decode_json(body).map_err(|error| ApiError::bad(error.to_string()))
 }
 
 /// A JSON response without an index.

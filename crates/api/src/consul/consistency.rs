@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
 
+use rollcall_model::duration::Period;
+use rollcall_store::{Index, Store};
+
 use crate::{
-    api::{
-        error::{ApiError, ApiResult},
-        params::Params,
-    },
-    model::duration::Period,
-    store::{Index, Store},
+    error::{ApiError, ApiResult},
+    params::Params,
 };
 
 /// For how long the catalog of a response had been without etcd; `None` if it was current.

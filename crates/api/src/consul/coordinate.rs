@@ -16,26 +16,25 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use rollcall_store::{
+    Tables, Topic, folded,
+    row::{Coordinate, Stamp},
+};
+
 use super::{
     codec::{decode, json as respond},
     read::read,
 };
 use crate::{
-    api::{
-        auth::{
-            Caller, Level, Resource,
-            rule::{READ_NODES, READ_OWN_NODE, WRITE_NODES},
-        },
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Routes, get, put},
-        state::App,
+    auth::{
+        Caller, Level, Resource,
+        rule::{READ_NODES, READ_OWN_NODE, WRITE_NODES},
     },
-    store::{
-        Tables, Topic, folded,
-        row::{Coordinate, Stamp},
-    },
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Routes, get, put},
+    state::App,
 };
 
 /// Dimensions of the Euclidean part, as in Serf.

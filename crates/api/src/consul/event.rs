@@ -16,18 +16,17 @@ use regex::{Regex, RegexBuilder};
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
+use rollcall_model::clock;
+
 use super::{codec::json, read::respond};
 use crate::{
-    api::{
-        auth::{Level, Resource},
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        fired::Event,
-        params::Params,
-        request::ApiRequest,
-        view::DaemonView,
-    },
-    model::clock,
+    auth::{Level, Resource},
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    fired::Event,
+    params::Params,
+    request::ApiRequest,
+    view::DaemonView,
 };
 
 /// Maximum size of an event in bytes, including its name, payload and filters: Consul's limit for

@@ -14,16 +14,15 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, HeaderValue, StatusCode, request::Parts};
 use serde::Deserialize;
 
+use rollcall_outbound::{datacenters::FORWARDED, http::exchange::Call};
+
 use super::codec::decode;
 use crate::{
-    api::{
-        auth::Caller,
-        error::{ApiError, ApiResult},
-        params::Params,
-        peer::Peer,
-        state::App,
-    },
-    outbound::{datacenters::FORWARDED, http::exchange::Call},
+    auth::Caller,
+    error::{ApiError, ApiResult},
+    params::Params,
+    peer::Peer,
+    state::App,
 };
 
 /// The beginnings of the routes that concern a data centre, as opposed to an agent.
@@ -73,7 +72,7 @@ const NEEDS_AUTH: &str = "auth";
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Answers a request to `route` by `local`, unless it is for another data centre.
-pub(in crate::api) fn or_local<'a>(
+pub(crate) fn or_local<'a>(
     app: &'a App,
     route: &str,
     request: Request,

@@ -7,8 +7,9 @@ use std::fmt::Debug;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
+use rollcall_definition::{CheckDefinition, Programs, ServiceDefinition, decode_json};
+
 use super::filter::{Filter, field};
-use crate::definition::{CheckDefinition, Programs, ServiceDefinition, decode_json};
 
 /// A filter expression.
 pub fn filter(data: &[u8]) {
@@ -48,7 +49,7 @@ fn is_stored_whole<T: Serialize + DeserializeOwned + PartialEq + Debug>(definiti
 
 #[cfg(test)]
 mod tests {
-    use crate::probe::fuzz::run_seeds;
+    use rollcall_testing::run_seeds;
 
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {

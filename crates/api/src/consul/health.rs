@@ -2,16 +2,15 @@
 
 use axum::extract::Path;
 
+use rollcall_store::{Checked, Tables, Topic, folded};
+
 use super::{
     choice::{Choice, in_mesh},
     filter::field,
     read::read,
     shape::{self, Entry, OwnedCheck},
 };
-use crate::{
-    api::{blocking::Answer, error::ApiResult, request::ApiRequest},
-    store::{Checked, Tables, Topic, folded},
-};
+use crate::{blocking::Answer, error::ApiResult, request::ApiRequest};
 
 pub(super) async fn service(Path(name): Path<String>, asked: ApiRequest) -> ApiResult {
     let choice = Choice::of(&asked, field::SERVICE_ENTRY)?;

@@ -9,21 +9,20 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
+use rollcall_store::{
+    Tables, Topic, Tx,
+    etcd::{Fence, Removal},
+    kv::Entry,
+    row,
+};
+
 use super::{codec::json, read::read};
 use crate::{
-    api::{
-        auth::{Level, Resource},
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        params::Params,
-        request::ApiRequest,
-    },
-    store::{
-        Tables, Topic, Tx,
-        etcd::{Fence, Removal},
-        kv::Entry,
-        row,
-    },
+    auth::{Level, Resource},
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    params::Params,
+    request::ApiRequest,
 };
 
 /// A key as Consul shows it.

@@ -20,21 +20,20 @@ use futures_util::FutureExt as _;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use tokio::time::{Instant, sleep_until};
 
+use rollcall_model::clock;
+use rollcall_store::{Index, Seen, Tables, Topic};
+
 use super::{
     codec::{DEFAULT_POLICY, consistency},
     consistency::Staleness,
 };
 use crate::{
-    api::{
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        gzip::is_worth_it,
-        offload::Shown,
-        params::Params,
-        request::ApiRequest,
-    },
-    model::clock,
-    store::{Index, Seen, Tables, Topic},
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    gzip::is_worth_it,
+    offload::Shown,
+    params::Params,
+    request::ApiRequest,
 };
 
 /// Parameters that do not affect the content of a response.

@@ -20,22 +20,21 @@ use bytes::Bytes;
 use http::{StatusCode, request::Parts};
 use serde::Deserialize;
 
+use rollcall_agent::{
+    NODE_MAINTENANCE, SERVICE_MAINTENANCE,
+    register::{Refused, Terms},
+};
+use rollcall_definition::{CheckDefinition, DecodeError, ServiceDefinition};
+use rollcall_store::row::Health;
+
 use super::codec::decode;
 use crate::{
-    agent::{
-        NODE_MAINTENANCE, SERVICE_MAINTENANCE,
-        register::{Refused, Terms},
-    },
-    api::{
-        auth::{AuditLine, Caller, Denied, Level, Resource},
-        error::{ApiError, ApiResult},
-        owner::token,
-        params::Params,
-        request::ApiRequest,
-        state::App,
-    },
-    definition::{CheckDefinition, DecodeError, ServiceDefinition},
-    store::row::Health,
+    auth::{AuditLine, Caller, Denied, Level, Resource},
+    error::{ApiError, ApiResult},
+    owner::token,
+    params::Params,
+    request::ApiRequest,
+    state::App,
 };
 
 impl From<Refused> for ApiError {
@@ -74,7 +73,7 @@ fn undecodable(error: &DecodeError, status: &str) -> ApiError {
 
 /// Registration options from the query and the headers.
 #[derive(Debug)]
-pub(in crate::api) struct RegisterOptions {
+pub(crate) struct RegisterOptions {
     app: Arc<App>,
     replaces_checks: bool,
     token: u64,
@@ -118,14 +117,14 @@ pub(super) async fn service(
 }
 
 /// `PUT /v1/rollcall/register`: registers an instance unless its id belongs to another owner.
-pub(in crate::api) async fn owned(options: RegisterOptions, body: Bytes) -> ApiResult<()> {
+pub(crate) async fn owned(options: RegisterOptions, body: Bytes) -> ApiResult<()> {
     let RegisterOptions { app, token, caller, .. } = options;
     let terms = Terms { replaces_checks: true, respects_owner: true, token };
     register(&app, &caller, body, terms).await.map(drop)
 }
 
 /// `PUT /v1/rollcall/undo/:id`: restores an instance that was deregistered for being critical.
-pub(in crate::api) async fn undo(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
+pub(crate) async fn undo(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
     if let Some(tombstone) = asked.app.view.store.read().tombstone(&id) {
         asked.caller.require(Level::Write, Resource::Services, &tombstone.service.name)?;
     }

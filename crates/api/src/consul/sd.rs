@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use rollcall_model::limits::{self, MAX_SELECTORS};
+use rollcall_store::{Tables, Topic, folded, row::Health};
+
 use super::{
     choice::Choice,
     filter::field,
@@ -11,13 +14,9 @@ use super::{
     shape::{self, Entry, Placed},
 };
 use crate::{
-    api::{
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-    },
-    model::limits::{self, MAX_SELECTORS},
-    store::{Tables, Topic, folded, row::Health},
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
 };
 
 /// The published statuses, from best to worst.

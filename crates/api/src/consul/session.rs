@@ -12,26 +12,25 @@ use serde::{
 use serde_json::json;
 use uuid::Uuid;
 
+use rollcall_agent::ALIVE;
+use rollcall_model::duration::Period;
+use rollcall_store::{
+    Tables, Topic,
+    etcd::{Fence, Removal},
+    expiry::Stopping,
+    row::{self, Behavior},
+    session::Untenable,
+};
+
 use super::{
     codec::{decode, json},
     read::read,
 };
 use crate::{
-    agent::ALIVE,
-    api::{
-        auth::{Caller, Denied, Level, Resource},
-        blocking::Answer,
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-    },
-    model::duration::Period,
-    store::{
-        Tables, Topic,
-        etcd::{Fence, Removal},
-        expiry::Stopping,
-        row::{self, Behavior},
-        session::Untenable,
-    },
+    auth::{Caller, Denied, Level, Resource},
+    blocking::Answer,
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
 };
 
 /// The session a client asks for. Omitted fields have Consul's defaults.
@@ -223,7 +222,7 @@ fn require_session(caller: &Caller, tables: &Tables, id: &str) -> Result<(), Den
 
 pub(super) async fn destroy(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {
     asked.params.validate_read()?;
-    let destroy = |tx: &mut crate::store::Tx<'_>| {
+    let destroy = |tx: &mut rollcall_store::Tx<'_>| {
         require_session(&asked.caller, tx, &id)?;
         for lock in tx.held_by(&id) {
             asked.caller.require(Level::Write, Resource::Keys, &lock.key)?;

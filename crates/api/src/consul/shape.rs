@@ -4,21 +4,20 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use serde_json::{Map, Value, json};
 
+use rollcall_model::{
+    limits::{self, Exceeded, FREELY_REPEATED, MAX_REPEATED},
+    verbatim,
+};
+use rollcall_store::{
+    CheckRef, PackedCheck, Tables,
+    row::{self, Extras, Health},
+};
+
 use super::wire::{
     AgentService, HealthCheck, Node, NodeService, Plain, Proxy, ServiceAddress, ServiceAddresses,
     ServiceEntry, ServiceNode, Weights,
 };
-use crate::{
-    api::offload::Shown,
-    model::{
-        limits::{self, Exceeded, FREELY_REPEATED, MAX_REPEATED},
-        verbatim,
-    },
-    store::{
-        CheckRef, PackedCheck, Tables,
-        row::{self, Extras, Health},
-    },
-};
+use crate::offload::Shown;
 
 /// A check with its instance, unless it belongs to a node.
 #[derive(Debug)]

@@ -7,19 +7,18 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use rollcall_agent::{CONSUL, CONSUL_VERSION};
+use rollcall_store::{Tables, Tx, row::Note};
+
 use super::{
     agent::own::{leader_address, own_node},
     codec::{decode, json as respond},
 };
 use crate::{
-    agent::{CONSUL, CONSUL_VERSION},
-    api::{
-        auth::rule::{OPERATE, PUBLIC, READ_OPERATOR},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Methods, Routes, get, on, put},
-    },
-    store::{Tables, Tx, row::Note},
+    auth::rule::{OPERATE, PUBLIC, READ_OPERATOR},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Methods, Routes, get, on, put},
 };
 
 /// The name of the note that stores autopilot's configuration.

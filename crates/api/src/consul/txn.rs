@@ -6,23 +6,22 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
+use rollcall_store::{
+    Index, Store, Tables, Tx, WriteError,
+    etcd::{Fence, Fenced},
+};
+
 use super::{
     codec::{consistency, decode, json},
     consistency::Staleness,
     kv::KvPair,
 };
 use crate::{
-    api::{
-        auth::{Caller, Denied},
-        error::{ApiError, ApiResult},
-        offload::Shown,
-        request::ApiRequest,
-        view::DaemonView,
-    },
-    store::{
-        Index, Store, Tables, Tx, WriteError,
-        etcd::{Fence, Fenced},
-    },
+    auth::{Caller, Denied},
+    error::{ApiError, ApiResult},
+    offload::Shown,
+    request::ApiRequest,
+    view::DaemonView,
 };
 
 mod catalog;

@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::store::row;
+use rollcall_store::row;
 
 /// A node of the catalog.
 #[derive(Debug, Clone, Serialize)]

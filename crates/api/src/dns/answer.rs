@@ -5,13 +5,14 @@ use hickory_proto::{
     rr::{DNSClass, RecordType},
 };
 
+use rollcall_model::closed_set;
+
 use super::{
     Directory, Zone, alias,
     name::{self, Scope},
     records::Question,
     reply::{Addressee, Reply, SizeLimit},
 };
-use crate::model::closed_set;
 
 /// Size of a message's header, in bytes.
 const HEADER: usize = 12;

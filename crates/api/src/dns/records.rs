@@ -13,12 +13,14 @@ use hickory_proto::{
     },
 };
 
+use rollcall_model::compact::Pairs;
+use rollcall_probe::Host;
+
 use super::{
     Directory, Domain, Health, Instance, Node, Zone,
     name::{Subject, hex},
     reply::{Found, Reply},
 };
-use crate::{model::compact::Pairs, probe::Host};
 
 /// Maximum length of a string within a TXT record, in bytes (RFC 1035).
 const MAX_STRING: usize = 255;

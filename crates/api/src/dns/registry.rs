@@ -4,11 +4,10 @@ use std::{cmp::max_by_key, collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use arcstr::ArcStr;
 
+use rollcall_probe::Host;
+use rollcall_store::{CheckRef, Checked, Store, row};
+
 use super::{Directory, Health, Instance, Node};
-use crate::{
-    probe::Host,
-    store::{CheckRef, Checked, Store, row},
-};
 
 /// All instances on all nodes in the store, with their published health.
 #[derive(Debug, Clone)]
@@ -92,7 +91,7 @@ fn node(row: &row::Node) -> Arc<Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::WriteError;
+    use rollcall_store::WriteError;
 
     #[tokio::test]
     async fn what_has_an_address_that_is_none_is_not_told_of() {

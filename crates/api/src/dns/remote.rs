@@ -18,21 +18,20 @@ use serde::{Deserialize, de::DeserializeOwned};
 use tokio::{sync::Semaphore, time::timeout};
 use tracing::debug;
 
+use rollcall_definition::decode_json;
+use rollcall_model::sync::Mutex;
+use rollcall_outbound::{
+    datacenters::{Datacenters, Remote},
+    http::exchange::{Call, read_body},
+};
+
 use super::{
     Answered, Directory, Health, Incoming, Instance, Node, Zone,
     answer::answer,
     name::{self, Scope, Subject},
     registry::weight,
 };
-use crate::{
-    api::auth::{Access, Permitted},
-    definition::decode_json,
-    model::sync::Mutex,
-    outbound::{
-        datacenters::{Datacenters, Remote},
-        http::exchange::{Call, read_body},
-    },
-};
+use crate::auth::{Access, Permitted};
 
 /// How long one API of a data centre may take, and a whole query. Resolvers wait five seconds.
 const ATTEMPT: Duration = Duration::from_secs(2);

@@ -24,16 +24,17 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
+use rollcall_model::clock;
+use rollcall_outbound::datacenters::Datacenters;
+use rollcall_runtime::metrics;
+
 use super::{
     Directory, Zone,
     answer::{self, Answered, Incoming, MAX_UDP, Transport},
     datagram::{Path, Socket},
     remote::Remotes,
 };
-use crate::{
-    api::auth::Access, api::socket::is_one_clients, model::clock,
-    outbound::datacenters::Datacenters, runtime::metrics,
-};
+use crate::{auth::Access, socket::is_one_clients};
 
 /// How long a connection may be idle; RFC 7766 recommends a few seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +75,8 @@ impl Responder {
     }
 
     /// Also answers for the other data centres, as far as the role of DNS allows.
-    pub(crate) fn with_datacenters(self, all: &Arc<Datacenters>, access: Access) -> Self {
+    #[doc(hidden)]
+    pub fn with_datacenters(self, all: &Arc<Datacenters>, access: Access) -> Self {
         let remotes = || Arc::new(Remotes::new(&self.zone, Arc::clone(all), access));
         let remotes = (!all.others.is_empty()).then(remotes);
         Self { remotes, ..self }
@@ -235,7 +237,7 @@ async fn connection(mut stream: TcpStream, responder: &Responder) -> io::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::dns::{Config, tests::Fixed};
+    use crate::dns::{Config, tests::Fixed};
 
     fn responder() -> Responder {
         let zone = Zone::new(Config::default(), "dc1", "node-1".into());
@@ -272,7 +274,7 @@ mod tests {
 
     #[tokio::test]
     async fn udp_answers_come_from_the_address_that_was_asked() {
-        if !crate::testing::in_own_network() {
+        if !rollcall_testing::in_own_network() {
             return;
         }
         let v4 = ["127.0.0.1", "127.0.53.53"];

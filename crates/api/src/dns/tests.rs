@@ -78,7 +78,7 @@ impl Directory for Fixed {
 
 /// Three nodes with all kinds of services on them.
 fn town() -> Fixed {
-    use crate::api::dns::Health::{Critical, Passing, Warning};
+    use crate::dns::Health::{Critical, Passing, Warning};
     Fixed::default()
         .node("Node-1", "10.0.0.1", &[("rack", "r=1"), ("a=b", "c"), ("rfc1035-note", "hello")])
         .has("Web", ("", 8080), "Blue v1.2", Passing)

@@ -72,7 +72,7 @@ fn whole(seconds: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::duration::Period;
+    use rollcall_model::duration::Period;
 
     #[test]
     fn the_exact_name_goes_before_the_longest_prefix_and_that_before_any() {

@@ -15,14 +15,13 @@ use flate2::{Compression, write::GzEncoder};
 use futures_util::stream;
 use http::{HeaderMap, HeaderValue, header};
 
+use rollcall_runtime::metrics::text::Format;
+
 use super::Scrape;
 use crate::{
-    api::{
-        accept,
-        gzip::{INFALLIBLE, takes_gzip},
-        view::DaemonView,
-    },
-    runtime::metrics::text::Format,
+    accept,
+    gzip::{INFALLIBLE, takes_gzip},
+    view::DaemonView,
 };
 
 /// Size in bytes from which a compressed chunk is sent.
@@ -32,11 +31,7 @@ const PACKED_CHUNK: usize = 16 * 1024;
 const SCRAPE_TIMEOUT: &str = "x-prometheus-scrape-timeout-seconds";
 
 /// Responds to a scrape from this address with these request headers.
-pub(in crate::api) fn answer(
-    view: &DaemonView,
-    peer: Option<IpAddr>,
-    headers: &HeaderMap,
-) -> Response {
+pub(crate) fn answer(view: &DaemonView, peer: Option<IpAddr>, headers: &HeaderMap) -> Response {
     let DaemonView { check_table: registry, store, metrics, metrics_config, .. } = view;
     let format = negotiate(headers, metrics_config.native_histograms);
     let mut scrape =

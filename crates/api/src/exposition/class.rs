@@ -2,23 +2,22 @@
 
 use std::{borrow::Borrow, collections::HashMap, sync::Arc, time::Duration};
 
-use super::Out;
-use crate::{
-    judge::service::{Counts, State},
-    model::{CheckId, Reason, ServiceName, Serving, Status},
-    monitor::{
-        checks::{Check, Class, NODE_INSTANCE, discovered},
-        services::Sampled,
-        state::{DURATION_BUCKETS, Times},
-    },
-    probe::ProbeType,
-    runtime::metrics::{
-        histogram::Histogram,
-        text::{Format, Value, push_label},
-    },
+use rollcall_judge::service::{Counts, State};
+use rollcall_model::{CheckId, Reason, ServiceName, Serving, Status};
+use rollcall_monitor::{
+    checks::{Check, Class, NODE_INSTANCE, discovered},
+    services::Sampled,
+    state::{DURATION_BUCKETS, Times},
+};
+use rollcall_probe::ProbeType;
+use rollcall_runtime::metrics::{
+    histogram::Histogram,
+    text::{Format, Value, push_label},
 };
 
-/// A state of [`crate::runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose
+use super::Out;
+
+/// A state of [`rollcall_runtime::metrics::catalogue::TARGETS`], for passing and warning checks whose
 /// last result is too old.
 const STALE: &str = "stale";
 

@@ -6,17 +6,16 @@ use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use super::target::Targets;
-use crate::{
-    judge::incident::{FailingServices, Incident, Pages, list},
-    model::{Outcome, Status, clock::Timestamp},
-    monitor::{checks::Check, incidents::IncidentState},
-    runtime::metrics::{
-        catalogue::{self, Family},
-        text::{Writer, push_label},
-    },
-    sink::links::Links,
+use rollcall_judge::incident::{FailingServices, Incident, Pages, list};
+use rollcall_model::{Outcome, Status, clock::Timestamp};
+use rollcall_monitor::{checks::Check, incidents::IncidentState};
+use rollcall_runtime::metrics::{
+    catalogue::{self, Family},
+    text::{Writer, push_label},
 };
+use rollcall_sink::links::Links;
+
+use super::target::Targets;
 
 /// Most failing targets, and most open incidents, that have a series.
 const MAX_TARGETS: usize = 1000;
@@ -191,7 +190,7 @@ fn summary(incident: &Incident, standings: &FailingServices) -> Line {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::judge::incident::Member;
+    use rollcall_judge::incident::Member;
 
     #[test]
     fn an_incident_names_what_fails_by_itself_first_and_as_much_as_fits() {

@@ -2,18 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::failures::write;
-use crate::{
-    judge::{
-        incident::why::in_words,
-        workload::{Condition, Tally, node},
-    },
-    monitor::{
-        checks::CheckTable,
-        hub::{Hub, Report, Role},
-    },
-    runtime::metrics::{catalogue, text::Writer},
+use rollcall_judge::{
+    incident::why::in_words,
+    workload::{Condition, Tally, node},
 };
+use rollcall_monitor::{
+    checks::CheckTable,
+    hub::{Hub, Report, Role},
+};
+use rollcall_runtime::metrics::{catalogue, text::Writer};
+
+use super::failures::write;
 
 const MAINTENANCE: &str = "maintenance";
 

@@ -2,12 +2,10 @@
 
 use arcstr::ArcStr;
 
-use crate::{
-    agent::jobs::Timing,
-    runtime::metrics::{
-        catalogue::{self, Family},
-        text::{Value, Writer, push_label},
-    },
+use rollcall_agent::jobs::Timing;
+use rollcall_runtime::metrics::{
+    catalogue::{self, Family},
+    text::{Value, Writer, push_label},
 };
 
 pub(super) fn write(to: &mut Writer, timings: &[(ArcStr, Timing)]) {

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use rollcall_judge::page::Page;
+use rollcall_model::clock;
+use rollcall_monitor::{hub, incidents::IncidentState};
+use rollcall_runtime::metrics::{catalogue, text::Writer};
+
 use super::failures::write;
-use crate::{
-    judge::page::Page,
-    model::clock,
-    monitor::{hub, incidents::IncidentState},
-    runtime::metrics::{catalogue, text::Writer},
-};
 
 #[derive(Debug)]
 pub(super) struct Series {

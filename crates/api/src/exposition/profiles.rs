@@ -2,14 +2,13 @@
 
 use arcstr::ArcStr;
 
-use super::failures::{MAX_SERVICES, write};
-use crate::{
-    monitor::incidents::IncidentState,
-    runtime::metrics::{
-        catalogue,
-        text::{Writer, push_label},
-    },
+use rollcall_monitor::incidents::IncidentState;
+use rollcall_runtime::metrics::{
+    catalogue,
+    text::{Writer, push_label},
 };
+
+use super::failures::{MAX_SERVICES, write};
 
 pub(super) fn write_all(to: &mut Writer, present: &IncidentState) {
     let is_unwell = |name: &ArcStr| {

@@ -1,12 +1,10 @@
 //! Metrics of the store: its contents and its activity.
 
-use crate::{
-    runtime::metrics::{
-        catalogue::{self, Family},
-        text::{Value, Writer, push_label},
-    },
-    store::{COMMIT_BUCKETS, Rows, Store, Totals},
+use rollcall_runtime::metrics::{
+    catalogue::{self, Family},
+    text::{Value, Writer, push_label},
 };
+use rollcall_store::{COMMIT_BUCKETS, Rows, Store, Totals};
 
 /// Writes all families of the registry.
 pub(super) fn write(writer: &mut Writer, store: &Store) {

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::{
-    monitor::{
-        checks::{Check, Class},
-        state::Sample,
-    },
-    runtime::metrics::text::push_escaped,
+use rollcall_monitor::{
+    checks::{Check, Class},
+    state::Sample,
 };
+use rollcall_runtime::metrics::text::push_escaped;
 
 /// All targets, in output order.
 #[derive(Debug)]

@@ -7,18 +7,17 @@ use http::Extensions;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Status};
 
+use rollcall_agent::register::Refused;
+use rollcall_runtime::tasks;
+
 use crate::{
-    agent::register::Refused,
-    api::{
-        auth::{Caller, Denied, gate::confined},
-        error::ApiError,
-        limits::Limits,
-        overload::{Kind, Limiter},
-        peer::Peer,
-        places::Places,
-        view::DaemonView,
-    },
-    runtime::tasks,
+    auth::{Caller, Denied, gate::confined},
+    error::ApiError,
+    limits::Limits,
+    overload::{Kind, Limiter},
+    peer::Peer,
+    places::Places,
+    view::DaemonView,
 };
 
 /// Maximum number of concurrent watches. Each costs a lookup on every change.
@@ -29,7 +28,7 @@ pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Sen
 
 /// The state that the services of a listener share.
 #[derive(Debug)]
-pub(in crate::api) struct Calls {
+pub(crate) struct Calls {
     pub(super) view: DaemonView,
     pub(super) limiter: Limiter,
     pub(super) watches: Places,
@@ -37,11 +36,7 @@ pub(in crate::api) struct Calls {
 }
 
 impl Calls {
-    pub(in crate::api) fn new(
-        view: DaemonView,
-        limits: &Limits,
-        stop: CancellationToken,
-    ) -> Arc<Self> {
+    pub(crate) fn new(view: DaemonView, limits: &Limits, stop: CancellationToken) -> Arc<Self> {
         let limiter = Limiter::new(limits, &view.metrics);
         Arc::new(Self { view, limiter, watches: Places::new("watches", MAX_WATCHES), stop })
     }

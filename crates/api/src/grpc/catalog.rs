@@ -1,10 +1,9 @@
 //! The health service's view of a cluster's catalog, in which instances are on any node.
 
-use crate::{
-    api::auth::{Caller, Resource},
-    model::Status,
-    store::{CheckRef, Checked, Tables, Topic, folded, row::Health},
-};
+use rollcall_model::Status;
+use rollcall_store::{CheckRef, Checked, Tables, Topic, folded, row::Health};
+
+use crate::auth::{Caller, Resource};
 
 /// The ways to read a name as a service and an instance. Both parts may contain slashes.
 pub(super) fn splits(name: &str) -> impl Iterator<Item = (&str, &str)> {

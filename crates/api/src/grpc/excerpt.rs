@@ -8,11 +8,12 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::pb;
-use crate::store::{
+use rollcall_store::{
     Row, Tables, folded,
     row::{Health, Service},
 };
+
+use super::pb;
 
 /// What checks belong to: an instance, or a node. A node sorts just before its instances.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

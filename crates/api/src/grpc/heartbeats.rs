@@ -7,14 +7,13 @@ use http::Extensions;
 use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
+use rollcall_store::row::Health;
+
 use super::{
     calls::{Calls, write},
     pb,
 };
-use crate::{
-    api::{auth::Caller, overload::Kind, places::Place},
-    store::row::Health,
-};
+use crate::{auth::Caller, overload::Kind, places::Place};
 
 /// One stream. Dropping it gives the hint, unless the daemon has ended it.
 pub(super) struct Heartbeats {

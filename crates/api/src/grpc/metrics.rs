@@ -10,7 +10,7 @@ use prometheus::{HistogramVec, IntCounterVec};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use crate::runtime::metrics::Daemon;
+use rollcall_runtime::metrics::Daemon;
 
 #[derive(Debug, Clone)]
 struct Families {
@@ -19,7 +19,7 @@ struct Families {
 }
 
 /// Measures every call to a router, including those of unknown methods.
-pub(in crate::api) fn around(router: Router, metrics: &Daemon) -> Router {
+pub(crate) fn around(router: Router, metrics: &Daemon) -> Router {
     let families = Families {
         requests: metrics.grpc_requests.clone(),
         duration: metrics.grpc_duration.clone(),

@@ -6,6 +6,9 @@ use http::Extensions;
 use serde_json::json;
 use tonic::{Request, Response, Status, Streaming, codec::CompressionEncoding};
 
+use rollcall_agent::register::Terms;
+use rollcall_definition::{ServiceDefinition, decode_json};
+
 use super::{
     calls::{Calls, Messages, write},
     heartbeats::Heartbeats,
@@ -16,15 +19,11 @@ use super::{
     watch::{Tokens, Watch},
 };
 use crate::{
-    agent::register::Terms,
-    api::{
-        auth::{Caller, Denied, Level, Resource},
-        overload::{Kind, Permit},
-        owner::token,
-        params::Params,
-        places::Places,
-    },
-    definition::{ServiceDefinition, decode_json},
+    auth::{Caller, Denied, Level, Resource},
+    overload::{Kind, Permit},
+    owner::token,
+    params::Params,
+    places::Places,
 };
 
 /// Maximum size of a request in bytes, as for registrations and results over HTTP.
@@ -34,7 +33,7 @@ const MAX_REQUEST: usize = 512 * 1024;
 const MAX_HEARTBEAT_STREAMS: usize = 100_000;
 
 /// The registry service.
-pub(in crate::api) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
+pub(crate) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
     let streams = Places::new("heartbeat streams", MAX_HEARTBEAT_STREAMS);
     RegistryServer::new(Handlers { calls, streams, tokens: Tokens::default() })
         .accept_compressed(CompressionEncoding::Gzip)
@@ -42,7 +41,7 @@ pub(in crate::api) fn service(calls: Arc<Calls>) -> RegistryServer<Handlers> {
 }
 
 #[derive(Debug)]
-pub(in crate::api) struct Handlers {
+pub(crate) struct Handlers {
     calls: Arc<Calls>,
     streams: Places,
     tokens: Tokens,

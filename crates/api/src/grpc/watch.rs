@@ -20,16 +20,15 @@ use futures_util::{FutureExt as _, Stream, stream};
 use tokio::time::timeout;
 use tonic::Status;
 
+use rollcall_store::{Compacted, Delta, Index, Listener, Row, Store, Subscription, Topic, folded};
+
 use super::{
     excerpt::{Excerpt, Owner},
     pb,
 };
 use crate::{
-    api::{
-        auth::{Caller, Resource},
-        places::Place,
-    },
-    store::{Compacted, Delta, Index, Listener, Row, Store, Subscription, Topic, folded},
+    auth::{Caller, Resource},
+    places::Place,
 };
 
 /// Changes to other services wake a watch at most this often.

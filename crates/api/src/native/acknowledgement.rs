@@ -12,57 +12,56 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tracing::error;
 
+use rollcall_judge::incident::{self, ANONYMOUS, Incident};
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::incidents::{
+    IncidentState,
+    acknowledgements::{Error, MAX_BY},
+};
+use rollcall_sink::selection::Selection;
+
 use crate::{
-    api::{
-        auth::{Caller, rule::WRITE_CHECKS},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Methods, put},
-        view::DaemonView,
-    },
-    judge::incident::{self, ANONYMOUS, Incident},
-    model::clock::Timestamp,
-    monitor::incidents::{
-        IncidentState,
-        acknowledgements::{Error, MAX_BY},
-    },
-    sink::selection::Selection,
+    auth::{Caller, rule::WRITE_CHECKS},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Methods, put},
+    view::DaemonView,
 };
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Draft {
+pub struct Draft {
     /// With access control, the caller's name takes its place.
-    pub(crate) by: Option<String>,
-    pub(crate) note: Option<String>,
+    pub by: Option<String>,
+    pub note: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Acknowledgement {
-    pub(crate) by: String,
-    pub(crate) note: String,
-    pub(crate) at: String,
+pub struct Acknowledgement {
+    pub by: String,
+    pub note: String,
+    pub at: String,
     /// The only ones that it covers. Left out if it is for the whole incident.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) services: Vec<ArcStr>,
+    pub services: Vec<ArcStr>,
 }
 
 /// The answer to a new acknowledgement.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Receipt {
+pub struct Receipt {
     #[serde(flatten)]
-    pub(crate) given: Acknowledgement,
+    pub given: Acknowledgement,
     /// Those of other people that cover the same services, and stay.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) earlier: Vec<Acknowledgement>,
+    pub earlier: Vec<Acknowledgement>,
 }
 
 /// What an id stands for.
 #[derive(Debug)]
-pub(in crate::api) struct Scope<'a> {
-    pub(in crate::api) incident: &'a Incident,
+pub(crate) struct Scope<'a> {
+    pub(crate) incident: &'a Incident,
     /// Some of its services; `None` for the whole.
-    pub(in crate::api) only: Option<BTreeSet<ArcStr>>,
+    pub(crate) only: Option<BTreeSet<ArcStr>>,
 }
 
 pub(super) fn methods() -> Methods {
@@ -80,7 +79,7 @@ async fn remove(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<()>
     Ok(Json(withdraw(&asked.app.view, &asked.caller, &id).await?))
 }
 
-pub(in crate::api) async fn acknowledge(
+pub(crate) async fn acknowledge(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
@@ -103,11 +102,7 @@ pub(in crate::api) async fn acknowledge(
     Ok(Receipt { given: Acknowledgement::of(&given), earlier })
 }
 
-pub(in crate::api) async fn withdraw(
-    view: &DaemonView,
-    caller: &Caller,
-    id: &str,
-) -> ApiResult<()> {
+pub(crate) async fn withdraw(view: &DaemonView, caller: &Caller, id: &str) -> ApiResult<()> {
     view.incidents.catch_up().await;
     let present = view.incidents.present();
     let Scope { incident, only } = to_change(view, caller, &present, id)?;
@@ -115,7 +110,7 @@ pub(in crate::api) async fn withdraw(
 }
 
 /// The acknowledgements that hold for services of an incident, and that the caller may see. The oldest is first.
-pub(in crate::api) fn visible<'a>(
+pub(crate) fn visible<'a>(
     view: &DaemonView,
     caller: &Caller,
     present: &'a IncidentState,
@@ -157,11 +152,7 @@ fn to_change<'a>(
 
 impl<'a> Scope<'a> {
     /// An incident by its id, or a receiver's part of it by the id in its messages.
-    pub(in crate::api) fn of_id(
-        view: &DaemonView,
-        present: &'a IncidentState,
-        id: &str,
-    ) -> Option<Self> {
+    pub(crate) fn of_id(view: &DaemonView, present: &'a IncidentState, id: &str) -> Option<Self> {
         let recipients = view.reload.recipients.load();
         let (id, selection) = Selection::read_id(id, recipients.selections())
             .map_or((id, None), |it| (it.0, Some(it.1)));
@@ -178,11 +169,11 @@ impl<'a> Scope<'a> {
         Some(Self { incident, only: Some([name.into()].into()) })
     }
 
-    pub(in crate::api) fn has(&self, service: &str) -> bool {
+    pub(crate) fn has(&self, service: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only.contains(service))
     }
 
-    pub(in crate::api) fn services(&self) -> impl Iterator<Item = &'a ArcStr> {
+    pub(crate) fn services(&self) -> impl Iterator<Item = &'a ArcStr> {
         self.incident.services.keys().filter(|name| self.has(name))
     }
 
@@ -198,12 +189,12 @@ impl<'a> Scope<'a> {
         self.services().all(|name| self.incident.services[name].ended.is_some())
     }
 
-    pub(in crate::api) fn is_touched_by(&self, given: &incident::Acknowledgement) -> bool {
+    pub(crate) fn is_touched_by(&self, given: &incident::Acknowledgement) -> bool {
         self.services().any(|name| given.covers(self.incident, name))
     }
 
     /// Whether the caller can acknowledge it now.
-    pub(in crate::api) fn is_offered(&self, view: &DaemonView, caller: &Caller) -> bool {
+    pub(crate) fn is_offered(&self, view: &DaemonView, caller: &Caller) -> bool {
         !self.has_ended() && self.roots().all(|it| caller.require_owning(view, it).is_ok())
     }
 }

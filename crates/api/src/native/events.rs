@@ -2,7 +2,7 @@
 //!
 //! A client that acts on an event may look at the registry next. An event is therefore sent only
 //! once its status has been published, unless that fails or takes longer than a second
-//! ([`DirtySet::published`](crate::monitor::checks::DirtySet::published)).
+//! ([`DirtySet::published`](rollcall_monitor::checks::DirtySet::published)).
 //!
 //! The stream is `text/event-stream`. Every event carries its [`Cursor`] as its id, so a client that
 //! reconnects with `Last-Event-ID` continues where it left off. Sequence numbers start again with
@@ -23,18 +23,17 @@ use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, HeaderValue};
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Cause, clock::Timestamp};
+use rollcall_monitor::events::{self, Subscription};
+
 use super::probe::Probe;
 use crate::{
-    api::{
-        accept::{self, Range},
-        auth::Caller,
-        error::ApiResult,
-        request::ApiRequest,
-        state::App,
-        view::DaemonView,
-    },
-    model::{Cause, clock::Timestamp},
-    monitor::events::{self, Subscription},
+    accept::{self, Range},
+    auth::Caller,
+    error::ApiResult,
+    request::ApiRequest,
+    state::App,
+    view::DaemonView,
 };
 
 /// Interval of keep-alive messages on an idle stream.
@@ -260,7 +259,8 @@ impl Reader {
 }
 
 impl Event {
-    pub(crate) fn of(event: &events::Event) -> Self {
+    #[doc(hidden)]
+    pub fn of(event: &events::Event) -> Self {
         let transition = &event.transition;
         let (consecutive, probe) = match &transition.cause {
             Cause::Probe { observation, consecutive } => {

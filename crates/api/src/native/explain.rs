@@ -7,20 +7,19 @@
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::{Machine, Maintenance, Step};
+use rollcall_model::{
+    Reason,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{checks, state::Stats};
+use rollcall_store::row;
+
 use super::{
     Event, Workload,
     probe::{Attempt, code},
 };
-use crate::{
-    api::{auth::Resource, error::ApiResult, request::ApiRequest, view::DaemonView},
-    judge::{Machine, Maintenance, Step},
-    model::{
-        Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::{checks, state::Stats},
-    store::row,
-};
+use crate::{auth::Resource, error::ApiResult, request::ApiRequest, view::DaemonView};
 
 pub(super) mod find;
 mod holding;
@@ -84,15 +83,15 @@ pub struct Explanation {
 
 /// An item of the response.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Explained {
+pub struct Explained {
     #[serde(flatten)]
-    pub(crate) check: Explanation,
+    pub check: Explanation,
     /// That of its service, if the service was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) page: Option<page::PageExplanation>,
+    pub page: Option<page::PageExplanation>,
     /// What a hub has found of its instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) workload: Option<Workload>,
+    pub workload: Option<Workload>,
 }
 
 /// The observed state of a check.
@@ -212,7 +211,7 @@ impl Case<'_> {
 }
 
 impl Explanation {
-    pub(in crate::api) fn of(view: &DaemonView, check: &checks::Check, now: Timestamp) -> Self {
+    pub(crate) fn of(view: &DaemonView, check: &checks::Check, now: Timestamp) -> Self {
         let stats = check.slot.read();
         let row = match view.shared.as_deref().filter(|_| check.slot.is_shared()) {
             Some(shared) => shared.row_of(check).map(|(row, _)| row),
@@ -257,7 +256,7 @@ fn transitions(case: &Case<'_>) -> Vec<Event> {
 
 impl Observed {
     fn of(stats: &Stats) -> Self {
-        let reason = stats.last_outcome.and_then(crate::model::Outcome::reason);
+        let reason = stats.last_outcome.and_then(rollcall_model::Outcome::reason);
         Self {
             status: stats.status.to_string(),
             since: stats.changed.map(|at| at.to_string()),
@@ -289,7 +288,7 @@ impl Published {
 }
 
 impl Thresholds {
-    const fn of(thresholds: &crate::judge::Thresholds) -> Self {
+    const fn of(thresholds: &rollcall_judge::Thresholds) -> Self {
         Self {
             success_before_passing: thresholds.success_before_passing(),
             failures_before_warning: thresholds.failures_before_warning(),

@@ -11,47 +11,43 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use rollcall_judge::canary_analysis::{self as analysis, Decision, Group, Sample, Samples};
+use rollcall_model::{
+    Status,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::recording::{Entry, Input};
+
 use self::question::{Question, Window};
 use super::replay;
 use crate::{
-    api::{
-        auth::{Caller, Level, Resource},
-        error::{ApiError, ApiResult},
-        params::Params,
-        request::ApiRequest,
-        revisions::Revision,
-        state::App,
-    },
-    judge::{
-        canary_analysis as analysis,
-        canary_analysis::{Decision, Group, Sample, Samples},
-    },
-    model::{
-        Status,
-        clock::{self, Timestamp},
-    },
-    monitor::recording::{Entry, Input},
+    auth::{Caller, Level, Resource},
+    error::{ApiError, ApiResult},
+    params::Params,
+    request::ApiRequest,
+    revisions::Revision,
+    state::App,
 };
 
 mod question;
 
-pub(crate) const PATH: &str = "/v1/rollcall/gate";
+pub const PATH: &str = "/v1/rollcall/gate";
 
 /// The answer of a gate.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(crate) verdict: Verdict,
+pub struct Report {
+    pub verdict: Verdict,
     /// Why, in a few words.
-    pub(crate) reason: String,
-    pub(crate) service: String,
+    pub reason: String,
+    pub service: String,
     /// The period that the results cover.
-    pub(crate) seconds: f64,
-    pub(crate) checks: Vec<Comparison>,
+    pub seconds: f64,
+    pub checks: Vec<Comparison>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Go,
     Inconclusive,
     Rollback,
@@ -59,34 +55,34 @@ pub(crate) enum Verdict {
 
 /// See [`analysis::Comparison`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Comparison {
-    pub(crate) check: String,
-    pub(crate) canary: Figures,
-    pub(crate) baseline: Figures,
+pub struct Comparison {
+    pub check: String,
+    pub canary: Figures,
+    pub baseline: Figures,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) error_difference: Option<Test>,
+    pub error_difference: Option<Test>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) latency_ratio: Option<Test>,
+    pub latency_ratio: Option<Test>,
 }
 
 /// See [`analysis::Figures`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Figures {
-    pub(crate) instances: usize,
-    pub(crate) probes: u32,
+pub struct Figures {
+    pub instances: usize,
+    pub probes: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) error_rate: Option<f64>,
+    pub error_rate: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) latency_seconds: Option<f64>,
+    pub latency_seconds: Option<f64>,
 }
 
 /// See [`analysis::Test`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Test {
-    pub(crate) verdict: Verdict,
-    pub(crate) estimate: f64,
-    pub(crate) interval: [f64; 2],
-    pub(crate) tolerated: f64,
+pub struct Test {
+    pub verdict: Verdict,
+    pub estimate: f64,
+    pub interval: [f64; 2],
+    pub tolerated: f64,
 }
 
 /// What Flagger posts, as far as it matters.
@@ -137,7 +133,7 @@ async fn answer(app: &App, caller: &Caller, question: Question) -> ApiResult {
         }
     };
     if caller.is_revoked() {
-        return Err(crate::api::auth::Denied::revoked().into());
+        return Err(crate::auth::Denied::revoked().into());
     }
     let is_expected = expect.is_none_or(|expect| expect == report.verdict);
     let status = if is_expected { StatusCode::OK } else { StatusCode::PRECONDITION_FAILED };

@@ -7,19 +7,18 @@ use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::incident::{self, Member, Millis};
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_monitor::incidents::IncidentState;
+
 use super::acknowledgement::{self, Acknowledgement, Scope};
 use crate::{
-    api::{
-        auth::Resource,
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-    },
-    judge::incident::{self, Member, Millis},
-    model::clock::{self, Timestamp},
-    monitor::incidents::IncidentState,
+    auth::Resource,
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
 };
 
-pub(crate) const PATH: &str = "/v1/rollcall/incidents";
+pub const PATH: &str = "/v1/rollcall/incidents";
 
 /// How many incidents a list has unless `limit` says otherwise.
 const DEFAULT_LIMIT: usize = 100;
@@ -28,66 +27,66 @@ const DEFAULT_LIMIT: usize = 100;
 const MAX_LISTED: usize = 20;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// The open ones first, then the latest first.
-    pub(crate) incidents: Vec<Incident>,
+    pub incidents: Vec<Incident>,
     /// How many more there are beyond the limit.
-    pub(crate) more: usize,
-    pub(crate) dependency_problems: Vec<Statement>,
+    pub more: usize,
+    pub dependency_problems: Vec<Statement>,
     /// Whether what other daemons have found may be missing, because etcd is away or full.
-    pub(crate) stale: bool,
+    pub stale: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Incident {
-    pub(crate) id: String,
+pub struct Incident {
+    pub id: String,
     /// The ids of the incidents that have turned out to be this one.
     pub(crate) merged: Vec<String>,
     /// `open`, `ended`, or `closed` once there can be no relapse.
-    pub(crate) status: String,
-    pub(crate) began: String,
+    pub status: String,
+    pub began: String,
     pub(crate) ended: Option<String>,
-    pub(crate) duration_seconds: f64,
-    pub(crate) relapses: u32,
+    pub duration_seconds: f64,
+    pub relapses: u32,
     /// The latest, while all that pages is acknowledged. Older daemons leave out this and the next.
     #[serde(default)]
-    pub(crate) acknowledgement: Option<Acknowledgement>,
+    pub acknowledgement: Option<Acknowledgement>,
     /// All that hold, also for only some services. The oldest is first.
     #[serde(default)]
-    pub(crate) acknowledgements: Vec<Acknowledgement>,
-    pub(crate) cause: Vec<Statement>,
+    pub acknowledgements: Vec<Acknowledgement>,
+    pub cause: Vec<Statement>,
     /// Those that follow no dependency first.
-    pub(crate) services: Vec<Service>,
-    pub(crate) more_services: usize,
-    pub(crate) timeline: Vec<Entry>,
+    pub services: Vec<Service>,
+    pub more_services: usize,
+    pub timeline: Vec<Entry>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Statement {
+pub struct Statement {
     pub(crate) kind: String,
-    pub(crate) text: String,
+    pub text: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Service {
-    pub(crate) name: String,
+pub struct Service {
+    pub name: String,
     pub(crate) since: String,
     pub(crate) ended: Option<String>,
-    pub(crate) failing: usize,
-    pub(crate) most_failing: usize,
-    pub(crate) total: usize,
+    pub failing: usize,
+    pub most_failing: usize,
+    pub total: usize,
     /// The declared dependency whose outage it belongs to.
-    pub(crate) follows: Option<String>,
+    pub follows: Option<String>,
     /// The first of the failing instances, and what a probe of one has found.
     pub(crate) instances: Vec<String>,
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    pub(crate) at: String,
-    pub(crate) service: String,
-    pub(crate) event: String,
+pub struct Entry {
+    pub at: String,
+    pub service: String,
+    pub event: String,
 }
 
 pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {

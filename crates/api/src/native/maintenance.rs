@@ -7,65 +7,64 @@ use axum::{Json, extract::Path};
 use http::Method;
 use serde::{Deserialize, Serialize};
 
+use rollcall_agent::{
+    maintain::{NO_NODE_REASON, NO_SERVICE_REASON},
+    upkeep::maintenance::{End, Reason, Request, State},
+};
+use rollcall_cluster::shared::maintenance::{self as shared, SharedInstance};
+use rollcall_model::{clock, duration::Period};
+
 use crate::{
-    agent::{
-        maintain::{NO_NODE_REASON, NO_SERVICE_REASON},
-        upkeep::maintenance::{End, Reason, Request, State},
-    },
-    api::{
-        auth::{AuditLine, Caller, Level, Resource, rule},
-        error::{ApiError, ApiResult},
-        params::Params,
-        request::ApiRequest,
-        route::{Routes, get, put},
-        view::DaemonView,
-    },
-    cluster::shared::maintenance::{self as shared, SharedInstance},
-    model::{clock, duration::Period},
+    auth::{AuditLine, Caller, Level, Resource, rule},
+    error::{ApiError, ApiResult},
+    params::Params,
+    request::ApiRequest,
+    route::{Routes, get, put},
+    view::DaemonView,
 };
 
-pub(crate) const PATH: &str = "/v1/rollcall/maintenance";
+pub const PATH: &str = "/v1/rollcall/maintenance";
 
 /// The longest maintenance with a duration, in days.
 const MAX_DAYS: u64 = 365;
 
 /// What is in maintenance, and what is planned.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(crate) current: Vec<Entry>,
-    pub(crate) windows: Vec<WindowEntry>,
+pub struct Report {
+    pub current: Vec<Entry>,
+    pub windows: Vec<WindowEntry>,
 }
 
 /// An instance or the node.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub struct Entry {
     /// Absent for the node, like `service`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) instance: Option<String>,
+    pub instance: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) service: Option<String>,
+    pub service: Option<String>,
     /// `operator`, `window` or `annotation`. Absent if its maintenance has been ended, like `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) by: Option<String>,
+    pub by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reason: Option<String>,
+    pub reason: Option<String>,
     /// When it ends by itself (RFC 3339).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) until: Option<String>,
+    pub until: Option<String>,
 }
 
 /// The occurrence of a window that is under way, or else the next.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct WindowEntry {
-    pub(crate) name: String,
-    pub(crate) open: bool,
+pub struct WindowEntry {
+    pub name: String,
+    pub open: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) mute_only: bool,
-    pub(crate) start: String,
-    pub(crate) end: String,
+    pub mute_only: bool,
+    pub start: String,
+    pub end: String,
     /// That of its schedule; `start` and `end` are in UTC. Older daemons do not tell it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) time_zone: Option<String>,
+    pub time_zone: Option<String>,
 }
 
 pub(super) fn routes() -> Routes {
@@ -133,7 +132,7 @@ async fn set(
 
 /// Begins maintenance or ends it, if `id` names a shared instance and none of the
 /// daemon's own. Returns whether it does.
-pub(in crate::api) async fn set_if_shared(
+pub(crate) async fn set_if_shared(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
@@ -186,7 +185,7 @@ fn instances(asked: &ApiRequest, name: &str) -> ApiResult<(Vec<ArcStr>, Vec<Shar
 }
 
 /// `None` if maintenance is to end. `time` is how long it is to last.
-pub(in crate::api) fn request(
+pub(crate) fn request(
     params: &Params,
     time: Option<&str>,
     default_reason: &str,

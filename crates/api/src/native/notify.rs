@@ -7,41 +7,40 @@ use axum::{Json, extract::Path};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::spelling;
+use rollcall_sink::{
+    messages::Severity,
+    samples::{self, TestPage},
+};
+
 use crate::{
-    api::{
-        auth::rule::{OPERATE, WRITE_CHECKS},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Routes, put},
-        view::DaemonView,
-    },
-    model::spelling,
-    sink::{
-        messages::Severity,
-        samples::{self, TestPage},
-    },
+    auth::rule::{OPERATE, WRITE_CHECKS},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Routes, put},
+    view::DaemonView,
 };
 
 /// With a service's name behind a further `/`, the test is a page for that service.
-pub(crate) const PATH: &str = "/v1/rollcall/notify/test";
+pub const PATH: &str = "/v1/rollcall/notify/test";
 
 /// What has become of a test.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// Empty if nobody would be told.
-    pub(crate) replies: Vec<Reply>,
+    pub replies: Vec<Reply>,
     /// How the test differs from a real page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// The answer of one receiver.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Reply {
-    pub(crate) receiver: String,
-    pub(crate) address: String,
-    pub(crate) delivered: bool,
-    pub(crate) text: String,
+pub struct Reply {
+    pub receiver: String,
+    pub address: String,
+    pub delivered: bool,
+    pub text: String,
 }
 
 impl From<Vec<samples::Reply>> for Outcome {

@@ -5,15 +5,14 @@ use std::{collections::BTreeMap, time::Duration};
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{self as model, Answer, Observation, Outcome, Phase, Reason};
+use rollcall_probe::Target;
+
 use super::explain::find;
 use crate::{
-    api::{
-        error::{ApiError, ApiResult},
-        on_demand::Busy,
-        request::ApiRequest,
-    },
-    model::{self, Answer, Observation, Outcome, Phase, Reason},
-    probe::Target,
+    error::{ApiError, ApiResult},
+    on_demand::Busy,
+    request::ApiRequest,
 };
 
 /// One probe.

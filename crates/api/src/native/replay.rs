@@ -4,23 +4,22 @@ use axum::Json;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
-use crate::{
-    api::{
-        auth::{Level, Resource},
-        error::{ApiError, ApiResult},
-        params::Params,
-        request::ApiRequest,
-        state::App,
-    },
-    judge::ThresholdError,
-    model::{Reason, ServiceName, Status},
-    monitor::recording::{
-        Entry, Input,
-        replay::{self, Overrides},
-    },
+use rollcall_judge::ThresholdError;
+use rollcall_model::{Reason, ServiceName, Status};
+use rollcall_monitor::recording::{
+    Entry, Input,
+    replay::{self, Overrides},
 };
 
-pub(crate) const PATH: &str = "/v1/rollcall/replay";
+use crate::{
+    auth::{Level, Resource},
+    error::{ApiError, ApiResult},
+    params::Params,
+    request::ApiRequest,
+    state::App,
+};
+
+pub const PATH: &str = "/v1/rollcall/replay";
 
 /// The most transitions that are listed of a run.
 const MOST_LISTED: usize = 10_000;
@@ -30,44 +29,44 @@ static TURNS: Semaphore = Semaphore::const_new(2);
 
 /// Two runs over the same results.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(crate) service: String,
-    pub(crate) results: usize,
+pub struct Report {
+    pub service: String,
+    pub results: usize,
     /// When the first of them started (RFC 3339).
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) since: Option<String>,
+    pub since: Option<String>,
     /// With the thresholds that the checks had.
-    pub(crate) real: Run,
-    pub(crate) replayed: Run,
+    pub real: Run,
+    pub replayed: Run,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Run {
-    pub(crate) transition_count: usize,
+pub struct Run {
+    pub transition_count: usize,
     /// Transitions to critical that results have caused.
-    pub(crate) outages: usize,
+    pub outages: usize,
     /// Summed over the checks.
-    pub(crate) critical_seconds: f64,
+    pub critical_seconds: f64,
     /// Of the outages.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) median_detection_seconds: Option<f64>,
+    pub median_detection_seconds: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) max_detection_seconds: Option<f64>,
+    pub max_detection_seconds: Option<f64>,
     /// The latest, oldest first.
-    pub(crate) transitions: Vec<Transition>,
+    pub transitions: Vec<Transition>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Transition {
-    pub(crate) at: String,
-    pub(crate) instance: String,
-    pub(crate) check: String,
-    pub(crate) from: String,
-    pub(crate) to: String,
-    pub(crate) reason: String,
+pub struct Transition {
+    pub at: String,
+    pub instance: String,
+    pub check: String,
+    pub from: String,
+    pub to: String,
+    pub reason: String,
     /// The time since the first result of the row started.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) detection_seconds: Option<f64>,
+    pub detection_seconds: Option<f64>,
 }
 
 pub(super) async fn run(asked: ApiRequest) -> ApiResult<Json<Report>> {

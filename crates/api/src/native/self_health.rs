@@ -6,11 +6,10 @@ use axum::{Json, extract::State};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::{
-    api::state::App,
-    judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken},
-    monitor::blind_spots::{self, Statement},
-};
+use rollcall_judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken};
+use rollcall_monitor::blind_spots::{self, Statement};
+
+use crate::state::App;
 
 /// The daemon's assessment of itself, updated every second.
 #[derive(Debug, Serialize)]
@@ -42,14 +41,14 @@ pub(super) struct Own {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct BlindSpot {
+pub struct BlindSpot {
     cause: String,
     /// `warning` for a ticket, `critical` for a page.
     severity: String,
     /// What rollcall cannot see, and what it does meanwhile.
-    pub(crate) text: String,
+    pub text: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 impl From<Statement> for BlindSpot {

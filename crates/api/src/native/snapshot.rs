@@ -6,7 +6,7 @@ use axum::{Extension, extract::State, response::IntoResponse as _};
 use bytes::Bytes;
 use http::header;
 
-use crate::api::{
+use crate::{
     error::{ApiError, ApiResult},
     peer::Peer,
     state::App,

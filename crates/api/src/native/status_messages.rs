@@ -8,54 +8,52 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use tracing::error;
 
-pub(crate) use crate::monitor::status_page::messages::Kind;
 use crate::{
-    api::{
-        auth::rule::{OPERATE, READ_OPERATOR},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Routes, put_or_post},
-    },
-    judge::incident::Millis,
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-    },
-    monitor::status_page::{
-        StatusPage,
-        messages::{self, Edit, Error, List},
-    },
-    runtime::tasks::blocking,
+    auth::rule::{OPERATE, READ_OPERATOR},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Routes, put_or_post},
 };
+use rollcall_judge::incident::Millis;
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+};
+pub use rollcall_monitor::status_page::messages::Kind;
+use rollcall_monitor::status_page::{
+    StatusPage,
+    messages::{self, Edit, Error, List},
+};
+use rollcall_runtime::tasks::blocking;
 
-pub(crate) const PATH: &str = "/v1/rollcall/status-page/messages";
+pub const PATH: &str = "/v1/rollcall/status-page/messages";
 
 /// A new message, or what is to change in one.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Draft {
-    pub(crate) kind: Option<Kind>,
-    pub(crate) title: Option<String>,
+pub struct Draft {
+    pub kind: Option<Kind>,
+    pub title: Option<String>,
     /// Is added to the texts before it.
-    pub(crate) text: Option<String>,
-    pub(crate) services: Option<Vec<String>>,
+    pub text: Option<String>,
+    pub services: Option<Vec<String>>,
     /// RFC 3339, like `end`.
-    pub(crate) start: Option<String>,
-    pub(crate) end: Option<String>,
+    pub start: Option<String>,
+    pub end: Option<String>,
     /// Whether it ends now.
-    pub(crate) resolved: bool,
+    pub resolved: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Message {
-    pub(crate) id: u64,
-    pub(crate) kind: Kind,
+pub struct Message {
+    pub id: u64,
+    pub kind: Kind,
     /// `planned`, `open`, `ended` or `cancelled`.
-    pub(crate) status: String,
-    pub(crate) title: String,
+    pub status: String,
+    pub title: String,
     pub(crate) services: Vec<String>,
-    pub(crate) start: String,
-    pub(crate) end: Option<String>,
+    pub start: String,
+    pub end: Option<String>,
     /// Oldest first.
     pub(crate) updates: Vec<Update>,
 }

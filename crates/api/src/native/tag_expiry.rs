@@ -3,33 +3,33 @@
 use axum::Json;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{auth::Resource, request::ApiRequest};
+use crate::{auth::Resource, request::ApiRequest};
 
-pub(crate) const PATH: &str = "/v1/rollcall/tag-expiry";
+pub const PATH: &str = "/v1/rollcall/tag-expiry";
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// Whether a tier with a time to live is configured.
-    pub(crate) enabled: bool,
-    pub(crate) dry_run: bool,
-    pub(crate) items: Vec<Item>,
+    pub enabled: bool,
+    pub dry_run: bool,
+    pub items: Vec<Item>,
 }
 
 /// A tag or a metadata key of an instance.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Item {
+pub struct Item {
     pub(crate) service: String,
-    pub(crate) instance: String,
+    pub instance: String,
     /// `tag` or `meta`.
-    pub(crate) kind: String,
-    pub(crate) name: String,
-    pub(crate) tier: String,
+    pub kind: String,
+    pub name: String,
+    pub tier: String,
     /// Of the instance since it was registered.
-    pub(crate) failure_rate: f64,
+    pub failure_rate: f64,
     /// The time to live at that rate.
-    pub(crate) ttl_seconds: f64,
-    pub(crate) remaining_seconds: f64,
-    pub(crate) expired: bool,
+    pub ttl_seconds: f64,
+    pub remaining_seconds: f64,
+    pub expired: bool,
 }
 
 pub(super) async fn list(asked: ApiRequest) -> Json<Report> {

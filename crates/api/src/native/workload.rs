@@ -2,36 +2,35 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    api::view::DaemonView,
-    judge::{
-        incident::why::{in_words, without_count},
-        workload::{Condition, Tally},
-    },
-    monitor::hub::{Report, Subject},
+use rollcall_judge::{
+    incident::why::{in_words, without_count},
+    workload::{Condition, Tally},
 };
+use rollcall_monitor::hub::{Report, Subject};
+
+use crate::view::DaemonView;
 
 /// A workload, a node, or something that agents probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Workload {
-    pub(crate) instance: String,
-    pub(crate) kind: String,
+pub struct Workload {
+    pub instance: String,
+    pub kind: String,
     /// How many pods serve, and how many are wanted; absent unless it has pods that are meant to serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) pods: Option<Pods>,
+    pub pods: Option<Pods>,
     /// Without these numbers. It is empty if they say all.
-    pub(crate) cause: String,
+    pub cause: String,
     /// The first of the pods that do not serve.
     pub(crate) not_serving: Vec<Pod>,
     /// The `kubectl` line that shows more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) command: Option<String>,
+    pub command: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pods {
-    pub(crate) serving: usize,
-    pub(crate) wanted: usize,
+pub struct Pods {
+    pub serving: usize,
+    pub wanted: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +42,7 @@ pub(crate) struct Pod {
 
 impl Workload {
     /// `None` unless this daemon is a hub, and has judged that instance.
-    pub(in crate::api) fn find(view: &DaemonView, service: &str, instance: &str) -> Option<Self> {
+    pub(crate) fn find(view: &DaemonView, service: &str, instance: &str) -> Option<Self> {
         let hub = view.check_table.hub()?;
         hub.of(service).iter().find(|it| it.subject.id.as_str() == instance).map(Self::of)
     }
@@ -77,7 +76,7 @@ impl Workload {
     }
 
     /// Such as `1 of 3 pods serves`.
-    pub(crate) fn count(&self) -> Option<String> {
+    pub fn count(&self) -> Option<String> {
         self.pods.map(|Pods { serving, wanted }| match (serving, wanted) {
             (0, 1) => "the only pod does not serve".to_owned(),
             (_, 1) => "the only pod serves".to_owned(),
@@ -87,7 +86,7 @@ impl Workload {
     }
 
     /// Such as `web-1 on node1`, for each pod that is named as not serving; and how many more there are.
-    pub(crate) fn failing_pods(&self) -> Vec<String> {
+    pub fn failing_pods(&self) -> Vec<String> {
         let named = self.not_serving.iter().map(|Pod { name, node }| {
             node.as_ref().map_or_else(|| name.clone(), |node| format!("{name} on {node}"))
         });

@@ -2,11 +2,13 @@
 
 use http::Request;
 
-use crate::{api::public, model::closed_set};
+use rollcall_model::closed_set;
+
+use crate::public;
 
 closed_set! {
     /// What a request counts as.
-    pub(in crate::api) Kind {
+    pub(crate) Kind {
         Read = "reads",
         Write = "writes",
         /// Keeps a TTL check or a session alive.

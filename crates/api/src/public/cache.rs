@@ -7,14 +7,13 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
+use rollcall_agent::upkeep::maintenance::Window;
+use rollcall_model::sync::Mutex;
+use rollcall_monitor::status_page::{Page, messages};
+use rollcall_runtime::tasks::blocking;
+
 use super::document::{self, Document};
-use crate::{
-    agent::upkeep::maintenance::Window,
-    api::{error::ApiResult, view::DaemonView},
-    model::sync::Mutex,
-    monitor::status_page::{Page, messages},
-    runtime::tasks::blocking,
-};
+use crate::{error::ApiResult, view::DaemonView};
 
 /// Ages, availability and planned times change without any change of the contents.
 const KEPT_FOR: Duration = Duration::from_secs(document::MAX_AGE);
@@ -24,10 +23,10 @@ const MAX_BYTES: usize = 8 << 20;
 
 /// What the status page is made of. Each part is replaced when it changes.
 #[derive(Debug)]
-pub(in crate::api) struct Contents {
-    pub(in crate::api) page: Arc<Page>,
-    pub(in crate::api) messages: Arc<messages::List>,
-    pub(in crate::api) windows: Arc<Vec<Window>>,
+pub(crate) struct Contents {
+    pub(crate) page: Arc<Page>,
+    pub(crate) messages: Arc<messages::List>,
+    pub(crate) windows: Arc<Vec<Window>>,
 }
 
 impl Contents {
@@ -49,14 +48,14 @@ impl Contents {
 
 /// Two, so that a crawler of the thousands of `others` neither displaces what most visitors ask for, nor has them wait.
 #[derive(Debug, Default)]
-pub(in crate::api) struct Caches {
+pub(crate) struct Caches {
     /// The page without a query, the feed, the summary and the logo.
-    pub(in crate::api) main: Arc<Cache>,
-    pub(in crate::api) others: Arc<Cache>,
+    pub(crate) main: Arc<Cache>,
+    pub(crate) others: Arc<Cache>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::api) struct Cache {
+pub(crate) struct Cache {
     kept: Mutex<Option<Kept>>,
     rendering: Arc<tokio::sync::Mutex<()>>,
 }
@@ -77,7 +76,7 @@ impl Kept {
 
 impl Cache {
     /// The document with this key. `render` must depend on nothing of the request but the key.
-    pub(in crate::api) async fn document(
+    pub(crate) async fn document(
         self: &Arc<Self>,
         view: &DaemonView,
         key: String,

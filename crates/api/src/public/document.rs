@@ -4,16 +4,16 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
-use crate::api::gzip::{Packed, is_worth_it, takes_gzip};
+use crate::gzip::{Packed, is_worth_it, takes_gzip};
 
 /// For how many seconds a browser or a proxy may keep one.
 pub(super) const MAX_AGE: u64 = 5;
 
 /// The Content-Security-Policy of what is no page.
-pub(in crate::api) const LOADS_NOTHING: &str = "default-src 'none'";
+pub(crate) const LOADS_NOTHING: &str = "default-src 'none'";
 
 #[derive(Debug)]
-pub(in crate::api) struct Document {
+pub(crate) struct Document {
     headers: HeaderMap,
     /// Its entity tag without the quotes.
     tag: String,
@@ -23,7 +23,7 @@ pub(in crate::api) struct Document {
 
 impl Document {
     /// `policy` is its Content-Security-Policy.
-    pub(in crate::api) fn new(media_type: &str, policy: &str, body: impl Into<Bytes>) -> Self {
+    pub(crate) fn new(media_type: &str, policy: &str, body: impl Into<Bytes>) -> Self {
         let body = body.into();
         let tag = format!("{:08x}-{:x}", crc32fast::hash(&body), body.len());
         let headers = [
@@ -43,7 +43,7 @@ impl Document {
     }
 
     /// Lets the scripts of other sites read it.
-    pub(in crate::api) fn for_any_site(mut self) -> Self {
+    pub(crate) fn for_any_site(mut self) -> Self {
         self.headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
         self
     }
@@ -54,7 +54,7 @@ impl Document {
     }
 
     /// The response to a request with these headers.
-    pub(in crate::api) fn answer(&self, request: &HeaderMap) -> Response {
+    pub(crate) fn answer(&self, request: &HeaderMap) -> Response {
         let mut headers = self.headers.clone();
         let known = request.get_all(header::IF_NONE_MATCH).iter().filter_map(|it| it.to_str().ok());
         if known.flat_map(|tags| tags.split('"')).any(|tag| tag == self.tag) {

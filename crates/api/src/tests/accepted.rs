@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
+use rollcall_probe::{Network, Prober as _};
+
 use super::*;
-use crate::probe::{Network, Prober as _};
 
 const REGISTER: &str = "/v1/agent/service/register";
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::*;
-use crate::api::auth::{Access, Digest, Policy};
+use crate::auth::{Access, Digest, Policy};
 
 mod browser;
 mod identity;

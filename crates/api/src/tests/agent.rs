@@ -3,8 +3,9 @@
 use serde_json::json;
 use tracing_subscriber::layer::SubscriberExt as _;
 
+use rollcall_runtime::log::{ALONE, Form};
+
 use super::*;
-use crate::runtime::log::{ALONE, Form};
 
 const WEB: &[&str] = &["web web-1 http http://10.0.0.1:8080/", "web web-2 http http://10.0.0.2/"];
 
@@ -153,12 +154,12 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
     let (sender, _orders) = mpsc::channel(1000);
     let registry = Arc::new(CheckTable::new(Checkpoint::default(), CommandSenders::probed(sender)));
     let store = Arc::clone(&rig.view.store);
-    let metrics = crate::runtime::metrics::Daemon::new();
+    let metrics = rollcall_runtime::metrics::Daemon::new();
     let (again, _heard) = Agent::new(
         "node-1".into(),
         store,
         Arc::clone(&registry),
-        (metrics, crate::monitor::events::Log::new(1)),
+        (metrics, rollcall_monitor::events::Log::new(1)),
     );
     let again = Arc::new(again);
     again.start(Ipv4Addr::LOCALHOST.into()).await.unwrap();
@@ -177,8 +178,8 @@ async fn maintenance_is_a_row_and_is_restored_from_it() {
 #[tokio::test]
 async fn a_new_store_takes_over_what_the_state_file_says_is_out() {
     let mut rig = Rig::bare();
-    let new = |tx: &mut crate::store::Tx<'_>| {
-        Ok::<_, WriteError>(tx.delete(crate::store::Row::from(node_id()).key()))
+    let new = |tx: &mut rollcall_store::Tx<'_>| {
+        Ok::<_, WriteError>(tx.delete(rollcall_store::Row::from(node_id()).key()))
     };
     rig.view.store.write(new).await.unwrap();
     rig.view

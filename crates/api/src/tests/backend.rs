@@ -11,12 +11,11 @@ use std::{
 
 use axum::middleware::{Next, from_fn};
 
+use rollcall_cluster::{self as cluster, Cluster, Connection};
+use rollcall_outbound::etcd::{self, testing::Etcd};
+use rollcall_store::{CheckRef, etcd::testing::Replica};
+
 use super::*;
-use crate::{
-    cluster::{self, Cluster, Connection},
-    outbound::etcd::{self, testing::Etcd},
-    store::{CheckRef, etcd::testing::Replica},
-};
 
 thread_local! {
     /// One for each test, so that its revisions have no gaps.

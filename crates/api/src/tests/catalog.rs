@@ -352,9 +352,9 @@ async fn an_instance_may_leave_its_tags_to_the_catalog() {
         .store
         .write(|tx| {
             let mut row =
-                crate::store::row::Service::clone(tx.instance("node-1", "web-1").unwrap());
+                rollcall_store::row::Service::clone(tx.instance("node-1", "web-1").unwrap());
             let extras =
-                crate::store::row::Extras { enable_tag_override: true, ..Default::default() };
+                rollcall_store::row::Extras { enable_tag_override: true, ..Default::default() };
             Arc::make_mut(&mut row.shape).extras = Some(extras.into());
             Ok::<_, WriteError>(tx.put(row))
         })
@@ -382,7 +382,7 @@ async fn what_others_put_on_our_node_goes_with_the_next_sweep() {
     let on = async |path: &str| rig.get(path).await.json();
     assert_eq!(each(&on("/v1/catalog/service/redis").await, "/Node"), ["foo", "node-1"]);
     let (node, catalog) = (rig.view.node_name.clone(), Arc::clone(rig.view.catalog()));
-    let sweeper = crate::agent::upkeep::Sweeper { node, catalog };
+    let sweeper = rollcall_agent::upkeep::Sweeper { node, catalog };
     assert_eq!(sweeper.sweep().await.unwrap(), 3);
     assert_eq!(each(&on("/v1/catalog/service/redis").await, "/Node"), ["foo"]);
     let checks = each(&on("/v1/health/node/node-1").await, "/CheckID");

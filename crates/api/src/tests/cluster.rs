@@ -4,12 +4,11 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use rollcall_outbound::etcd::testing::Etcd;
+use rollcall_store::{Tx, etcd::testing::Replica, kv::Entry, row};
+
 use super::{backend::quick_etcd, *};
-use crate::{
-    api::dns::{Directory as _, registry::Registered},
-    outbound::etcd::testing::Etcd,
-    store::{Tx, etcd::testing::Replica, kv::Entry, row},
-};
+use crate::dns::{Directory as _, registry::Registered};
 
 fn daemon(etcd: &Etcd) -> Rig {
     Rig::on(Some(Member::new(etcd, Replica::new(etcd, "/p/"), "/p/")))
@@ -66,7 +65,7 @@ impl Rig {
 
 #[tokio::test]
 async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -90,7 +89,7 @@ async fn increments_at_two_daemons_are_never_lost_and_seen_at_once() {
 
 #[tokio::test]
 async fn a_read_waits_for_a_mirror_that_lags() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -133,7 +132,7 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
         "kv/gone?recurse",
         "session/list",
     ];
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let indexes = async |rig: &Rig| {
@@ -162,7 +161,7 @@ async fn a_daemon_that_starts_later_shows_the_same_indexes() {
 
 #[tokio::test]
 async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -187,7 +186,7 @@ async fn a_blocking_query_moves_between_daemons_and_misses_nothing() {
 
 #[tokio::test]
 async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_everywhere() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -221,7 +220,7 @@ async fn a_session_is_renewed_anywhere_and_ends_with_its_lease_and_a_delay_every
 
 #[tokio::test]
 async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -249,7 +248,7 @@ async fn what_is_too_large_for_etcd_is_refused_whole_or_removed_in_steps() {
 
 #[tokio::test]
 async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();
@@ -278,7 +277,7 @@ async fn a_session_whose_locks_are_too_large_for_one_write_still_ends() {
 
 #[tokio::test]
 async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = quick_etcd();
@@ -323,7 +322,7 @@ async fn without_etcd_reads_are_marked_stale_and_writes_are_refused() {
 
 #[tokio::test]
 async fn a_write_that_etcd_does_not_answer_has_an_unknown_outcome() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = quick_etcd();

@@ -153,7 +153,7 @@ async fn a_client_is_told_how_many_it_missed() {
 #[tokio::test]
 async fn a_client_is_told_what_it_missed_by_a_log_that_remembers_nothing() {
     let mut rig = Rig::new(&["web web-1 http http://10.0.0.1/"]).await;
-    rig.view.events = crate::monitor::events::Log::new(0);
+    rig.view.events = rollcall_monitor::events::Log::new(0);
     let (registry, metrics) = (Arc::clone(&rig.view.check_table), rig.view.metrics.clone());
     rig.monitor = Monitor::new(registry, rig.view.events.clone(), metrics);
     flip(&rig, 4);

@@ -21,7 +21,7 @@ async fn everything_that_bears_on_a_check_is_in_one_answer() {
     rig.pass("web-1");
     rig.check("web-1")
         .slot
-        .plan(Some(Timestamp::from_seconds(1_000_000_000)), crate::model::Turn::Confirm);
+        .plan(Some(Timestamp::from_seconds(1_000_000_000)), rollcall_model::Turn::Confirm);
     rig.fail("web-1");
     let mut answer = rig.get("/v1/rollcall/explain/web-1:http").await.json();
     let explained = &mut answer[0];
@@ -157,9 +157,9 @@ async fn a_verdict_that_is_not_published_yet_is_told() {
 async fn what_makes_the_daemon_hold_back_is_said() {
     let rig = Rig::new(&["web web-1 http http://10.0.0.1/healthz"]).await;
     rig.fail("web-1");
-    rig.view.self_health.set(crate::judge::self_health::Confidence::Doubtful);
+    rig.view.self_health.set(rollcall_judge::self_health::Confidence::Doubtful);
     let next = Some(Timestamp::from_seconds(1_000_000_000));
-    rig.check("web-1").slot.plan(next, crate::model::Turn::BackOff);
+    rig.check("web-1").slot.plan(next, rollcall_model::Turn::BackOff);
     expect![[r"
         doubt: the daemon doubts itself (score 0 of 8); targets that do not respond are not published as critical
         back_off: it is probed less often, because it has long been critical or asked for it; `rollcall recheck` probes it now"]]

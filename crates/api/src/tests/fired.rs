@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
+use rollcall_store::row;
+
 use super::*;
-use crate::store::row;
 
 /// What Go's client computes as the index of an event.
 fn index_of(id: &str) -> u64 {

@@ -117,14 +117,14 @@ async fn a_watch_ends_when_the_daemon_stops() {
     served.rig.stop.cancel();
     assert_eq!(told.message().await.unwrap_err().code(), Code::Unavailable);
     drop((told, served.client, served.channel));
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let ended = tokio::time::timeout(Duration::from_secs(5), served.tasks.join_next()).await;
     ended.expect("the listener ends").unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_client_that_asks_too_much_is_refused() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let mut rig = Rig::new(&[]).await;
     rig.limits.requests_per_second = NonZeroU32::MIN;
     rig.limits.request_burst = NonZeroU32::MIN;

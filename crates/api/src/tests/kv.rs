@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
+use rollcall_store::row;
+
 use super::*;
-use crate::store::row;
 
 impl Rig {
     /// What a fresh daemon has in its store: its node with its own check.
@@ -29,7 +30,7 @@ impl Rig {
     }
 
     pub(super) async fn put_rows<const N: usize>(&self, rows: [row::Row; N]) {
-        let put = move |tx: &mut crate::store::Tx<'_>| {
+        let put = move |tx: &mut rollcall_store::Tx<'_>| {
             for row in &rows {
                 tx.put(row.clone());
             }

@@ -2,11 +2,12 @@
 
 use serde_json::json;
 
-use super::*;
-use crate::store::{
+use rollcall_store::{
     Row,
     row::{self, Pair, ServiceShape},
 };
+
+use super::*;
 
 const AGENT: &str = "/v1/agent/service/register";
 const CHECK: &str = "/v1/agent/check/register";

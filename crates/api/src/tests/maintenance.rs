@@ -2,8 +2,10 @@
 
 use serde_json::json;
 
+use rollcall_model::clock::played;
+
 use super::*;
-use crate::{api::native::maintenance::PATH, model::clock::played};
+use crate::native::maintenance::PATH;
 
 const START: Timestamp = Timestamp::from_seconds(1_795_183_200);
 

@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeSet, io::Read as _};
 
-use super::*;
-use crate::{
-    model::Certificate,
-    runtime::metrics::{
-        PerTarget,
-        catalogue::{self, Family, Kind},
-    },
+use rollcall_model::Certificate;
+use rollcall_runtime::metrics::{
+    PerTarget,
+    catalogue::{self, Family, Kind},
 };
+
+use super::*;
 
 const ALL: &[&str] = &[
     "cart cart-1 grpc grpc://10.0.0.3:50051/shop.v1.Cart",
@@ -238,7 +237,7 @@ async fn what_is_not_known_is_absent() {
 
 #[tokio::test]
 async fn a_stale_target_is_not_healthy_until_its_next_result_and_a_critical_one_stays_so() {
-    use crate::judge::{Machine, Maintenance, Streak, Verdict};
+    use rollcall_judge::{Machine, Maintenance, Streak, Verdict};
     let rig = busy().await;
     let check = rig.check("web-1");
     let shown = async || {
@@ -256,7 +255,9 @@ async fn a_stale_target_is_not_healthy_until_its_next_result_and_a_critical_one_
         check.slot.judged(&Machine::restore(verdict, Streak::NONE, Maintenance::Off));
     };
     let record = |outcome| {
-        check.slot.record(&Observation::new(crate::model::clock::now(), Duration::ZERO, outcome), 0)
+        check
+            .slot
+            .record(&Observation::new(rollcall_model::clock::now(), Duration::ZERO, outcome), 0)
     };
     judge(Verdict::Passing);
     let (_, _, passing) = shown().await;
@@ -650,10 +651,8 @@ async fn the_id_of_a_target_is_escaped() {
 
 #[tokio::test]
 async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
-    use crate::{
-        monitor::checks::grace::Grace,
-        source::{SourceId, testing::discovered},
-    };
+    use rollcall_monitor::checks::grace::Grace;
+    use rollcall_source::{SourceId, testing::discovered};
     let rig = Rig::new(&[]).await;
     let pod = discovered(SourceId("pods"), "a", "1").registration;
     rig.view

@@ -3,11 +3,10 @@
 use regex::Regex;
 use serde_json::json;
 
+use rollcall_model::{Cause, Certificate, Publication, Status, Transition, Turn, clock};
+use rollcall_monitor::latency;
+
 use super::{incidents::outage, *};
-use crate::{
-    model::{Cause, Certificate, Publication, Status, Transition, Turn, clock},
-    monitor::latency,
-};
 
 /// The text of a page, without its markup.
 async fn text(rig: &Rig, uri: &str) -> String {

@@ -5,16 +5,15 @@ use std::io::Read as _;
 use futures_util::future::join_all;
 use serde_json::json;
 
+use rollcall_model::{clock, sync::Mutex};
+
 use super::{
     status_page::{START, shop},
     *,
 };
-use crate::{
-    api::public::{
-        cache::Cache,
-        document::{Document, LOADS_NOTHING},
-    },
-    model::{clock, sync::Mutex},
+use crate::public::{
+    cache::Cache,
+    document::{Document, LOADS_NOTHING},
 };
 
 const PATHS: [&str; 4] = ["", "feed.atom", "badge.svg?service=db", "api/v2/summary.json"];

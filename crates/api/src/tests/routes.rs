@@ -114,7 +114,7 @@ async fn requests_are_counted_by_route_and_not_by_path() {
 
 #[tokio::test]
 async fn a_client_that_asks_too_much_is_told_when_to_come_back() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let mut rig = Rig::new(&[]).await;
     rig.limits.requests_per_second = NonZeroU32::MIN;
     rig.limits.request_burst = NonZeroU32::MIN;
@@ -136,7 +136,7 @@ async fn a_client_that_asks_too_much_is_told_when_to_come_back() {
 
 #[tokio::test]
 async fn signs_of_life_are_taken_also_from_a_client_that_asks_too_much() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let mut rig = Rig::new(&[]).await;
     let _keeper = rig.keep_sessions();
     let web = r#"{"ID": "w", "Name": "web", "Check": {"TTL": "10s"}}"#;

@@ -46,7 +46,7 @@ impl Served {
     }
 
     async fn ends(&mut self) {
-        let _clock = crate::testing::stepped_clock();
+        let _clock = rollcall_testing::stepped_clock();
         timeout(SOON, self.tasks.join_next()).await.expect("the listener ends").unwrap().unwrap();
     }
 }
@@ -135,7 +135,7 @@ async fn no_client_can_take_all_connections() {
 
 #[tokio::test]
 async fn a_clients_address_is_what_its_rate_is_limited_by() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let mut rig = Rig::new(&[]).await;
     rig.limits.requests_per_second = NonZeroU32::MIN;
     rig.limits.request_burst = NonZeroU32::MIN;

@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
+use rollcall_store::row;
+
 use super::*;
-use crate::store::row;
 
 impl Rig {
     /// Ends sessions that are not renewed, until the rig is stopped.

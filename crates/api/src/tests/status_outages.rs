@@ -2,13 +2,12 @@
 
 use serde_json::json;
 
+use rollcall_agent::jobs::{Due, Job};
+use rollcall_model::clock;
+
 use super::{
     status_page::{START, has, shop},
     *,
-};
-use crate::{
-    agent::jobs::{Due, Job},
-    model::clock,
 };
 
 const SUMMARY: &str = "/ui/status/api/v2/summary.json";

@@ -3,12 +3,11 @@
 use regex::Regex;
 use serde_json::json;
 
+use rollcall_model::{clock, section::Section as _};
+use rollcall_monitor::{mutes::Selector, status_page::messages::Edit};
+
 use super::*;
-use crate::{
-    api::native::status_messages::PATH,
-    model::{clock, section::Section as _},
-    monitor::{mutes::Selector, status_page::messages::Edit},
-};
+use crate::native::status_messages::PATH;
 
 /// Friday, 2026-11-20 14:00:00 UTC.
 pub(super) const START: Timestamp = Timestamp::from_seconds(1_795_183_200);
@@ -94,7 +93,7 @@ async fn only_a_muting_window_that_is_announced_is_maintenance_for_the_public() 
     let words = rig.words().await;
     assert!(words.contains("shop was down for 2m") && !words.contains("db was"), "{words}");
     let down = |name: &str| {
-        let (name, window) = (name.parse().unwrap(), crate::monitor::availability::Window::Day);
+        let (name, window) = (name.parse().unwrap(), rollcall_monitor::availability::Window::Day);
         rig.view.services.availability.buckets(&name, window, clock::now())[23].down
     };
     assert_eq!((down("db"), down("shop")), (0, 120));

@@ -278,7 +278,7 @@ async fn send_all(requests: Vec<(Method, String, Vec<u8>)>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(64, 256)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(64, 256)))]
 
     #[test]
     fn no_request_does_harm(requests in vec((method(), uri(), body()), 1..12)) {

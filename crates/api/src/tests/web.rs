@@ -4,16 +4,15 @@ use axum::response::{IntoResponse, Response};
 use regex::Regex;
 use serde_json::json;
 
+use rollcall_judge::service::Condition;
+use rollcall_model::clock;
+use rollcall_monitor::availability::Window;
+
 use super::*;
 use crate::{
-    api::{
-        auth::AuditLine,
-        state::App,
-        web::{action, badge, directory::Directory, instance, overview, service},
-    },
-    judge::service::Condition,
-    model::clock,
-    monitor::availability::Window,
+    auth::AuditLine,
+    state::App,
+    web::{action, badge, directory::Directory, instance, overview, service},
 };
 
 /// `api` is up, `shop` degraded and `zoo` down.
@@ -190,7 +189,7 @@ async fn a_service_that_is_not_visible_leaves_no_trace() {
     let access = auth::Access::new(Some(&policy), &[]);
     let caller = access.identify(None, &http::HeaderMap::new(), &http::Extensions::new()).unwrap();
     let reader = || Directory::new(Arc::clone(&app), caller.clone());
-    let query = |text: &str| crate::api::web::filter::Filter::parse(Some(text)).unwrap();
+    let query = |text: &str| crate::web::filter::Filter::parse(Some(text)).unwrap();
     let (_, page) = read(overview::show(reader(), query("")).await).await;
     assert!(page.contains("1 service, 1 instance") && page.contains("1 service is up"), "{page}");
     assert!(!page.contains("shop") && !page.contains("zoo"), "{page}");
@@ -401,7 +400,7 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
 
 #[tokio::test]
 async fn pages_do_not_show_checks_without_results_as_up_and_the_api_marks_them_stale() {
-    use crate::monitor::checks::grace::Grace;
+    use rollcall_monitor::checks::grace::Grace;
     let rig = Rig::new(&[
         "api api-1 http http://10.0.0.1/",
         "api api-2 http http://10.0.0.2/",

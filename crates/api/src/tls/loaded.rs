@@ -10,11 +10,12 @@ use rustls::{
 };
 use x509_parser::parse_x509_certificate;
 
-use super::{Config, Terms};
-use crate::net::{
+use rollcall_net::{
     pem::{self, FileError},
     roots,
 };
+
+use super::{Config, Terms};
 
 const CERT: &str = "cert_file";
 const KEY: &str = "key_file";
@@ -23,7 +24,7 @@ const CLIENT_CA: &str = "client_ca_file";
 /// A file of `tls` that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("`tls.{setting}`: {error}")]
-pub(crate) struct LoadError {
+pub struct LoadError {
     /// The key that names the file.
     pub(crate) setting: &'static str,
     error: FileError,

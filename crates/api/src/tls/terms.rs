@@ -12,14 +12,14 @@ use super::names;
 
 /// The default allows what is safe.
 #[derive(Clone)]
-pub(crate) struct Terms {
+pub struct Terms {
     /// Has the cipher suites and the curves.
-    pub(crate) provider: Arc<CryptoProvider>,
-    pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
+    pub provider: Arc<CryptoProvider>,
+    pub versions: Vec<&'static SupportedProtocolVersion>,
     /// PEM texts to use instead of files, by the settings that name those.
-    pub(crate) inline: BTreeMap<&'static str, String>,
+    pub inline: BTreeMap<&'static str, String>,
     /// If there are any, a client's certificate must have one of them as an alternative name.
-    pub(crate) client_names: Vec<String>,
+    pub client_names: Vec<String>,
 }
 
 impl Terms {

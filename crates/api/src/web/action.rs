@@ -7,20 +7,19 @@ use http::{HeaderMap, StatusCode, header};
 use tokio::time::{Instant, sleep};
 use url::form_urlencoded;
 
+use rollcall_agent::maintain::{NO_SERVICE_REASON, Unmaintained};
+use rollcall_model::Status;
+use rollcall_monitor::checks::InstanceView;
+
 use super::{directory::Directory, filter::Filter, page::Problem};
 use crate::{
-    agent::maintain::{NO_SERVICE_REASON, Unmaintained},
-    api::{
-        auth::{AuditLine, Resource},
-        error::ApiError,
-        native::{
-            acknowledgement::{self, Draft},
-            maintenance::{self, set_if_shared},
-        },
-        params::Params,
+    auth::{AuditLine, Resource},
+    error::ApiError,
+    native::{
+        acknowledgement::{self, Draft},
+        maintenance::{self, set_if_shared},
     },
-    model::Status,
-    monitor::checks::InstanceView,
+    params::Params,
 };
 
 /// How long a button waits for its effect, so that the next page shows it, and how often it looks.
@@ -63,7 +62,7 @@ pub(super) async fn recheck(
 }
 
 /// Starts the maintenance of an instance, for the time in `for` if there is one, or ends it.
-pub(in crate::api) async fn maintain(
+pub(crate) async fn maintain(
     directory: Directory,
     audit: AuditLine,
     headers: HeaderMap,

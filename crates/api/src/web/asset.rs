@@ -8,7 +8,7 @@ use axum::{
 };
 use http::{HeaderMap, StatusCode};
 
-use crate::api::public::document::{Document, LOADS_NOTHING};
+use crate::public::document::{Document, LOADS_NOTHING};
 
 /// Name, media type and content.
 const ASSETS: &[(&str, &str, &str)] = &[

@@ -6,6 +6,10 @@ use askama::Template;
 use axum::{extract::State, response::Response};
 use http::{HeaderMap, HeaderValue, header};
 
+use rollcall_judge::service::Condition;
+use rollcall_model::{ServiceName, clock};
+use rollcall_monitor::availability::Window;
+
 use super::{
     chart::Bar,
     directory::Directory,
@@ -14,22 +18,17 @@ use super::{
     page::Problem,
 };
 use crate::{
-    api::{
-        error::ApiResult,
-        public::document::{Document, LOADS_NOTHING},
-        state::App,
-        view::DaemonView,
-    },
-    judge::service::Condition,
-    model::{ServiceName, clock},
-    monitor::availability::Window,
+    error::ApiResult,
+    public::document::{Document, LOADS_NOTHING},
+    state::App,
+    view::DaemonView,
 };
 
 /// Most characters of a service's name.
 const MAX_LABEL: usize = 40;
 
 #[derive(Template)]
-#[template(path = "badge.svg", config = "src/api/web/askama.toml")]
+#[template(path = "badge.svg", config = "src/web/askama.toml")]
 struct Badge {
     label: Part,
     value: Part,
@@ -64,10 +63,7 @@ pub(super) fn address(view: &DaemonView, service: &ServiceName) -> String {
 }
 
 /// The badge of any service that the caller may see.
-pub(in crate::api) async fn of_visible(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn of_visible(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let (view, service) = (directory.view(), directory.service(filter.get("service"))?);
     let condition = view.services.public_verdict(service.as_str()).condition;
     let badge = render(view, &service, service.as_str(), condition, filter.window()?)?;

@@ -7,6 +7,17 @@ use arcstr::ArcStr;
 use askama::Template;
 use axum::response::Response;
 
+use rollcall_agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use rollcall_cluster::shared::{Ownership, SharedChecks};
+use rollcall_judge as judge;
+use rollcall_model::{Status, clock};
+use rollcall_monitor::checks::Instance;
+use rollcall_probe::{Endpoint, Host, http::components_first};
+use rollcall_store::{
+    CheckRef, Tables,
+    row::{Check, Health, Service},
+};
+
 use super::{
     directory::Directory,
     filter::{Choice, Filter, Pager},
@@ -14,25 +25,13 @@ use super::{
     page::{self, Frame},
     tally::Tally,
 };
-use crate::{
-    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    cluster::shared::{Ownership, SharedChecks},
-    judge,
-    model::{Status, clock},
-    monitor::checks::Instance,
-    probe::{Endpoint, Host, http::components_first},
-    store::{
-        CheckRef, Tables,
-        row::{Check, Health, Service},
-    },
-};
 
 /// Most checks in a row, and most characters of the output of each.
 const MAX_CHECKS: usize = 8;
 const MAX_OUTPUT: usize = 200;
 
 #[derive(Template)]
-#[template(path = "catalog.html", config = "src/api/web/askama.toml")]
+#[template(path = "catalog.html", config = "src/web/askama.toml")]
 struct CatalogPage<'a> {
     frame: Frame,
     filter: &'a Filter,
@@ -60,7 +59,7 @@ struct CheckRow {
     ownership: Option<Ownership>,
 }
 
-pub(in crate::api) async fn show(directory: Directory, filter: Filter) -> Response {
+pub(crate) async fn show(directory: Directory, filter: Filter) -> Response {
     directory.offload_catalog(|| render(&directory, &filter)).await
 }
 

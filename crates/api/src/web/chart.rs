@@ -1,13 +1,12 @@
 //! The geometry of the availability bar, the latency plot and the waterfall, in percent of their
 //! boxes. They are drawn as SVG, whose attributes the Content-Security-Policy allows.
 
+use rollcall_model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp};
+use rollcall_monitor::availability::{Bucket, Window};
+use rollcall_probe::ProbeType;
+
 use super::{filter::WINDOWS, format};
-use crate::{
-    api::{native, view::DaemonView},
-    model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp},
-    monitor::availability::{Bucket, Window},
-    probe::ProbeType,
-};
+use crate::{native, view::DaemonView};
 
 /// The least height of the part of a column for time up or down, so that a short outage is seen.
 const MIN_HEIGHT: f64 = 28.0;

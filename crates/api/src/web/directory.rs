@@ -5,20 +5,19 @@ use std::{borrow::Cow, convert::Infallible, sync::Arc};
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 
+use rollcall_judge::incident::{Incident, sort_worst_first};
+use rollcall_model::{ServiceName, Status};
+use rollcall_monitor::{
+    checks::{InstanceRef, InstanceView},
+    incidents::IncidentState,
+};
+use rollcall_store::row::Service;
+
 use super::page::Problem;
 use crate::{
-    api::{
-        auth::{Caller, Level, Resource},
-        state::App,
-        view::{DaemonView, Readiness},
-    },
-    judge::incident::{Incident, sort_worst_first},
-    model::{ServiceName, Status},
-    monitor::{
-        checks::{InstanceRef, InstanceView},
-        incidents::IncidentState,
-    },
-    store::row::Service,
+    auth::{Caller, Level, Resource},
+    state::App,
+    view::{DaemonView, Readiness},
 };
 
 /// About the cost of looking at an instance, in bytes of a response that cost as much.
@@ -26,7 +25,7 @@ const INSTANCE_COST: usize = 32;
 
 /// The check table, as far as one caller may see it. What is hidden looks as if it did not exist.
 #[derive(Debug)]
-pub(in crate::api) struct Directory {
+pub(crate) struct Directory {
     app: Arc<App>,
     pub(super) caller: Caller,
 }
@@ -43,7 +42,7 @@ impl FromRequestParts<Arc<App>> for Directory {
 }
 
 impl Directory {
-    pub(in crate::api) const fn new(app: Arc<App>, caller: Caller) -> Self {
+    pub(crate) const fn new(app: Arc<App>, caller: Caller) -> Self {
         Self { app, caller }
     }
 

@@ -1,14 +1,13 @@
 //! Probes and transitions in words.
 
+use rollcall_model::{Publication, Registered, clock::Timestamp};
+use rollcall_probe::ProbeType;
+
 use super::{
     chart,
     format::{self, Moment},
 };
-use crate::{
-    api::native::{Event, Probe},
-    model::{Publication, Registered, clock::Timestamp},
-    probe::ProbeType,
-};
+use crate::native::{Event, Probe};
 
 /// A change of status with its evidence.
 #[derive(Debug)]

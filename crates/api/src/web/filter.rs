@@ -4,19 +4,18 @@ use axum::extract::FromRequestParts;
 use http::request::Parts;
 use url::form_urlencoded;
 
+use rollcall_model::Status;
+use rollcall_monitor::{
+    availability::Window,
+    checks::{Instance, discovered},
+};
+
 use super::{
     format::{self, BY_URGENCY},
     page::Problem,
     tally::Tally,
 };
-use crate::{
-    api::params::Params,
-    model::Status,
-    monitor::{
-        availability::Window,
-        checks::{Instance, discovered},
-    },
-};
+use crate::params::Params;
 
 /// Rows on a page of a list.
 const PAGE: usize = 50;
@@ -30,7 +29,7 @@ pub(super) const WINDOWS: [(Window, &str, &str); 3] = [
 
 /// The query of a list. An empty text does not filter.
 #[derive(Debug)]
-pub(in crate::api) struct Filter {
+pub(crate) struct Filter {
     params: Params,
     pub(super) search: String,
     lower_case_search: String,
@@ -66,7 +65,7 @@ impl<S: Sync> FromRequestParts<S> for Filter {
 }
 
 impl Filter {
-    pub(in crate::api) fn parse(query: Option<&str>) -> Result<Self, Problem> {
+    pub(crate) fn parse(query: Option<&str>) -> Result<Self, Problem> {
         let params = Params::parse(query);
         let text = |name| params.get(name).unwrap_or_default().trim().to_owned();
         let (search, status) = (text("q"), text("status"));

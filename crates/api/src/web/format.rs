@@ -2,10 +2,8 @@
 
 use std::{fmt::Display, time::Duration};
 
-use crate::{
-    model::{Status, clock::Timestamp},
-    probe::Endpoint,
-};
+use rollcall_model::{Status, clock::Timestamp};
+use rollcall_probe::Endpoint;
 
 /// Statuses, most urgent first.
 pub(super) const BY_URGENCY: [Status; Status::COUNT] =

@@ -1,7 +1,9 @@
 //! The state of several services in one sentence.
 
+use rollcall_judge::service::Condition;
+
 use super::format;
-use crate::{api::view::DaemonView, judge::service::Condition};
+use crate::view::DaemonView;
 
 /// Most services that a sentence names.
 const MAX_NAMED: usize = 4;

@@ -3,6 +3,14 @@
 use askama::Template;
 use axum::response::Response;
 
+use rollcall_judge::incident::{Entry, Incident, Step, why::in_words};
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_monitor::incidents::{
+    IncidentState,
+    acknowledgements::{MAX_BY, MAX_NOTE},
+};
+use rollcall_sink::selection::Selection;
+
 use super::{
     action,
     directory::Directory,
@@ -10,23 +18,14 @@ use super::{
     format::{self, Moment},
     page::{self, Frame, Problem},
 };
-use crate::{
-    api::native::acknowledgement::Scope,
-    judge::incident::{Entry, Incident, Step, why::in_words},
-    model::clock::{self, Timestamp},
-    monitor::incidents::{
-        IncidentState,
-        acknowledgements::{MAX_BY, MAX_NOTE},
-    },
-    sink::selection::Selection,
-};
+use crate::native::acknowledgement::Scope;
 
 pub(super) mod row;
 
 use row::{Acknowledged, IncidentRow, ServicePart};
 
 #[derive(Template)]
-#[template(path = "incidents.html", config = "src/api/web/askama.toml")]
+#[template(path = "incidents.html", config = "src/web/askama.toml")]
 struct ListPage<'a> {
     frame: Frame,
     /// The only service whose incidents are listed.
@@ -38,7 +37,7 @@ struct ListPage<'a> {
 }
 
 #[derive(Template)]
-#[template(path = "incident.html", config = "src/api/web/askama.toml")]
+#[template(path = "incident.html", config = "src/web/askama.toml")]
 struct IncidentPage {
     frame: Frame,
     row: IncidentRow,
@@ -77,10 +76,7 @@ struct TimelineRow {
     text: &'static str,
 }
 
-pub(in crate::api) async fn list(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn list(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let service = Some(filter.get("service")).filter(|name| !name.is_empty());
     if let Some(name) = service.filter(|name| !directory.is_visible(name)) {
         return Err(Problem::not_found(format!("There is no service “{name}”.")));
@@ -105,10 +101,7 @@ fn render_list(directory: &Directory, filter: &Filter, service: Option<&str>) ->
     })
 }
 
-pub(in crate::api) async fn show(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn show(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     directory.offload(|| render(&directory, &filter)).await
 }
 

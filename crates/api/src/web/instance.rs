@@ -3,6 +3,14 @@
 use askama::Template;
 use axum::response::Response;
 
+use rollcall_agent::jobs;
+use rollcall_cluster::shared::Ownership;
+use rollcall_model::{
+    Status, Turn,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::checks::{Check, Instance};
+
 use super::{
     action,
     chart::{self, Plot, Step},
@@ -14,22 +22,13 @@ use super::{
     row::{self, Due, Expiry},
 };
 use crate::{
-    agent::jobs,
-    api::{
-        auth::Resource,
-        native::{Attempt, Certificate, Explanation, Holding, Workload},
-        view::DaemonView,
-    },
-    cluster::shared::Ownership,
-    model::{
-        Status, Turn,
-        clock::{self, Timestamp},
-    },
-    monitor::checks::{Check, Instance},
+    auth::Resource,
+    native::{Attempt, Certificate, Explanation, Holding, Workload},
+    view::DaemonView,
 };
 
 #[derive(Template)]
-#[template(path = "instance.html", config = "src/api/web/askama.toml")]
+#[template(path = "instance.html", config = "src/web/askama.toml")]
 struct InstancePage<'a> {
     frame: Frame,
     instance: &'a Instance,
@@ -79,10 +78,7 @@ struct AttemptRow {
     attempt: Attempt,
 }
 
-pub(in crate::api) async fn show(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn show(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let (view, id) = (directory.view(), filter.get("id"));
     let frame = Frame { notice: action::notice(&filter), ..Frame::new(view, id) };
     let mut listed = directory.instance(id)?;

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use rollcall_model::{ServiceName, clock::Timestamp};
+use rollcall_monitor::{availability::Window, latency::Summary};
+
 use super::{chart::real, format};
-use crate::{
-    api::view::DaemonView,
-    model::{ServiceName, clock::Timestamp},
-    monitor::{availability::Window, latency::Summary},
-};
+use crate::view::DaemonView;
 
 /// The least height of a column, so that a fast hour differs from one without a probe.
 const MIN_HEIGHT: f64 = 3.0;

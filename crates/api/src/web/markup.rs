@@ -2,10 +2,9 @@
 
 use askama::Template;
 
-use crate::{
-    api::error::{ApiError, ApiResult},
-    runtime::printable::is_control,
-};
+use rollcall_runtime::printable::is_control;
+
+use crate::error::{ApiError, ApiResult};
 
 /// Replaces the characters that neither HTML nor XML allows, and those that would turn the text around them. A single
 /// one would make a feed reader reject the whole document.

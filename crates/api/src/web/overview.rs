@@ -6,6 +6,21 @@ use askama::Template;
 use axum::response::Response;
 use tokio::time::Instant;
 
+use rollcall_judge::{
+    incident::Incident,
+    self_health::{Confidence, Symptom},
+    service::{Condition, State},
+};
+use rollcall_model::{
+    InstanceId, ServiceName, Status,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{
+    availability::Window,
+    blind_spots::{self, Cause, Statement},
+    checks::discovered,
+};
+
 use super::{
     chart::Bar,
     directory::Directory,
@@ -18,20 +33,7 @@ use super::{
     row::{Expiry, InstanceRow},
     tally::Tally,
 };
-use crate::{
-    api::{native::Workload, view::DaemonView},
-    judge::{
-        incident::Incident,
-        self_health::{Confidence, Symptom},
-        service::{Condition, State},
-    },
-    model::{
-        InstanceId, ServiceName, Status,
-        clock::{self, Timestamp},
-    },
-    monitor::blind_spots::{self, Cause, Statement},
-    monitor::{availability::Window, checks::discovered},
-};
+use crate::{native::Workload, view::DaemonView};
 
 /// How many incidents, and how many instances, are listed above the services.
 const MAX_INCIDENTS: usize = 10;
@@ -44,7 +46,7 @@ const FEW_DAYS: Duration = Duration::from_secs(14 * 86_400);
 const MAX_SUGGESTIONS: usize = 200;
 
 #[derive(Template)]
-#[template(path = "overview.html", config = "src/api/web/askama.toml")]
+#[template(path = "overview.html", config = "src/web/askama.toml")]
 struct Overview<'a> {
     frame: Frame,
     filter: &'a Filter,
@@ -195,10 +197,7 @@ fn suggest(suggestions: &mut BTreeSet<String>, text: &str) {
     }
 }
 
-pub(in crate::api) async fn show(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn show(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let response = directory.offload(|| render(&directory, &filter)).await;
     directory.view().agent.flushed().await;
     response

@@ -4,13 +4,12 @@ use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
 use http::{StatusCode, header};
 
+use rollcall_model::clock;
+use rollcall_monitor::incidents::IncidentState;
+use rollcall_runtime::build;
+
 use super::{format, markup};
-use crate::{
-    api::{auth::Denied, error::ApiError, view::DaemonView},
-    model::clock,
-    monitor::incidents::IncidentState,
-    runtime::build,
-};
+use crate::{auth::Denied, error::ApiError, view::DaemonView};
 
 /// Nothing inline, nothing from elsewhere, and no frame around the buttons.
 pub(super) const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -81,7 +80,7 @@ pub(super) fn html(page: &impl Template) -> Response {
 
 /// Why a page cannot be shown, or a button does not work.
 #[derive(Debug)]
-pub(in crate::api) struct Problem {
+pub(crate) struct Problem {
     status: StatusCode,
     text: String,
     /// Passed on in the response's extensions, for the log.
@@ -89,7 +88,7 @@ pub(in crate::api) struct Problem {
 }
 
 #[derive(Template)]
-#[template(path = "problem.html", config = "src/api/web/askama.toml")]
+#[template(path = "problem.html", config = "src/web/askama.toml")]
 struct ProblemPage {
     frame: Frame,
     text: String,

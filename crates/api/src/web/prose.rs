@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use rollcall_model::clock::Timestamp;
+
 use super::format::Moment;
-use crate::model::clock::Timestamp;
 
 /// A command between backticks, or a time in RFC 3339.
 static MARKED: LazyLock<Regex> = LazyLock::new(|| {

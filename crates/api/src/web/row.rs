@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
+use rollcall_agent::jobs;
+use rollcall_model::{InstanceId, Outcome, Status, Validity, clock::Timestamp};
+use rollcall_monitor::checks::{Check, Instance, InstanceView};
+use rollcall_probe::{Passive, http::components_first};
+
 use super::{
     chart::Plot,
     directory::Directory,
     format::{self, Moment},
 };
-use crate::{
-    agent::jobs,
-    api::{auth::Resource, native::Workload, view::DaemonView},
-    model::{InstanceId, Outcome, Status, Validity, clock::Timestamp},
-    monitor::checks::{Check, Instance, InstanceView},
-    probe::{Passive, http::components_first},
-};
+use crate::{auth::Resource, native::Workload, view::DaemonView};
 
 /// Most checks in a row, and most characters of what each has found. The instance's page has all.
 const MAX_CHECKS: usize = 8;

@@ -3,6 +3,12 @@
 use askama::Template;
 use axum::response::Response;
 
+use rollcall_model::{
+    ServiceName, Status,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{availability::Window, events::LOOK_BACK};
+
 use super::{
     action, badge,
     chart::Bar,
@@ -17,22 +23,15 @@ use super::{
     tally::Tally,
 };
 use crate::{
-    api::{
-        native::{Event, PageExplanation},
-        view::DaemonView,
-    },
-    model::{
-        ServiceName, Status,
-        clock::{self, Timestamp},
-    },
-    monitor::{availability::Window, events::LOOK_BACK},
+    native::{Event, PageExplanation},
+    view::DaemonView,
 };
 
 /// How many transitions are shown.
 const MAX_TRANSITIONS: usize = 15;
 
 #[derive(Template)]
-#[template(path = "service.html", config = "src/api/web/askama.toml")]
+#[template(path = "service.html", config = "src/web/askama.toml")]
 struct ServicePage<'a> {
     frame: Frame,
     filter: &'a Filter,
@@ -55,10 +54,7 @@ struct ServicePage<'a> {
     badge: String,
 }
 
-pub(in crate::api) async fn show(
-    directory: Directory,
-    filter: Filter,
-) -> Result<Response, Problem> {
+pub(crate) async fn show(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let name = directory.service(filter.get("name"))?;
     let response = directory.offload(|| render(&directory, &name, &filter)).await;
     directory.view().agent.flushed().await;

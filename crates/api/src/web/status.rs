@@ -11,17 +11,16 @@ use axum::{
 };
 use http::HeaderMap;
 
+use rollcall_monitor::status_page::Page;
+
 use super::{asset, badge, filter::Filter, page::Problem};
 use crate::{
-    api::{
-        auth::rule::PUBLIC,
-        error::{ApiError, ApiResult},
-        public::{cache::Contents, document::Document},
-        route::{Routes, get},
-        state::App,
-        view::DaemonView,
-    },
-    monitor::status_page::Page,
+    auth::rule::PUBLIC,
+    error::{ApiError, ApiResult},
+    public::{cache::Contents, document::Document},
+    route::{Routes, get},
+    state::App,
+    view::DaemonView,
 };
 
 mod event;

@@ -1,11 +1,10 @@
 //! The numbers of instances on a page.
 
-use crate::{
-    api::view::DaemonView,
-    judge::service::{Condition, Counts},
-    model::{ServiceName, Status},
-    monitor::checks::InstanceRef,
-};
+use rollcall_judge::service::{Condition, Counts};
+use rollcall_model::{ServiceName, Status};
+use rollcall_monitor::checks::InstanceRef;
+
+use crate::view::DaemonView;
 
 #[derive(Debug, Default)]
 pub(super) struct Tally {

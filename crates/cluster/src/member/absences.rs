@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::store::{Store, WriteError, row::Note};
+use rollcall_store::{Store, WriteError, row::Note};
 
 /// The note with the sums.
 const NOTE: &str = "cluster/absences";

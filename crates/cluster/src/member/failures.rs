@@ -9,17 +9,16 @@ use arcstr::ArcStr;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::{Member, Members, absences::Absences};
-use crate::{
-    agent::{ALIVE, rows},
-    cluster::Cluster,
-    outbound::etcd::{compare, op},
-    store::{
-        Key, Tables, WriteError,
-        etcd::{Fence, Fenced},
-        row::{Check, Health},
-    },
+use rollcall_agent::{ALIVE, rows};
+use rollcall_outbound::etcd::{compare, op};
+use rollcall_store::{
+    Key, Tables, WriteError,
+    etcd::{Fence, Fenced},
+    row::{Check, Health},
 };
+
+use super::{Member, Members, absences::Absences};
+use crate::Cluster;
 
 /// How often failed daemons are looked at if nothing changes.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -39,7 +38,7 @@ enum Action {
 
 impl Cluster {
     /// Never returns.
-    pub(in crate::cluster) async fn detect_failures(&self) {
+    pub(crate) async fn detect_failures(&self) {
         let (mut changes, mut absences) = (self.members.watch(), Absences::load(&self.local));
         loop {
             drop(timeout(INTERVAL, changes.changed()).await);
@@ -119,7 +118,7 @@ impl Cluster {
     }
 
     /// Removes a node and its member, unless a living daemon has its name. Returns whether it did.
-    pub(crate) async fn forget(&self, name: &ArcStr) -> Result<bool, WriteError> {
+    pub async fn forget(&self, name: &ArcStr) -> Result<bool, WriteError> {
         let mut fence = self.while_absent(name);
         if let Fenced::Lost = self.catalog.delete_in_steps(Key::Node(name.clone()), &fence).await? {
             return Ok(false);

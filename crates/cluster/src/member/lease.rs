@@ -9,12 +9,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use rollcall_outbound::etcd::{self, Client, compare, op, pb};
+use rollcall_runtime::metrics;
+use rollcall_store::{Store, Tables, WriteError, row::Note};
+
 use super::{Incarnation, Member, Members, Membership};
-use crate::{
-    outbound::etcd::{self, Client, compare, op, pb},
-    runtime::metrics,
-    store::{Store, Tables, WriteError, row::Note},
-};
 
 /// The note with the latest lease, by which a restarted daemon knows its own key.
 const LEASE: &str = "cluster/lease";
@@ -81,17 +80,17 @@ struct MemberKey {
 }
 
 #[derive(Debug)]
-pub(in crate::cluster) struct Holder {
-    pub(in crate::cluster) membership: Membership,
-    pub(in crate::cluster) client: Client,
-    pub(in crate::cluster) local: Arc<Store>,
-    pub(in crate::cluster) ttl: Duration,
-    pub(in crate::cluster) metrics: metrics::cluster::Cluster,
+pub(crate) struct Holder {
+    pub(crate) membership: Membership,
+    pub(crate) client: Client,
+    pub(crate) local: Arc<Store>,
+    pub(crate) ttl: Duration,
+    pub(crate) metrics: metrics::cluster::Cluster,
 }
 
 impl Holder {
     /// Stays a member until `stop`.
-    pub(in crate::cluster) async fn run(self, stop: CancellationToken) {
+    pub(crate) async fn run(self, stop: CancellationToken) {
         let mut own = Vec::new();
         stop.run_until_cancelled(Box::pin(self.stay(&mut own))).await;
         let incarnation = self.membership.0.incarnation.send_replace(None);

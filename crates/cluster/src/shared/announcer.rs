@@ -10,11 +10,10 @@ use std::{
 use tokio::{sync::Notify, time::sleep};
 use tracing::debug;
 
-use crate::{
-    cluster::Cluster,
-    model::sync::Mutex,
-    outbound::etcd::{op, pb},
-};
+use rollcall_model::sync::Mutex;
+use rollcall_outbound::etcd::{op, pb};
+
+use crate::Cluster;
 
 /// Most keys and bytes in one transaction, well within etcd's defaults.
 const MAX_KEYS: usize = 100;

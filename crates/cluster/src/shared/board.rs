@@ -10,15 +10,14 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::slots::{Assignment, Holder, SLOTS, Slot};
-use crate::{
-    judge::{
-        error_rate::Errors,
-        incident::{PlaceReport, Trace},
-        quorum::Vote,
-    },
-    outbound::etcd::{Update, pb},
+use rollcall_judge::{
+    error_rate::Errors,
+    incident::{PlaceReport, Trace},
+    quorum::Vote,
 };
+use rollcall_outbound::etcd::{Update, pb};
+
+use super::slots::{Assignment, Holder, SLOTS, Slot};
 
 /// The names of the keys.
 #[derive(Debug, Clone)]

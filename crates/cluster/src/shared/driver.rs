@@ -12,6 +12,14 @@ use tokio::{
 };
 use tracing::{debug, info};
 
+use rollcall_agent::{LocalNode, Reconciler, upkeep::maintenance::Planner};
+use rollcall_model::Transition;
+use rollcall_outbound::etcd::{op, pb};
+use rollcall_store::{
+    Compacted, Deltas, Subscription,
+    etcd::{Failure, Fence, Fenced},
+};
+
 use super::{
     SharedChecks,
     last_share::LastShare,
@@ -22,16 +30,7 @@ use super::{
     slots::Slot,
     unposted::{Entry, Unposted},
 };
-use crate::{
-    agent::{LocalNode, Reconciler, upkeep::maintenance::Planner},
-    cluster::member::{Membership, StopGuard},
-    model::Transition,
-    outbound::etcd::{op, pb},
-    store::{
-        Compacted, Deltas, Subscription,
-        etcd::{Failure, Fence, Fenced},
-    },
-};
+use crate::member::{Membership, StopGuard};
 
 /// How often all checks are looked at, for what only time changes.
 const REVIEW: Duration = Duration::from_secs(1);

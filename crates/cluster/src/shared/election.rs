@@ -13,11 +13,10 @@ use arcstr::ArcStr;
 use serde_json::{Map, Value};
 use tokio::{sync::watch, time::Instant};
 
+use rollcall_monitor::election::{Candidacy, Elections};
+
 use super::{SharedChecks, board::encode};
-use crate::{
-    cluster::member::Membership,
-    monitor::election::{Candidacy, Elections},
-};
+use crate::member::Membership;
 
 #[cfg(test)]
 mod tests;

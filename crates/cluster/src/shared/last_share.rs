@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::sleep};
 use tracing::warn;
 
+use rollcall_runtime::files;
+
 use super::slots::Slot;
-use crate::runtime::files;
 
 /// The least time between two saves, and the pause after one has failed.
 const PAUSE: Duration = Duration::from_secs(1);

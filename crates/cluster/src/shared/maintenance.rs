@@ -7,20 +7,19 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+use rollcall_agent::{
+    maintain,
+    upkeep::maintenance::{Plan, Request, Window},
+};
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_store::{
+    Key, Tables, WriteError,
+    row::{Check, Origin, Service},
+};
+
 use super::{
     SharedChecks,
     subject::{self, NODE, Subject},
-};
-use crate::{
-    agent::{
-        maintain,
-        upkeep::maintenance::{Plan, Request, Window},
-    },
-    model::clock::{self, Timestamp},
-    store::{
-        Key, Tables, WriteError,
-        row::{Check, Origin, Service},
-    },
 };
 
 /// Most instances that one transaction changes.
@@ -28,13 +27,13 @@ const BATCH: usize = 60;
 
 /// A shared instance in the catalog.
 #[derive(Debug, Clone)]
-pub(crate) struct SharedInstance {
+pub struct SharedInstance {
     subject: Subject,
-    pub(crate) service: ArcStr,
+    pub service: ArcStr,
 }
 
 /// An instance, and the reason of its maintenance, if any.
-pub(crate) type State = (SharedInstance, Option<ArcStr>);
+pub type State = (SharedInstance, Option<ArcStr>);
 
 impl SharedInstance {
     fn of(tables: &Tables, row: &Service) -> Option<Self> {
@@ -43,7 +42,7 @@ impl SharedInstance {
     }
 
     /// `NODE/ID`.
-    pub(crate) fn id(&self) -> &str {
+    pub fn id(&self) -> &str {
         self.subject.id.as_str()
     }
 }
@@ -75,7 +74,7 @@ pub(super) fn row(tables: &Tables, instance: &Service, reason: &ArcStr, now: Tim
 
 impl SharedChecks {
     /// The shared instance `NODE/ID`, or else the configured or the only one with this id.
-    pub(crate) fn instance_named(&self, name: &str) -> Option<SharedInstance> {
+    pub fn instance_named(&self, name: &str) -> Option<SharedInstance> {
         let tables = self.catalog.read();
         let on = |node: &str, id: &str| SharedInstance::of(&tables, tables.instance(node, id)?);
         let named = Subject::find(&tables, name).and_then(|it| on(it.node(), it.instance()));
@@ -86,7 +85,7 @@ impl SharedChecks {
     }
 
     /// The shared instances of a service, by id.
-    pub(crate) fn instances_of(&self, service: &str) -> Vec<SharedInstance> {
+    pub fn instances_of(&self, service: &str) -> Vec<SharedInstance> {
         let tables = self.catalog.read();
         let rows = tables.service(service).filter(|row| row.name == service);
         let mut all: Vec<_> = rows.filter_map(|row| SharedInstance::of(&tables, row)).collect();
@@ -95,7 +94,7 @@ impl SharedChecks {
     }
 
     /// The shared instances that are in maintenance, by id.
-    pub(crate) fn in_maintenance(&self) -> Vec<State> {
+    pub fn in_maintenance(&self) -> Vec<State> {
         let tables = self.catalog.read();
         let nodes = tables.nodes().filter(|node| subject::is_shared_node(node));
         let instances = nodes.flat_map(|node| tables.each_checked_on(&node.name));
@@ -111,7 +110,7 @@ impl SharedChecks {
 
     /// Begins the maintenance of instances for an operator, or ends it with `None`. Returns the new
     /// states of those that still exist.
-    pub(crate) async fn maintain(
+    pub async fn maintain(
         &self,
         instances: &[SharedInstance],
         request: Option<&Request>,

@@ -23,6 +23,11 @@ mod table;
 mod tests;
 pub(super) mod write;
 
+use rollcall_agent::{survey::Surveyor, upkeep::maintenance::Window};
+use rollcall_model::{CheckKey, InstanceId, Transition};
+use rollcall_outbound::etcd::pb;
+use rollcall_store::{Deltas, Tables, etcd::Fence, row::Index};
+
 use self::{
     judge::Case,
     write::{Batch, Outcome},
@@ -33,13 +38,7 @@ use super::{
     slots::{self, Slot},
     subject::{Configured, Subject},
 };
-use crate::{
-    agent::{survey::Surveyor, upkeep::maintenance::Window},
-    cluster::member::Incarnation,
-    model::{CheckKey, InstanceId, Transition},
-    outbound::etcd::pb,
-    store::{Deltas, Tables, etcd::Fence, row::Index},
-};
+use crate::member::Incarnation;
 
 /// Instances that are dealt with before other tasks get their turn.
 const CHUNK: usize = 500;

@@ -31,6 +31,25 @@ mod own;
 #[cfg(test)]
 mod tests;
 
+use rollcall_agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE};
+use rollcall_judge::{
+    self as judge,
+    error_rate::Errors,
+    incident::{Millis, Pages, Sample, sample::Failure},
+    service::State,
+};
+use rollcall_model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex};
+use rollcall_monitor::{
+    checks::{Changes, Part},
+    cluster::ClusterChecks as _,
+    services::{
+        STARTUP,
+        population::{Population, Subject},
+    },
+};
+use rollcall_probe::http::reported_components;
+use rollcall_store::{CheckRef, Checked, Tables, folded, row::Origin};
+
 use self::{
     exchange::{Exchange, Traces},
     node::Node,
@@ -41,26 +60,6 @@ use super::{
     board::{Found, encode},
     slots::Slot,
     subject,
-};
-use crate::{
-    agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE},
-    judge::{
-        self,
-        error_rate::Errors,
-        incident::{Millis, Pages, Sample, sample::Failure},
-        service::State,
-    },
-    model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex},
-    monitor::{
-        checks::{Changes, Part},
-        cluster::ClusterChecks as _,
-        services::{
-            STARTUP,
-            population::{Population, Subject},
-        },
-    },
-    probe::http::reported_components,
-    store::{CheckRef, Checked, Tables, folded, row::Origin},
 };
 
 /// The catalog does not say when a check last passed. This long ago is assumed.
@@ -77,7 +76,7 @@ const MAX_ERRORS: usize = 200;
 
 /// The instances in a mirror of etcd.
 #[derive(Debug)]
-pub(crate) struct Catalog {
+pub struct Catalog {
     shared: Arc<SharedChecks>,
     /// The index at the last look, and none that there is before the first.
     seen: AtomicU64,
@@ -95,7 +94,7 @@ pub(crate) struct Catalog {
 type Reasons = HashMap<(subject::Subject, ArcStr), Reason>;
 
 impl Catalog {
-    pub(crate) fn new(shared: Arc<SharedChecks>) -> Self {
+    pub fn new(shared: Arc<SharedChecks>) -> Self {
         Self {
             changes: Mutex::new(shared.context.check_table.changes()),
             shared,

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 use arcstr::ArcStr;
 
-use crate::model::hash;
+use rollcall_model::hash;
 
 /// The number of slots. All daemons of a cluster must agree on it.
 pub(super) const SLOTS: u16 = 4096;

@@ -4,19 +4,20 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
-use super::slots::Slot;
-use crate::{
-    agent::{ALIVE, Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows},
-    definition::{UniqueIds, external},
-    judge::Verdict,
-    model::{InstanceId, Status, clock, hash},
-    monitor::checks::{CheckSpec, Instance, Registration},
-    probe::{Endpoint, Host, Target},
-    store::{
-        CheckRef, Tables, folded,
-        row::{Health, Node, Origin},
-    },
+use rollcall_agent::{
+    ALIVE, Admission, FileDefinitions, SERVICE_MAINTENANCE, publish::holds::status, rows,
 };
+use rollcall_definition::{UniqueIds, external};
+use rollcall_judge::Verdict;
+use rollcall_model::{InstanceId, Status, clock, hash};
+use rollcall_monitor::checks::{CheckSpec, Instance, Registration};
+use rollcall_probe::{Endpoint, Host, Target};
+use rollcall_store::{
+    CheckRef, Tables, folded,
+    row::{Health, Node, Origin},
+};
+
+use super::slots::Slot;
 
 /// The node of the catalog that has the configured shared services.
 pub(super) const NODE: &str = "rollcall-shared";

@@ -4,34 +4,33 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::FutureExt as _;
 
+use rollcall_monitor::events::Log;
+use rollcall_outbound::etcd::{Listing, Update, pb};
+use rollcall_runtime::metrics::Daemon;
+use rollcall_store::WriteError;
+
 use super::*;
-use crate::{
-    monitor::events::Log,
-    outbound::etcd::{Listing, Update, pb},
-    runtime::metrics::Daemon,
-    store::WriteError,
-};
 
 /// What the daemons of a cluster have in common. Their agents write straight to the catalog, and none has shared checks.
 #[derive(Debug)]
-pub(crate) struct Common {
+pub struct Common {
     catalog: Arc<Store>,
     /// The board's values by their keys.
     keys: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
 }
 
-pub(crate) struct Member {
-    pub(crate) agent: Agent,
-    pub(crate) shared: Arc<SharedChecks>,
+pub struct Member {
+    pub agent: Agent,
+    pub shared: Arc<SharedChecks>,
     common: Arc<Common>,
 }
 
 impl Common {
-    pub(crate) fn new() -> Arc<Self> {
+    pub fn new() -> Arc<Self> {
         Arc::new(Self { catalog: Store::in_memory().into(), keys: Mutex::default() })
     }
 
-    pub(crate) fn join(
+    pub fn join(
         self: &Arc<Self>,
         name: &str,
         check_table: Arc<CheckTable>,
@@ -53,7 +52,7 @@ impl Common {
 
 impl Member {
     /// Publishes its statuses, and writes and reads the board, until `stop`.
-    pub(crate) async fn run(&self, stop: &CancellationToken) {
+    pub async fn run(&self, stop: &CancellationToken) {
         let publishing = Arc::clone(&self.agent.publisher).run(stop.clone());
         tokio::join!(biased; publishing, stop.run_until_cancelled(self.keep_board()));
     }
@@ -105,6 +104,7 @@ impl SharedChecks {
     }
 
     /// A catalog in memory is always fresh, so this uses the other cause of staleness.
+    #[cfg(test)]
     pub(super) fn set_stale(&self, is_stale: bool) {
         self.client.set_full(is_stale);
     }

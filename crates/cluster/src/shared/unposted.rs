@@ -15,19 +15,18 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
+use rollcall_model::{Status, Transition};
+use rollcall_monitor::{
+    events::{Event, Log, Stored},
+    posts::Origin,
+};
+use rollcall_outbound::etcd::{self, compare, op, pb};
+
 use super::{
     SharedChecks,
     board::{Board, decode, encode},
 };
-use crate::{
-    cluster::member::Membership,
-    model::{Status, Transition},
-    monitor::{
-        events::{Event, Log, Stored},
-        posts::Origin,
-    },
-    outbound::etcd::{self, compare, op, pb},
-};
+use crate::member::Membership;
 
 /// How long an entry waits for a webhook that fails. By then its posts are in the outbox on disk.
 const KEPT: Duration = Duration::from_secs(10);

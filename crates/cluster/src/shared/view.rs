@@ -4,46 +4,45 @@ use std::{collections::BTreeSet, mem, sync::Arc};
 
 use arcstr::ArcStr;
 
+use rollcall_agent::{publish::holds::status, register::Refused, rows};
+use rollcall_judge::quorum::Vote;
+use rollcall_model::{ServiceName, Status};
+use rollcall_monitor::{
+    checks::{self, Registration},
+    cluster::{ClusterChecks, SharedCheck},
+    posts::Posts,
+};
+use rollcall_store::{CheckRef, Checked, Tables, row::Check};
+
 use super::{
     SharedChecks,
     subject::{self, Definitions, Subject},
 };
-use crate::{
-    agent::{publish::holds::status, register::Refused, rows},
-    judge::quorum::Vote,
-    model::{ServiceName, Status},
-    monitor::{
-        checks::{self, Registration},
-        cluster::{ClusterChecks, SharedCheck},
-        posts::Posts,
-    },
-    store::{CheckRef, Checked, Tables, row::Check},
-};
 
 /// Who probes a shared check, and what they say.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Ownership {
+pub struct Ownership {
     /// `None` if nobody has the claim to its slot.
-    pub(crate) owner: Option<ArcStr>,
+    pub owner: Option<ArcStr>,
     /// Empty unless the owner sees it fail. The owner's is the first.
-    pub(crate) votes: Vec<CastVote>,
+    pub votes: Vec<CastVote>,
     /// How many critical votes make it critical.
-    pub(crate) agree: usize,
+    pub agree: usize,
     /// Whether all this is as it was before etcd became unreachable.
-    pub(crate) is_stale: bool,
+    pub is_stale: bool,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct CastVote {
-    pub(crate) daemon: ArcStr,
-    pub(crate) zone: ArcStr,
-    pub(crate) vote: Vote,
-    pub(crate) reason: ArcStr,
+pub struct CastVote {
+    pub daemon: ArcStr,
+    pub zone: ArcStr,
+    pub vote: Vote,
+    pub reason: ArcStr,
 }
 
 impl SharedChecks {
     /// The shared instance with this id and its checks, wherever they are probed.
-    pub(crate) fn registration(&self, id: &str) -> Option<Registration> {
+    pub fn registration(&self, id: &str) -> Option<Registration> {
         let (configured, tables) = (self.configured(), self.catalog.read());
         let admission = &self.context.admission;
         let definitions = Definitions { admission, tables: &tables, configured: &configured };
@@ -52,7 +51,7 @@ impl SharedChecks {
 
     /// Rejects a check that has just been put into the catalog if the cluster would have to probe it,
     /// but cannot or must not.
-    pub(crate) fn admit(&self, tables: &Tables, node: &str, id: &str) -> Result<(), Refused> {
+    pub fn admit(&self, tables: &Tables, node: &str, id: &str) -> Result<(), Refused> {
         let is_shared = tables.node(node).is_some_and(|node| subject::is_external(node));
         let Some(row) = is_shared.then(|| tables.check_ref(node, id)).flatten() else {
             return Ok(());
@@ -73,18 +72,18 @@ impl SharedChecks {
     }
 
     /// The id under which an instance is shared, if it is; `instance` is empty for a node.
-    pub(crate) fn id(tables: &Tables, node: &str, instance: &str) -> Option<ArcStr> {
+    pub fn id(tables: &Tables, node: &str, instance: &str) -> Option<ArcStr> {
         Subject::new(node, instance).filter(|it| it.is_in(tables)).map(|it| it.id.shared())
     }
 
     /// The reason of the maintenance of the shared instance with this id.
-    pub(crate) fn maintenance(&self, instance: &str) -> Option<ArcStr> {
+    pub fn maintenance(&self, instance: &str) -> Option<ArcStr> {
         let tables = self.catalog.read();
         Subject::find(&tables, instance)?.maintenance(&tables)
     }
 
     /// The row of a check of the shared instance with this id, and the status that the daemons agree on.
-    pub(crate) fn row(&self, instance: &str, check: &str) -> Option<(Check, Status)> {
+    pub fn row(&self, instance: &str, check: &str) -> Option<(Check, Status)> {
         let tables = self.catalog.read();
         let row = Subject::find(&tables, instance)?.row(&tables, check)?;
         let agreed = status(subject::agreed(row));
@@ -92,12 +91,12 @@ impl SharedChecks {
     }
 
     /// The same for a check of the check table; `None` if it is not shared.
-    pub(crate) fn row_of(&self, check: &checks::Check) -> Option<(Check, Status)> {
+    pub fn row_of(&self, check: &checks::Check) -> Option<(Check, Status)> {
         check.slot.is_shared().then(|| self.row(check.instance.as_str(), &check.public_id()))?
     }
 
     /// `None` if the row is not that of a shared check.
-    pub(crate) fn ownership(&self, row: &Check) -> Option<Ownership> {
+    pub fn ownership(&self, row: &Check) -> Option<Ownership> {
         let subject = Subject::new(&row.node, &row.service)?;
         {
             let tables = self.catalog.read();

@@ -14,17 +14,16 @@ use std::{
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::time::{Instant, sleep_until};
 
+use rollcall_judge::{Machine, Maintenance, Streak, Verdict, quorum::Vote};
+use rollcall_model::{Observation, Outcome, Reason};
+use rollcall_monitor::checks::Definition;
+use rollcall_probe::{Prober, Target};
+
 use super::{
     SharedChecks,
     board::{Ballot, Board, Call, Votes, encode},
     slots::Slot,
     subject::{self, Definitions, Subject},
-};
-use crate::{
-    judge::{Machine, Maintenance, Streak, Verdict, quorum::Vote},
-    model::{Observation, Outcome, Reason},
-    monitor::checks::Definition,
-    probe::{Prober, Target},
 };
 
 /// Most probes in flight; further ones wait their turn.
@@ -258,7 +257,7 @@ async fn probe(prober: &impl Prober, target: Target, timeout: Duration) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::{CheckDefinition, Naming, Programs, decode_json};
+    use rollcall_definition::{CheckDefinition, Naming, Programs, decode_json};
 
     const FAILURE: Option<Outcome> = Some(Outcome::Failure(Reason::ConnectionRefused));
 

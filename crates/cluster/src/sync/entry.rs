@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::{
-    agent::{ALIVE, CONSUL},
-    store::{
-        CheckRef, Key, Tables, Tx,
-        row::{Check, Service, Stamp},
-    },
+use rollcall_agent::{ALIVE, CONSUL};
+use rollcall_store::{
+    CheckRef, Key, Tables, Tx,
+    row::{Check, Service, Stamp},
 };
 
 /// Maximum size of all outputs of an instance in the catalog, in bytes. With more, its statuses might
@@ -37,11 +35,11 @@ pub(super) struct Entry {
     pub(super) keeps_tags: bool,
 }
 
-pub(in crate::cluster) fn is_agents_service(row: &Service) -> bool {
+pub(crate) fn is_agents_service(row: &Service) -> bool {
     row.origin.is_local() || row.id == CONSUL
 }
 
-pub(in crate::cluster) fn is_agents_check(row: CheckRef<'_>) -> bool {
+pub(crate) fn is_agents_check(row: CheckRef<'_>) -> bool {
     row.origin.is_local() || row.id() == ALIVE
 }
 

@@ -2,18 +2,17 @@
 
 use serde_json::json;
 
-use super::*;
-use crate::{
-    agent::{ALIVE, rows},
-    cluster::{Config, Connection},
-    model::clock,
-    outbound::etcd,
-    runtime::metrics,
-    store::{
-        Store, Tx,
-        row::{Check, CheckShape, Extras, Health, Origin, Service, ServiceShape},
-    },
+use rollcall_agent::{ALIVE, rows};
+use rollcall_model::clock;
+use rollcall_outbound::etcd;
+use rollcall_runtime::metrics;
+use rollcall_store::{
+    Store, Tx,
+    row::{Check, CheckShape, Extras, Health, Origin, Service, ServiceShape},
 };
+
+use super::*;
+use crate::{Config, Connection};
 
 const NODE: ArcStr = arcstr::literal!("n");
 

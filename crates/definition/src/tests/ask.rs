@@ -1,7 +1,8 @@
 //! What checks ask, and where.
 
+use rollcall_probe::{Dialect, ProbeSpec, http};
+
 use super::*;
-use crate::probe::{Dialect, ProbeSpec, http};
 
 /// What a check asks by HTTP, and where.
 fn http(json: &str) -> (http::HttpSpec, String) {

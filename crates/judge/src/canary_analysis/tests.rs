@@ -2,8 +2,9 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 
+use rollcall_model::Reason;
+
 use super::*;
-use crate::model::Reason;
 
 /// Two groups and their surroundings.
 #[derive(Debug, Clone, Copy)]

@@ -8,17 +8,16 @@ use std::collections::BTreeSet;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Millis, hash};
+
 use super::{
     record::{Incident, Member},
     sample::Failing,
 };
-use crate::{
-    judge::service::Counts,
-    model::{Millis, hash},
-};
+use crate::service::Counts;
 
 /// Stands for a name that is not known.
-pub(crate) const ANONYMOUS: &str = "anonymous";
+pub const ANONYMOUS: &str = "anonymous";
 
 /// Most services by which its incident is recognised.
 const MAX_SERVICES: usize = 16;
@@ -28,27 +27,27 @@ const MAX_PARTS: usize = 100;
 
 /// It is stored: a new field needs a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Acknowledgement {
-    pub(crate) by: String,
-    pub(crate) note: String,
-    pub(crate) at: Millis,
+pub struct Acknowledgement {
+    pub by: String,
+    pub note: String,
+    pub at: Millis,
     /// If it is for a whole incident, some of the services that failed by themselves.
     services: Vec<ArcStr>,
     /// Otherwise all that it covers. Releases that know only whole incidents then take it to be about none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) only: BTreeSet<ArcStr>,
+    pub only: BTreeSet<ArcStr>,
 }
 
 /// The acknowledgements that hold for services of one incident, the oldest first.
 #[derive(Debug)]
-pub(crate) struct Coverage<'a> {
+pub struct Coverage<'a> {
     incident: &'a Incident,
     all: Vec<&'a Acknowledgement>,
 }
 
 impl Acknowledgement {
     /// For a whole incident.
-    pub(crate) fn new(incident: &Incident, by: String, note: String, now: Millis) -> Self {
+    pub fn new(incident: &Incident, by: String, note: String, now: Millis) -> Self {
         // The clock of the daemon that has seen the failure may be ahead.
         let at = incident.roots().fold(now.max(incident.began), |at, it| at.max(it.1.worsened));
         let ongoing = incident.roots().filter(|(_, member)| member.ended.is_none());
@@ -57,28 +56,28 @@ impl Acknowledgement {
     }
 
     /// The same for only these of the incident's services.
-    pub(crate) fn narrowed(self, incident: &Incident, only: BTreeSet<ArcStr>) -> Self {
+    pub fn narrowed(self, incident: &Incident, only: BTreeSet<ArcStr>) -> Self {
         let members = only.iter().filter_map(|name| incident.services.get(name));
         let at = members.fold(self.at, |at, it| at.max(it.worsened));
         Self { at, services: Vec::new(), only, ..self }
     }
 
-    pub(crate) const fn is_for_whole(&self) -> bool {
+    pub const fn is_for_whole(&self) -> bool {
         !self.services.is_empty()
     }
 
     /// Whether the same person seems to have given both. Those without a name differ only in their notes.
-    pub(crate) fn has_author_of(&self, other: &Self) -> bool {
+    pub fn has_author_of(&self, other: &Self) -> bool {
         self.by == other.by && (self.by != ANONYMOUS || self.note == other.note)
     }
 
     /// Tells it apart from all others.
-    pub(crate) fn key(&self) -> u64 {
+    pub fn key(&self) -> u64 {
         hash::check(&self.by, &format!("{} {}", self.at, self.note))
     }
 
     /// Whether it was given for this incident, which may have got worse since.
-    pub(crate) fn is_about(&self, incident: &Incident) -> bool {
+    pub fn is_about(&self, incident: &Incident) -> bool {
         let is_root = |name: &&ArcStr| incident.chain_of(name).next().is_none();
         let mut named = self.services.iter().filter(is_root).chain(&self.only);
         named.any(|name| {
@@ -99,7 +98,7 @@ impl Acknowledgement {
     }
 
     /// Whether it covers any service of the incident.
-    pub(crate) fn holds_for(&self, incident: &Incident) -> bool {
+    pub fn holds_for(&self, incident: &Incident) -> bool {
         let is_as_before = if self.is_for_whole() {
             incident.roots().all(|(_, member)| member.worsened <= self.at)
         } else {
@@ -110,7 +109,7 @@ impl Acknowledgement {
 
     /// Whether it covers a service of an incident that it holds for. One for the whole does not cover a dependent that has
     /// failed since, or got worse: its people may not hear of the dependency, and nobody has spoken for them.
-    pub(crate) fn covers(&self, incident: &Incident, service: &str) -> bool {
+    pub fn covers(&self, incident: &Incident, service: &str) -> bool {
         let is_as_before = |it: &Member| it.worsened <= self.at;
         if self.is_for_whole() {
             let member = incident.services.get(service);
@@ -124,34 +123,34 @@ impl Acknowledgement {
 }
 
 impl<'a> Coverage<'a> {
-    pub(crate) fn of(incident: &'a Incident, all: &'a [Acknowledgement]) -> Self {
+    pub fn of(incident: &'a Incident, all: &'a [Acknowledgement]) -> Self {
         let mut all: Vec<_> = all.iter().filter(|it| it.holds_for(incident)).collect();
         all.sort_by_key(|it| it.at);
         Self { incident, all }
     }
 
     /// Those that cover any service of a part of the incident.
-    pub(crate) fn touching(&self, part: &Incident) -> impl Iterator<Item = &'a Acknowledgement> {
+    pub fn touching(&self, part: &Incident) -> impl Iterator<Item = &'a Acknowledgement> {
         let touches =
             |it: &&Acknowledgement| part.services.keys().any(|name| it.covers(self.incident, name));
         self.all.iter().copied().filter(touches)
     }
 
     /// Whether somebody deals with a service of that part, or with a dependency there that it follows.
-    pub(crate) fn includes(&self, part: &Incident, service: &ArcStr) -> bool {
+    pub fn includes(&self, part: &Incident, service: &ArcStr) -> bool {
         let mut chain = std::iter::once(service).chain(part.chain_of(service));
         !self.all.is_empty()
             && chain.any(|name| self.all.iter().any(|it| it.covers(self.incident, name)))
     }
 
     /// The services of that part which page, and with which nobody deals.
-    pub(crate) fn gaps<'p>(&self, part: &'p Incident) -> impl Iterator<Item = &'p ArcStr> {
+    pub fn gaps<'p>(&self, part: &'p Incident) -> impl Iterator<Item = &'p ArcStr> {
         let paging = part.services.iter().filter(|(_, it)| it.tracker.is_due());
         paging.map(|(name, _)| name).filter(move |name| !self.includes(part, name))
     }
 
     /// Whether that part is acknowledged.
-    pub(crate) fn is_complete(&self, part: &Incident) -> bool {
+    pub fn is_complete(&self, part: &Incident) -> bool {
         self.touching(part).next().is_some() && self.gaps(part).next().is_none()
     }
 }

@@ -5,11 +5,10 @@ use std::{cmp::Reverse, mem};
 
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::{record::Incident, sample::Sample};
-use crate::{
-    judge::page::timing::{BURST_TIME, PROBE, SCHEDULED_PROBE, has_passed},
-    model::Millis,
-};
+use crate::page::timing::{BURST_TIME, PROBE, SCHEDULED_PROBE, has_passed};
 
 /// Most pages that ring within [`BURST_TIME`]. The last takes all further outages.
 const MAX_RINGS: usize = 3;

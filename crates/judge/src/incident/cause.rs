@@ -8,17 +8,18 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::closed_set;
+
 use super::{
     common_cause::CommonCause,
     record::{Description, Incident, Member},
     sample::{Failing, KEYS},
     why::{Why, in_words},
 };
-use crate::judge::{
+use crate::{
     error_rate::Errors, page::Hold, quote::without_quotes, reason::with_reason, service::Counts,
     workload::Evidence,
 };
-use crate::model::closed_set;
 
 /// Most statements of a cause.
 const MAX_EVIDENCE: usize = 10;
@@ -30,7 +31,7 @@ closed_set! {
     /// What a statement is about.
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
-    pub(crate) Kind {
+    pub Kind {
         /// What several failing services share, such as a host or a certificate.
         Place = "place",
         /// Many services that have failed together.
@@ -49,14 +50,14 @@ closed_set! {
 
 /// One statement of a cause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fact {
-    pub(crate) kind: Kind,
-    pub(crate) text: String,
+pub struct Fact {
+    pub kind: Kind,
+    pub text: String,
 }
 
 impl Fact {
     /// The text without what a hub quotes of logs and Events.
-    pub(crate) fn public(&self) -> String {
+    pub fn public(&self) -> String {
         if self.kind == Kind::Kubernetes { without_quotes(&self.text) } else { self.text.clone() }
     }
 
@@ -245,7 +246,7 @@ fn share(count: usize, total: usize, noun: &str) -> (String, &'static str) {
 }
 
 /// Such as `a, b and c`, or `a, b and 7 more`.
-pub(crate) fn list(names: &[ArcStr], most: usize) -> String {
+pub fn list(names: &[ArcStr], most: usize) -> String {
     match names {
         _ if names.len() > most => {
             format!("{} and {} more", names[..most].join(", "), names.len() - most)
@@ -257,7 +258,7 @@ pub(crate) fn list(names: &[ArcStr], most: usize) -> String {
 
 impl Incident {
     /// The evidence, with what explains most first.
-    pub(crate) fn cause(&self) -> Vec<Fact> {
+    pub fn cause(&self) -> Vec<Fact> {
         let (mut independent, dependent): (Vec<_>, Vec<_>) =
             self.services.iter().partition(|(_, member)| member.dependency.is_none());
         if self.is_widespread {
@@ -313,7 +314,7 @@ impl Incident {
 
     /// The cause in one line: what explains most, how the instances fail, and which services follow. It has
     /// nothing of what targets have written about their components.
-    pub(crate) fn brief(&self) -> String {
+    pub fn brief(&self) -> String {
         let mut cause = self.cause();
         cause.retain(|it| it.kind != Kind::Dependency || it.text.contains(" although "));
         let first = cause.first();
@@ -345,14 +346,14 @@ impl Incident {
     }
 
     /// A hub may judge a workload sooner than the one that has taken it down.
-    pub(crate) fn first_failure(&self) -> Option<&ArcStr> {
+    pub fn first_failure(&self) -> Option<&ArcStr> {
         self.failing_roots()
             .min_by_key(|(_, it)| (it.description.is_affected, it.since))
             .map(|it| it.0)
     }
 
     /// The cause that most of these share, and how many do. It does not explain the only one that has not recovered.
-    pub(crate) fn common_cause(&self) -> Option<(&ArcStr, usize)> {
+    pub fn common_cause(&self) -> Option<(&ArcStr, usize)> {
         let mut counts = BTreeMap::<&ArcStr, usize>::new();
         for (cause, _) in self.failing_roots().filter_map(|(_, it)| it.common_cause.as_ref()) {
             *counts.entry(cause).or_default() += 1;
@@ -363,7 +364,7 @@ impl Incident {
     }
 
     /// What explains the largest part of a burst: a common cause, or a dependency.
-    pub(crate) fn known_cause(&self) -> Option<String> {
+    pub fn known_cause(&self) -> Option<String> {
         let place = self
             .common_cause()
             .map(|(cause, count)| (count, format!("{cause}, which affects {count}")));

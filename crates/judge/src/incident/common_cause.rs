@@ -7,17 +7,16 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_model::Millis;
+
 use super::{
     cause::{MAX_NAMED, list},
     place::{MANY, Place},
     sample::Sample,
 };
 use crate::{
-    judge::{
-        page::timing::{RELAPSE, TOGETHER},
-        workload::Link,
-    },
-    model::Millis,
+    page::timing::{RELAPSE, TOGETHER},
+    workload::Link,
 };
 
 /// Services that have failed because of what they share.

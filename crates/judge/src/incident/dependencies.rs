@@ -10,20 +10,20 @@ use arcstr::ArcStr;
 use super::sample::Sample;
 
 /// The metadata key whose value lists the dependencies of a service, separated by commas.
-pub(crate) const KEY: &str = "depends_on";
+pub const KEY: &str = "depends_on";
 
 /// Most dependencies of a service.
-pub(crate) const MAX_DEPENDENCIES: usize = 32;
+pub const MAX_DEPENDENCIES: usize = 32;
 
 /// Most services that the message about a cycle names.
 const MAX_NAMED: usize = 10;
 
 /// The dependencies of each service that has any.
-pub(crate) type Declared = BTreeMap<ArcStr, BTreeSet<ArcStr>>;
+pub type Declared = BTreeMap<ArcStr, BTreeSet<ArcStr>>;
 
 /// A declaration that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Problem {
+pub enum Problem {
     /// Services that depend on each other, by name.
     Cycle(Vec<ArcStr>),
     /// A service, and the unknown one that it depends on.
@@ -31,7 +31,7 @@ pub(crate) enum Problem {
 }
 
 impl Problem {
-    pub(crate) const fn kind(&self) -> &'static str {
+    pub const fn kind(&self) -> &'static str {
         match self {
             Self::Cycle(_) => "cycle",
             Self::Unknown(_) => "unknown",
@@ -39,7 +39,7 @@ impl Problem {
     }
 
     /// The names that it reveals.
-    pub(crate) fn services(&self) -> &[ArcStr] {
+    pub fn services(&self) -> &[ArcStr] {
         match self {
             Self::Cycle(services) => services,
             Self::Unknown(both) => both,
@@ -92,7 +92,7 @@ impl Sample {
 }
 
 /// The sets of services that depend on each other, all sorted (Kosaraju's algorithm).
-pub(crate) fn cycles(declared: &Declared) -> Vec<Vec<ArcStr>> {
+pub fn cycles(declared: &Declared) -> Vec<Vec<ArcStr>> {
     let mut dependents = HashMap::<&ArcStr, Vec<&ArcStr>>::new();
     for (service, own) in declared {
         for name in own {

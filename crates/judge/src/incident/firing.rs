@@ -10,13 +10,12 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::sample::Failing;
 use crate::{
-    judge::{
-        page::timing::{LOOK_AROUND, PROBE, has_passed},
-        service::{Counts, State},
-    },
-    model::Millis,
+    page::timing::{LOOK_AROUND, PROBE, has_passed},
+    service::{Counts, State},
 };
 
 /// Most services in [`Firing::now_down`].
@@ -25,24 +24,24 @@ const MAX_NOW_DOWN: usize = 8;
 /// It is stored: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Firing {
-    pub(crate) since: Millis,
+pub struct Firing {
+    pub since: Millis,
     /// The id of an incident, which it shares with the pages that are to ring as one.
-    pub(crate) group: Option<ArcStr>,
+    pub group: Option<ArcStr>,
     /// Whether another daemon may yet decide on another group. No alert begins meanwhile.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_tentative: bool,
+    pub is_tentative: bool,
     /// The checks that it names.
-    pub(crate) checks: BTreeSet<ArcStr>,
+    pub checks: BTreeSet<ArcStr>,
     /// Whether its service has been down altogether, or may have been unseen.
     pub(crate) was_down: bool,
     /// The services that have gone down after people were told: its own, or those that depend on it.
-    pub(crate) now_down: BTreeSet<ArcStr>,
+    pub now_down: BTreeSet<ArcStr>,
 }
 
 /// How the daemons that send the same page come to the same [`Firing::group`].
 #[derive(Debug, Default)]
-pub(crate) enum Agreement {
+pub enum Agreement {
     /// There is only this daemon.
     #[default]
     Needless,

@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
+use rollcall_model::Millis;
+
 use super::{
     common_cause::{self, CommonCause},
     outages::Outages,
     record::{Incident, Member},
     sample::Sample,
 };
-use crate::{
-    judge::page::timing::{ERRORS_TOGETHER, GRACE, TOGETHER},
-    model::Millis,
-};
+use crate::page::timing::{ERRORS_TOGETHER, GRACE, TOGETHER};
 
 /// The latest part of each service in an incident that is not closed, with the index of that.
 pub(super) type Memberships<'a> = HashMap<&'a ArcStr, (usize, &'a Member)>;

@@ -9,6 +9,8 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Millis, compact::Pairs, hash};
+
 use super::{
     bursts::{self, MAX_BURST, Ring, Rings},
     dependencies::Problem,
@@ -20,11 +22,8 @@ use super::{
     standing::{self, FailingServices},
 };
 use crate::{
-    judge::{
-        error_rate::Errors,
-        page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE},
-    },
-    model::{Millis, compact::Pairs, hash},
+    error_rate::Errors,
+    page::timing::{ABSENCE, BURST_TIME, GRACE, MAX_GRACE, RELAPSE},
 };
 
 /// Most incidents that are not closed. Further failures share one.
@@ -45,7 +44,7 @@ const MAX_PAST_SERVICES: usize = 500;
 
 /// All incidents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct History {
+pub struct History {
     /// Those that are not closed, in the order of their opening.
     active: Vec<Incident>,
     /// In the order of their closing.
@@ -63,12 +62,12 @@ pub(crate) struct History {
 
 /// What a sample has shown besides the incidents.
 #[derive(Debug)]
-pub(crate) struct Findings {
+pub struct Findings {
     /// How many incidents it has opened.
-    pub(crate) opened: usize,
-    pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: FailingServices,
-    pub(crate) pages: Pages,
+    pub opened: usize,
+    pub problems: Vec<Problem>,
+    pub standings: FailingServices,
+    pub pages: Pages,
 }
 
 /// Where a service is before a sample is applied.
@@ -89,52 +88,46 @@ struct Round<'a> {
 
 impl History {
     /// All incidents, in no particular order.
-    pub(crate) fn incidents(&self) -> impl Iterator<Item = &Incident> {
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
         self.active.iter().chain(self.closed.iter().map(Arc::as_ref))
     }
 
-    #[cfg(feature = "kubernetes")]
-    pub(crate) fn forget_closed(&mut self) {
+    pub fn forget_closed(&mut self) {
         self.closed.clear();
     }
 
     /// Whether any incident can still change.
-    pub(crate) const fn is_active(&self) -> bool {
+    pub const fn is_active(&self) -> bool {
         !self.active.is_empty()
     }
 
     /// The intermittent errors that have been found, and may still be going on.
-    pub(crate) fn errors(&self, now: Millis) -> Vec<Errors> {
+    pub fn errors(&self, now: Millis) -> Vec<Errors> {
         let members = self.active.iter().flat_map(|it| it.services.values());
         let all = members.filter_map(|it| it.errors.as_ref());
         all.filter(|it| now - it.last_failed < ABSENCE).cloned().collect()
     }
 
-    pub(crate) fn starting_since(&self, key: u64) -> Option<Millis> {
+    pub fn starting_since(&self, key: u64) -> Option<Millis> {
         self.starting.binary_search_by_key(&key, |it| it.0).ok().map(|at| self.starting[at].1)
     }
 
     /// The services that fail, each with whether it pages.
-    pub(crate) fn failing(&self) -> HashMap<&str, bool> {
+    pub fn failing(&self) -> HashMap<&str, bool> {
         let members = self.active.iter().flat_map(|it| &it.services);
         let ongoing = members.filter(|(_, it)| it.ended.is_none());
         ongoing.map(|(name, it)| (name.as_str(), it.tracker.is_due())).collect()
     }
 
     /// The services whose pages fire, each with the labels that it had when that began.
-    pub(crate) fn labels_of_pages(&self) -> impl Iterator<Item = (&ArcStr, &Pairs)> {
+    pub fn labels_of_pages(&self) -> impl Iterator<Item = (&ArcStr, &Pairs)> {
         let members = self.active.iter().flat_map(|it| &it.services);
         members.filter(|(_, it)| it.tracker.page().is_firing()).map(|(name, it)| (name, &it.labels))
     }
 
     /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances
     /// without a status is not taken to have recovered.
-    pub(crate) fn observe(
-        &mut self,
-        mut sample: Sample,
-        now: Millis,
-        is_starting: bool,
-    ) -> Findings {
+    pub fn observe(&mut self, mut sample: Sample, now: Millis, is_starting: bool) -> Findings {
         let problems = sample.vet_dependencies();
         sample.surroundings.judge(now);
         self.rewind(now);

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 
 use super::{record::Incident, standing::FailingServices};
-use crate::judge::service::Condition;
+use crate::service::Condition;
 
 /// Counts of an incident's services and instances. The greater of two is the worse.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Impact {
+pub struct Impact {
     down: usize,
     paging: usize,
     instances: usize,
@@ -15,13 +15,13 @@ pub(crate) struct Impact {
 
 impl Impact {
     /// `critical` if a service pages, otherwise `warning`.
-    pub(crate) const fn severity(self) -> &'static str {
+    pub const fn severity(self) -> &'static str {
         if self.paging > 0 { "critical" } else { "warning" }
     }
 }
 
 /// Puts the incidents that go on first, and of these the worst, and then the latest.
-pub(crate) fn sort_worst_first(incidents: &mut [&Incident], standings: &FailingServices) {
+pub fn sort_worst_first(incidents: &mut [&Incident], standings: &FailingServices) {
     incidents.sort_by_cached_key(|it| {
         (it.ended.is_some(), Reverse((it.impact(standings), it.began)), it.id.clone())
     });
@@ -29,7 +29,7 @@ pub(crate) fn sort_worst_first(incidents: &mut [&Incident], standings: &FailingS
 
 impl Incident {
     /// That of the services that still fail.
-    pub(crate) fn impact(&self, standings: &FailingServices) -> Impact {
+    pub fn impact(&self, standings: &FailingServices) -> Impact {
         let mut impact = Impact::default();
         for (name, member) in self.services.iter().filter(|(_, it)| it.ended.is_none()) {
             // After a restart, a service has no standing until it is probed.

@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::{record::Member, sample::Sample};
-use crate::{
-    judge::page::timing::{ERRORS_TOGETHER, MAX_GRACE, TOGETHER},
-    model::Millis,
-};
+use crate::page::timing::{ERRORS_TOGETHER, MAX_GRACE, TOGETHER};
 
 /// A time in which no instance of a service passed, with its relapses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,6 +7,8 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_model::Millis;
+
 use super::{
     bursts::Ring,
     cause::Kind as FactKind,
@@ -17,39 +19,36 @@ use super::{
     why::in_words,
 };
 use crate::{
-    judge::{
-        page::{Inputs, Page, timing::RELAPSE},
-        service::{Condition, Counts},
-    },
-    model::Millis,
+    page::{Inputs, Page, timing::RELAPSE},
+    service::{Condition, Counts},
 };
 
 /// By service. One that has no recent incident, no starting instance and no undecided check is left out.
-pub(crate) type Pages = BTreeMap<ArcStr, ServicePage>;
+pub type Pages = BTreeMap<ArcStr, ServicePage>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
-pub(crate) struct ServicePage {
-    pub(crate) page: Page,
+pub struct ServicePage {
+    pub page: Page,
     /// Empty unless it is open or closing.
-    pub(crate) firing: Firing,
+    pub firing: Firing,
     /// Those of each check that it names.
-    pub(crate) targets: BTreeMap<ArcStr, Counts>,
+    pub targets: BTreeMap<ArcStr, Counts>,
     /// Whether the page of a dependency stands for it, or is about to.
-    pub(crate) is_covered: bool,
-    pub(crate) is_in_maintenance: bool,
+    pub is_covered: bool,
+    pub is_in_maintenance: bool,
     /// When the outage behind its last page ended, and whether such a recovery has not lasted.
-    pub(crate) recovered: Option<Millis>,
-    pub(crate) is_recovery_in_doubt: bool,
+    pub recovered: Option<Millis>,
+    pub is_recovery_in_doubt: bool,
     /// Since when it has new instances whose failures do not count yet.
-    pub(crate) starting_since: Option<Millis>,
+    pub starting_since: Option<Millis>,
     /// Whether its probes fail now and then.
-    pub(crate) has_suspected_errors: bool,
+    pub has_suspected_errors: bool,
     /// A check whose further results will show whether it has intermittent errors, or still has them.
-    pub(crate) undecided_check: Option<ArcStr>,
+    pub undecided_check: Option<ArcStr>,
     /// Its incident, beginning and cause, if it pages although a scrape may find it well: it has intermittent errors,
     /// or is in a crash loop.
-    pub(crate) intermittent: Option<FailingService>,
+    pub intermittent: Option<FailingService>,
 }
 
 impl Incident {

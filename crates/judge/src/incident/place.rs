@@ -10,11 +10,10 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Answer, Certificate, Millis, Reason};
+
 use super::why::moment;
-use crate::{
-    judge::reason::is_response,
-    model::{Answer, Certificate, Millis, Reason},
-};
+use crate::reason::is_response;
 
 /// So many failures are no coincidence, even if they do not point to their place by themselves.
 pub(super) const MANY: usize = 3;
@@ -22,7 +21,7 @@ pub(super) const MANY: usize = 3;
 /// Something that an instance needs in order to pass. Of two that explain a failure equally well, the first is named.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Place {
+pub enum Place {
     /// The certificate of its chain that expires first, by its name. That stays when it is replaced, so the others
     /// that have had the old one are probed too.
     Certificate(ArcStr),
@@ -41,7 +40,7 @@ pub(crate) enum Place {
 /// How a probe has failed, as far as that hints at what is to blame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Symptom {
+pub enum Symptom {
     Dns,
     Unreachable,
     Refusal,
@@ -62,14 +61,14 @@ pub(crate) enum Symptom {
 
 /// What only the daemon that probes a failing instance knows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Trace {
-    pub(crate) symptom: Symptom,
-    pub(crate) places: Vec<Place>,
-    pub(crate) since: Millis,
+pub struct Trace {
+    pub symptom: Symptom,
+    pub places: Vec<Place>,
+    pub since: Millis,
 }
 
 impl Symptom {
-    pub(crate) fn of(reason: Option<Reason>, answer: Answer, has_components: bool) -> Self {
+    pub fn of(reason: Option<Reason>, answer: Answer, has_components: bool) -> Self {
         match (reason, answer) {
             _ if has_components => Self::Answer,
             (Some(Reason::Dns), _) => Self::Dns,
@@ -95,7 +94,7 @@ impl Symptom {
 
 impl Place {
     /// Those of a probe that has asked for a `name`, if not for an address, and has got as far as a `peer`.
-    pub(crate) fn of_probe(
+    pub fn of_probe(
         name: Option<&str>,
         peer: Option<SocketAddr>,
         certificate: Option<&Certificate>,

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Millis, closed_set, compact::Pairs};
+
 use super::{cause::Fact, firing::Firing, why::Why};
-use crate::{
-    judge::{error_rate::Errors, page::Tracker, service::Counts},
-    model::{Millis, closed_set, compact::Pairs},
-};
+use crate::{error_rate::Errors, page::Tracker, service::Counts};
 
 /// Most entries of a timeline. The first and the latest are kept.
 const MAX_TIMELINE: usize = 100;
@@ -19,26 +18,26 @@ const MAX_MERGED: usize = 100;
 
 /// One outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Incident {
+pub struct Incident {
     /// Follows from its first failure, so daemons that see the same failures agree on it.
-    pub(crate) id: String,
+    pub id: String,
     /// The ids of the incidents that have turned out to be this one.
-    pub(crate) merged: Vec<String>,
-    pub(crate) began: Millis,
+    pub merged: Vec<String>,
+    pub began: Millis,
     /// Since when nothing fails. Until the incident is closed, a relapse takes that back.
-    pub(crate) ended: Option<Millis>,
-    pub(crate) is_closed: bool,
+    pub ended: Option<Millis>,
+    pub is_closed: bool,
     /// How often it has gone on after an end.
-    pub(crate) relapses: u32,
-    pub(crate) services: BTreeMap<ArcStr, Member>,
+    pub relapses: u32,
+    pub services: BTreeMap<ArcStr, Member>,
     /// How many services are left out, because their failure is long over or it has been closed.
-    pub(crate) omitted: usize,
+    pub omitted: usize,
     /// Oldest first.
-    pub(crate) timeline: Vec<Entry>,
+    pub timeline: Vec<Entry>,
     /// When it was noticed, which may be long after it began.
     pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
-    pub(crate) is_widespread: bool,
+    pub is_widespread: bool,
     /// Whether these are only warnings. A service that begins to page leaves it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) takes_warnings: bool,
@@ -55,28 +54,28 @@ pub(super) struct PlaceEvidence {
 
 /// The part of a service in an incident.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Member {
+pub struct Member {
     /// When it last began to fail.
-    pub(crate) since: Millis,
-    pub(crate) ended: Option<Millis>,
+    pub since: Millis,
+    pub ended: Option<Millis>,
     /// How many instances fail now.
-    pub(crate) failing: usize,
+    pub failing: usize,
     /// The most that have failed at once.
-    pub(crate) peak: usize,
+    pub peak: usize,
     /// The declared dependency whose outage it belongs to. Only this may fold a notification into
     /// another; services without it are in one incident by inference.
-    pub(crate) dependency: Option<ArcStr>,
+    pub dependency: Option<ArcStr>,
     /// The dependency that has recovered without it.
-    pub(crate) outlasted: Option<ArcStr>,
+    pub outlasted: Option<ArcStr>,
     /// Present if its failure has begun in another incident, behind a dependency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) earlier: Option<Earlier>,
+    pub earlier: Option<Earlier>,
     /// What is wrong at the place with which it has failed, and with how many instances that was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) common_cause: Option<(ArcStr, usize)>,
-    pub(crate) description: Description,
+    pub common_cause: Option<(ArcStr, usize)>,
+    pub description: Description,
     #[serde(flatten)]
-    pub(crate) tracker: Tracker,
+    pub tracker: Tracker,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) firing: Option<Firing>,
     /// When it last began to page, or lost more instances than before.
@@ -96,7 +95,7 @@ pub(crate) struct Member {
     pub(super) errors: Option<Errors>,
     /// They decide who is told, so they stay as they are while its page fires.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
-    pub(crate) labels: Pairs,
+    pub labels: Pairs,
     /// The [`Routing::key`](super::sample::Routing::key) for which they were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) routing: Option<u64>,
@@ -104,7 +103,7 @@ pub(crate) struct Member {
 
 /// What a service has been through before it came to its present incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Earlier {
+pub struct Earlier {
     /// When it began to fail.
     pub(crate) since: Millis,
     /// When its page opened, until it ceases to page.
@@ -114,54 +113,54 @@ pub(crate) struct Earlier {
 /// A service at the worst moment of its latest failure.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
-pub(crate) struct Description {
-    pub(crate) failing: usize,
+pub struct Description {
+    pub failing: usize,
     /// Without those in maintenance.
-    pub(crate) total: usize,
+    pub total: usize,
     /// The first of the failing instances.
-    pub(crate) instances: Vec<ArcStr>,
+    pub instances: Vec<ArcStr>,
     /// What one of their probes found.
-    pub(crate) detail: String,
+    pub detail: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) why: Option<Why>,
+    pub why: Option<Why>,
     /// The percentage of intermittent errors, if these were the worst.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) errors: Option<u8>,
+    pub errors: Option<u8>,
     /// Whether a hub has found it to be only degraded, and whether it is a node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_minor: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_node: bool,
+    pub is_node: bool,
     /// Whether a hub has found it to go down just after something that it needs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_affected: bool,
+    pub is_affected: bool,
     /// Whether its newest revision fails in another way than an older one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_failed_fix: bool,
+    pub has_failed_fix: bool,
     /// Where a hub says to look next.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) hint: String,
+    pub hint: String,
     pub(super) facts: Vec<Fact>,
 }
 
 impl Member {
     /// Whether the outage of another explains it, be that declared or inferred.
-    pub(crate) const fn follows_another(&self) -> bool {
+    pub const fn follows_another(&self) -> bool {
         self.dependency.is_some() || self.description.is_affected
     }
 
     /// When people may first have been told of its latest failure.
-    pub(crate) fn told_since(&self) -> Millis {
+    pub fn told_since(&self) -> Millis {
         (self.failing_since() + self.delay).min(self.paged_since().unwrap_or(Millis::MAX))
     }
 
     /// When its latest failure began, in this incident or in another.
-    pub(crate) fn failing_since(&self) -> Millis {
+    pub fn failing_since(&self) -> Millis {
         self.earlier.map_or(self.since, |it| it.since)
     }
 
     /// When it began to page, in this incident or in another, while it does so.
-    pub(crate) fn paged_since(&self) -> Option<Millis> {
+    pub fn paged_since(&self) -> Option<Millis> {
         self.earlier_page().or_else(|| self.firing.as_ref().map(|it| it.since))
     }
 
@@ -183,7 +182,7 @@ impl Member {
 }
 
 impl Description {
-    pub(crate) fn counts(&self) -> Counts {
+    pub fn counts(&self) -> Counts {
         let counts =
             Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
         if self.is_minor { counts.without_page() } else { counts }
@@ -192,16 +191,16 @@ impl Description {
 
 /// Something that happened to a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    pub(crate) at: Millis,
-    pub(crate) service: ArcStr,
-    pub(crate) step: Step,
+pub struct Entry {
+    pub at: Millis,
+    pub service: ArcStr,
+    pub step: Step,
 }
 
 closed_set! {
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
-    pub(crate) Step {
+    pub Step {
         Failed = "failed",
         Recovered = "recovered",
         /// Nothing fails and nothing passes: its instances are gone or in maintenance.
@@ -213,17 +212,17 @@ closed_set! {
 
 impl Incident {
     /// Its own id, and then its former ones.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+    pub fn ids(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.id).chain(&self.merged).map(String::as_str)
     }
 
     /// Whether it has or had this id.
-    pub(crate) fn is_known_as(&self, id: &str) -> bool {
+    pub fn is_known_as(&self, id: &str) -> bool {
         self.ids().any(|own| own == id)
     }
 
     /// The incident as far as it concerns the services that are `shown`; `None` if it concerns none.
-    pub(crate) fn restricted(&self, shown: impl Fn(&str) -> bool) -> Option<Self> {
+    pub fn restricted(&self, shown: impl Fn(&str) -> bool) -> Option<Self> {
         self.services.keys().find(|name| shown(name))?;
         let services = self.services.iter().filter(|(name, _)| shown(name));
         let mut part = Self {
@@ -245,14 +244,14 @@ impl Incident {
     }
 
     /// The dependencies whose outage a service belongs to, beginning with its own.
-    pub(crate) fn chain_of(&self, service: &str) -> impl Iterator<Item = &ArcStr> {
+    pub fn chain_of(&self, service: &str) -> impl Iterator<Item = &ArcStr> {
         let next = |name: &str| self.services.get(name)?.dependency.as_ref();
         // Parts that have ended can form a cycle, if the dependencies have been changed since.
         std::iter::successors(next(service), move |name| next(name)).take(self.services.len())
     }
 
     /// When the last of its services ceased to fail, if all have.
-    pub(crate) fn last_end(&self) -> Option<Millis> {
+    pub fn last_end(&self) -> Option<Millis> {
         self.services.values().map(|member| member.ended).reduce(|a, b| Some(a?.max(b?)))?
     }
 

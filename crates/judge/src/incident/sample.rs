@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use arcstr::ArcStr;
 
+use rollcall_model::{Answer, Millis, Reason, compact::Pairs};
+
 use super::{
     dependencies::{self, Declared},
     firing::Agreement,
@@ -15,13 +17,10 @@ use super::{
     surroundings::Surroundings,
 };
 use crate::{
-    judge::{
-        error_rate::Errors,
-        page::timing::TOGETHER,
-        service::{Condition, Counts, State},
-        workload::{self, Evidence},
-    },
-    model::{Answer, Millis, Reason, compact::Pairs},
+    error_rate::Errors,
+    page::timing::TOGETHER,
+    service::{Condition, Counts, State},
+    workload::{self, Evidence},
 };
 
 /// The names of [`Attributes`].
@@ -43,7 +42,7 @@ const MAX_UPSTREAM: usize = 32;
 pub(crate) type Attributes = [Option<ArcStr>; 4];
 
 /// The places of an instance: those that its attributes name, and those that its probes have `met`.
-pub(crate) fn places(attributes: &Attributes, mut met: Vec<Place>) -> Vec<Place> {
+pub fn places(attributes: &Attributes, mut met: Vec<Place>) -> Vec<Place> {
     let kinds = [Place::Host, Place::Node, Place::Zone].into_iter().zip(attributes);
     met.extend(
         kinds.filter_map(|(kind, value)| value.clone().filter(|it| it.len() <= MAX_TEXT).map(kind)),
@@ -56,67 +55,67 @@ pub(crate) fn places(attributes: &Attributes, mut met: Vec<Place>) -> Vec<Place>
 /// A critical instance.
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a failure")]
-pub(crate) struct Failure {
-    pub(crate) instance: ArcStr,
-    pub(crate) since: Millis,
+pub struct Failure {
+    pub instance: ArcStr,
+    pub since: Millis,
     /// Like `since`, but the same for all daemons even where that is only an estimate.
-    pub(crate) stamp: Millis,
+    pub stamp: Millis,
     /// When its last failed probe started, if that is known.
-    pub(crate) last_failed: Option<Millis>,
+    pub last_failed: Option<Millis>,
     /// When it was last seen to be well, if that is known.
-    pub(crate) last_passed: Option<Millis>,
+    pub last_passed: Option<Millis>,
     /// For a heartbeat that is overdue, when the last one came, if that is known.
-    pub(crate) last_report: Option<Millis>,
+    pub last_report: Option<Millis>,
     /// Whether its last result says nothing about the failure.
-    pub(crate) is_undescribed: bool,
+    pub is_undescribed: bool,
     /// Whether no probe has confirmed it since the daemon started.
-    pub(crate) is_unconfirmed: bool,
+    pub is_unconfirmed: bool,
     /// Whether it has passed its last probe, but needs more to recover.
-    pub(crate) is_recovering: bool,
+    pub is_recovering: bool,
     /// Whether a window mutes it.
-    pub(crate) is_muted: bool,
+    pub is_muted: bool,
     /// Whether a hub tells people of it.
-    pub(crate) is_left_to_hub: bool,
-    pub(crate) reason: Option<Reason>,
-    pub(crate) detail: String,
+    pub is_left_to_hub: bool,
+    pub reason: Option<Reason>,
+    pub detail: String,
     /// The failing components that it reports: each name, and the whole report of it.
-    pub(crate) components: Vec<(String, String)>,
-    pub(crate) attributes: Attributes,
-    pub(crate) trace: Option<Trace>,
+    pub components: Vec<(String, String)>,
+    pub attributes: Attributes,
+    pub trace: Option<Trace>,
     /// If it consists of parts, such as the ports of a host, the names of those that fail.
-    pub(crate) parts: Vec<ArcStr>,
+    pub parts: Vec<ArcStr>,
 }
 
 /// All services at one moment.
 #[derive(Debug, Default)]
-pub(crate) struct Sample {
+pub struct Sample {
     pub(super) services: HashMap<ArcStr, Service>,
     pub(super) failing: BTreeMap<ArcStr, Failing>,
     pub(super) declared: Declared,
-    pub(crate) surroundings: Surroundings,
-    pub(crate) agreement: Agreement,
+    pub surroundings: Surroundings,
+    pub agreement: Agreement,
     /// The services whose probes fail now and then, with the first of their errors.
     pub(super) suspected: HashMap<ArcStr, Errors>,
     /// For each service that serves, a check whose test for errors wants further results.
     pub(super) undecided: BTreeMap<ArcStr, ArcStr>,
     /// The new instances whose failures do not count yet, by their keys: the service, and since when it is new.
-    pub(crate) starting: BTreeMap<u64, (ArcStr, Millis)>,
+    pub starting: BTreeMap<u64, (ArcStr, Millis)>,
     /// How long an outage must last before people are told, unless its service says otherwise.
-    pub(crate) delay: Millis,
+    pub delay: Millis,
     /// Whether services may be missing because their source cannot be read.
-    pub(crate) is_incomplete: bool,
+    pub is_incomplete: bool,
     /// Those of the failing services that have any.
-    pub(crate) labels: HashMap<ArcStr, Pairs>,
-    pub(crate) routing: Routing,
+    pub labels: HashMap<ArcStr, Pairs>,
+    pub routing: Routing,
 }
 
 /// How the configuration chooses receivers by labels.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Routing {
+pub struct Routing {
     /// Differs between any two ways. `None` if no receiver is chosen so.
-    pub(crate) key: Option<u64>,
+    pub key: Option<u64>,
     /// Whether it is so recent that the labels which go with it may not have arrived.
-    pub(crate) is_new: bool,
+    pub is_new: bool,
 }
 
 #[derive(Debug, Default)]
@@ -197,7 +196,7 @@ pub(super) struct Others {
 impl Failure {
     /// The failure of an instance with two critical checks or parts: the one that says more, since the first
     /// of them failed.
-    pub(crate) fn with(self, other: Self) -> Self {
+    pub fn with(self, other: Self) -> Self {
         let (since, stamp) = (self.since, self.stamp).min((other.since, other.stamp));
         let last_failed = self.last_failed.max(other.last_failed);
         let says = |it: &Self| (!it.components.is_empty(), !it.is_undescribed);
@@ -219,16 +218,16 @@ impl Failure {
 
 impl Sample {
     /// Adds an instance. For a critical one, also call [`Self::fail`].
-    pub(crate) fn count(&mut self, service: &ArcStr, state: State) {
+    pub fn count(&mut self, service: &ArcStr, state: State) {
         self.services.entry(service.clone()).or_default().counts.count(state);
     }
 
     /// Adds the dependencies that an instance lists, separated by commas.
-    pub(crate) fn declare(&mut self, service: &ArcStr, list: &str) {
+    pub fn declare(&mut self, service: &ArcStr, list: &str) {
         dependencies::declare(&mut self.declared, service, list);
     }
 
-    pub(crate) fn fail(&mut self, service: &ArcStr, mut failure: Failure) {
+    pub fn fail(&mut self, service: &ArcStr, mut failure: Failure) {
         let failing = self.failing.entry(service.clone()).or_default();
         failing.lacks_trace |= failure.trace.is_none() && failure.since > failure.stamp;
         let trace = failure.trace.take().unwrap_or_else(|| Trace {
@@ -251,7 +250,7 @@ impl Sample {
     }
 
     /// Adds a workload or a node that a hub has judged, in place of the instances of a service.
-    pub(crate) fn add_verdict(
+    pub fn add_verdict(
         &mut self,
         service: &ArcStr,
         (verdict, is_node): (&workload::Verdict, bool),
@@ -280,14 +279,14 @@ impl Sample {
     }
 
     /// Adds how long an outage of its service must last, according to an instance.
-    pub(crate) fn delay(&mut self, service: &ArcStr, delay: Millis) {
+    pub fn delay(&mut self, service: &ArcStr, delay: Millis) {
         let known = &mut self.services.entry(service.clone()).or_default().delay;
         *known = Some(known.map_or(delay, |known| known.min(delay)));
     }
 
     /// Adds what tests say of the checks of one service, after all instances have been counted. Returns the
     /// percentage of errors, if they are found.
-    pub(crate) fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
+    pub fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
         if let Some(service) = self.services.get_mut(&all.first()?.service) {
             service.last_failed = all.iter().map(|it| it.last_failed).max();
             let undecided = all.iter().find(|it| it.wants_results && service.counts.serving() > 0);
@@ -311,22 +310,16 @@ impl Sample {
         Some(failing.errors.insert(errors).percent)
     }
 
-    pub(crate) fn has_failures(&self) -> bool {
+    pub fn has_failures(&self) -> bool {
         !self.failing.is_empty()
     }
 
-    pub(crate) fn is_failing(&self, service: &str) -> bool {
+    pub fn is_failing(&self, service: &str) -> bool {
         self.failing.contains_key(service)
     }
 
     /// Adds a check of an instance, with when its state last changed. Call it after all instances have been counted.
-    pub(crate) fn count_check(
-        &mut self,
-        service: &str,
-        check: ArcStr,
-        state: State,
-        stamp: Millis,
-    ) {
+    pub fn count_check(&mut self, service: &str, check: ArcStr, state: State, stamp: Millis) {
         let Some(failing) = self.failing.get_mut(service) else { return };
         let targets = failing.checks.entry(check).or_default();
         targets.counts.count(state);
@@ -336,7 +329,7 @@ impl Sample {
     }
 
     /// Compares an instance that serves with the failing ones of its service. Call it after all instances have been counted.
-    pub(crate) fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
+    pub fn compare(&mut self, service: &str, attributes: &Attributes, passed: Millis) {
         if let Some(known) = self.services.get_mut(service) {
             known.last_passed = known.last_passed.max(Some(passed));
         }
@@ -351,7 +344,7 @@ impl Sample {
         }
     }
 
-    pub(crate) fn has_several_services(&self) -> bool {
+    pub fn has_several_services(&self) -> bool {
         self.services.len() > 1
     }
 

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use arcstr::ArcStr;
 
+use rollcall_model::Millis;
+
 use super::{
     cause::Fact,
     place::Place,
@@ -12,14 +14,11 @@ use super::{
     why::in_words,
 };
 use crate::{
-    judge::{
-        page::{
-            Hold, Page,
-            timing::{EXCHANGE, LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
-        },
-        service::Counts,
+    page::{
+        Hold, Page,
+        timing::{EXCHANGE, LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
     },
-    model::Millis,
+    service::Counts,
 };
 
 /// Most dependents of a service that are waited for.
@@ -29,44 +28,44 @@ const MAX_DEPENDENTS: usize = 8;
 const MAX_FACTS: usize = 4;
 
 /// The services that fail, by name.
-pub(crate) type FailingServices = BTreeMap<ArcStr, FailingService>;
+pub type FailingServices = BTreeMap<ArcStr, FailingService>;
 
 /// A failing service at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
-pub(crate) struct FailingService {
-    pub(crate) incident: String,
-    pub(crate) since: Millis,
-    pub(crate) counts: Counts,
+pub struct FailingService {
+    pub incident: String,
+    pub since: Millis,
+    pub counts: Counts,
     /// The parts that fail, such as nodes, if they are those of a single instance.
-    pub(crate) parts: Vec<ArcStr>,
-    pub(crate) page: Page,
+    pub parts: Vec<ArcStr>,
+    pub page: Page,
     /// Whether none of it serves, and not merely for a moment of its intermittent errors.
-    pub(crate) is_down: bool,
+    pub is_down: bool,
     /// Since when its failing instances have to be probed again, and whether those that pass have.
-    pub(crate) awaits_failing: Option<Millis>,
-    pub(crate) awaits_passing: bool,
-    pub(crate) cause: String,
+    pub awaits_failing: Option<Millis>,
+    pub awaits_passing: bool,
+    pub cause: String,
     /// The cause without what targets have written about their components.
-    pub(crate) brief: String,
+    pub brief: String,
     /// The service at the end of its chain of dependencies, whose notification stands for it.
-    pub(crate) follows: Option<ArcStr>,
+    pub follows: Option<ArcStr>,
     /// Whether a window mutes all its failing instances.
-    pub(crate) is_muted: bool,
+    pub is_muted: bool,
     /// Whether a hub tells people of all its failures.
-    pub(crate) is_left_to_hub: bool,
+    pub is_left_to_hub: bool,
     /// Whether it has not failed for long enough to be told.
-    pub(crate) is_delayed: bool,
+    pub is_delayed: bool,
     /// Whether it is only known to have failed before a restart.
-    pub(crate) is_unconfirmed: bool,
+    pub is_unconfirmed: bool,
     /// Its dependencies that have not passed a probe since it failed, and may yet be found down.
-    pub(crate) awaited_dependencies: Vec<ArcStr>,
+    pub awaited_dependencies: Vec<ArcStr>,
     /// Some of its dependents that have not passed a probe since it went down, and may fail with it.
-    pub(crate) awaited_dependents: Vec<ArcStr>,
+    pub awaited_dependents: Vec<ArcStr>,
     /// While probes are about to show whether one of its places has failed: the instances that still need one.
-    pub(crate) awaited_instances: Option<Vec<ArcStr>>,
+    pub awaited_instances: Option<Vec<ArcStr>>,
     /// Whether these, or instances of the same service or place, have yet to show whether they fail.
-    pub(crate) is_unsettled: bool,
+    pub is_unsettled: bool,
 }
 
 pub(super) fn all(

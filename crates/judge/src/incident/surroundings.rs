@@ -5,11 +5,10 @@ use std::{cmp::Reverse, collections::HashMap};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::place::{Place, Symptom};
-use crate::{
-    judge::page::timing::{EXCHANGE, PROBE, SCHEDULED_PROBE, TOGETHER, has_passed},
-    model::Millis,
-};
+use crate::page::timing::{EXCHANGE, PROBE, SCHEDULED_PROBE, TOGETHER, has_passed};
 
 /// Most instances at the place of a failure that are probed at a time, to see whether they fail too.
 const MAX_NEIGHBOURS: usize = 16;
@@ -18,12 +17,12 @@ const MAX_NEIGHBOURS: usize = 16;
 const QUORUM: usize = 8;
 
 #[derive(Debug, Default)]
-pub(crate) struct Surroundings {
+pub struct Surroundings {
     suspects: HashMap<Place, Suspect>,
     /// When an instance at a place has last failed in a way that shows the place to work.
     answered: HashMap<Place, Millis>,
     /// When the daemon began to probe. Failures may be older, and their neighbours then still need their time.
-    pub(crate) started: Millis,
+    pub started: Millis,
 }
 
 /// A place that could explain a failure.
@@ -45,7 +44,7 @@ struct Suspect {
 
 /// What a daemon tells the others of a place: a new field needs a default.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct PlaceReport {
+pub struct PlaceReport {
     place: Place,
     /// The latest failure there that it knows of.
     latest: Millis,
@@ -64,16 +63,16 @@ struct Others {
 
 /// An instance that can be probed at once.
 #[derive(Debug)]
-pub(crate) struct Neighbour {
-    pub(crate) id: ArcStr,
+pub struct Neighbour {
+    pub id: ArcStr,
     /// Whether its checks are rare or allow no extra probes, so that it takes more than one failure elsewhere to run them.
-    pub(crate) is_costly: bool,
+    pub is_costly: bool,
     /// When its last probe began, if that has said nothing.
-    pub(crate) last_inconclusive: Option<Millis>,
+    pub last_inconclusive: Option<Millis>,
 }
 
 impl Surroundings {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.suspects.is_empty()
     }
 
@@ -90,7 +89,7 @@ impl Surroundings {
     }
 
     /// Adds an instance that serves. Call this and what follows after all failures have been added.
-    pub(crate) fn pass(&mut self, places: &[Place], passed: Millis) {
+    pub fn pass(&mut self, places: &[Place], passed: Millis) {
         for place in places {
             self.add(place, Others { last_passed: Some(passed), is_probed: false });
         }
@@ -104,7 +103,7 @@ impl Surroundings {
     }
 
     /// One that `is_in_doubt` is new or has just failed, and needs no further probe.
-    pub(crate) fn offer(&mut self, neighbour: &Neighbour, places: &[Place], is_in_doubt: bool) {
+    pub fn offer(&mut self, neighbour: &Neighbour, places: &[Place], is_in_doubt: bool) {
         let count = places.iter().filter(|it| self.suspects.contains_key(it)).count();
         let rank = (neighbour.is_costly, count);
         for place in places {
@@ -126,7 +125,7 @@ impl Surroundings {
 
     /// What other daemons need to know of the places with a failure after `horizon`, those with most failures first.
     /// Further successes do not change it.
-    pub(crate) fn report(&self, horizon: Millis) -> impl Iterator<Item = PlaceReport> {
+    pub fn report(&self, horizon: Millis) -> impl Iterator<Item = PlaceReport> {
         let mut all: Vec<_> = self.suspects.iter().filter(|(_, it)| it.latest > horizon).collect();
         all.sort_by_cached_key(|(place, it)| (Reverse((it.failures.len(), it.latest)), *place));
         all.into_iter().map(|(place, it)| {
@@ -137,7 +136,7 @@ impl Surroundings {
     }
 
     /// Adds the [report](Self::report) of another daemon.
-    pub(crate) fn add_report(&mut self, report: &[PlaceReport]) {
+    pub fn add_report(&mut self, report: &[PlaceReport]) {
         let known: HashMap<_, _> = report.iter().map(|it| (&it.place, it.latest)).collect();
         for (place, Suspect { acknowledged, .. }) in &mut self.suspects {
             let latest = known.get(place).copied().unwrap_or(Millis::MIN);

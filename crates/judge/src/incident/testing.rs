@@ -2,53 +2,52 @@
 
 use std::collections::BTreeMap;
 
+use rollcall_model::Reason;
+
 use super::{
     FailingServices, History, Millis, Pages, Sample,
     dependencies::Problem,
     sample::{Attributes, Failure, places},
 };
-use crate::{
-    judge::{error_rate::Errors, service::State, workload::Verdict},
-    model::Reason,
-};
+use crate::{error_rate::Errors, service::State, workload::Verdict};
 
-pub(crate) const DAY: Millis = 86_400_000;
+pub const DAY: Millis = 86_400_000;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Instance {
+pub struct Instance {
     pub(crate) service: String,
     pub(crate) attributes: Attributes,
-    pub(crate) depends_on: Option<String>,
-    pub(crate) team: Option<String>,
-    pub(crate) failure: Option<Failure>,
-    pub(crate) is_unknown: bool,
+    pub depends_on: Option<String>,
+    pub team: Option<String>,
+    pub failure: Option<Failure>,
+    pub is_unknown: bool,
 }
 
 /// Instances that are probed at every sample, unless `probed` says when they last were.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct World {
-    pub(crate) instances: BTreeMap<String, Instance>,
-    pub(crate) history: History,
-    pub(crate) problems: Vec<Problem>,
-    pub(crate) standings: FailingServices,
-    pub(crate) pages: Pages,
-    pub(crate) errors: Vec<Errors>,
+pub struct World {
+    pub instances: BTreeMap<String, Instance>,
+    pub history: History,
+    pub problems: Vec<Problem>,
+    pub standings: FailingServices,
+    pub pages: Pages,
+    pub errors: Vec<Errors>,
     /// Those of a hub, by service.
-    pub(crate) verdicts: BTreeMap<&'static str, Verdict>,
+    pub verdicts: BTreeMap<&'static str, Verdict>,
     /// One of these, with its dependencies.
-    pub(crate) declared: Option<(&'static str, &'static str)>,
-    pub(crate) delay: Millis,
-    pub(crate) now: Millis,
-    pub(crate) probed: Option<Millis>,
-    pub(crate) is_starting: bool,
+    pub declared: Option<(&'static str, &'static str)>,
+    pub delay: Millis,
+    pub now: Millis,
+    pub probed: Option<Millis>,
+    pub is_starting: bool,
     /// Whether the times of failed probes are not known.
-    pub(crate) is_cluster: bool,
-    pub(crate) routing: super::sample::Routing,
+    pub is_cluster: bool,
+    pub routing: super::sample::Routing,
 }
 
 impl World {
     /// Each line is an id such as `web-1`, and pairs such as `zone=a`, `team=shop` or `needs=db,redis`.
-    pub(crate) fn of(lines: &[impl AsRef<str>]) -> Self {
+    pub fn of(lines: &[impl AsRef<str>]) -> Self {
         let instance = |line: &str| {
             let id = line.split(' ').next().unwrap();
             let get = |key: &str| line.split(' ').find_map(|word| word.strip_prefix(key));
@@ -67,16 +66,12 @@ impl World {
     }
 
     /// Two services of two instances, which need Redis.
-    pub(crate) fn shop() -> Self {
+    pub fn shop() -> Self {
         let needing = ["api-1", "api-2", "web-1", "web-2"].map(|id| format!("{id} needs=redis"));
         Self::of(&[&needing[..], &["redis-1".to_owned(), "mail-1".to_owned()]].concat())
     }
 
-    pub(crate) fn each(
-        &mut self,
-        prefixes: &str,
-        change: impl Fn(&str, &mut Instance),
-    ) -> &mut Self {
+    pub fn each(&mut self, prefixes: &str, change: impl Fn(&str, &mut Instance)) -> &mut Self {
         for (id, instance) in &mut self.instances {
             if prefixes.split(' ').any(|prefix| id.starts_with(prefix)) {
                 change(id, instance);
@@ -85,7 +80,7 @@ impl World {
         self
     }
 
-    pub(crate) fn fail_as(&mut self, prefixes: &str, how: &Failure) -> &mut Self {
+    pub fn fail_as(&mut self, prefixes: &str, how: &Failure) -> &mut Self {
         let since = self.now;
         self.each(prefixes, |id, instance| {
             instance.failure =
@@ -93,14 +88,14 @@ impl World {
         })
     }
 
-    pub(crate) fn fail(&mut self, prefixes: &str) -> &mut Self {
+    pub fn fail(&mut self, prefixes: &str) -> &mut Self {
         self.fail_as(
             prefixes,
             &Failure { reason: Some(Reason::TimeoutConnect), ..Failure::default() },
         )
     }
 
-    pub(crate) fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
+    pub fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
         let components = vec![(name.to_owned(), format!("{name}: DOWN (refused)"))];
         self.fail_as(
             prefixes,
@@ -109,7 +104,7 @@ impl World {
     }
 
     /// Three instances of each of these services have errors from now on.
-    pub(crate) fn err(&mut self, services: &str) -> &mut Self {
+    pub fn err(&mut self, services: &str) -> &mut Self {
         let errors = |service: &str| Errors {
             service: service.into(),
             targets: 3,
@@ -125,12 +120,12 @@ impl World {
         self
     }
 
-    pub(crate) fn heal(&mut self, prefixes: &str) -> &mut Self {
+    pub fn heal(&mut self, prefixes: &str) -> &mut Self {
         self.each(prefixes, |_, instance| instance.failure = None)
     }
 
     /// Takes a sample every second.
-    pub(crate) fn wait(&mut self, seconds: u32) -> &mut Self {
+    pub fn wait(&mut self, seconds: u32) -> &mut Self {
         for _ in 0..seconds {
             self.now += 1000;
             let sample = Sample { routing: self.routing, ..self.sample() };
@@ -141,6 +136,7 @@ impl World {
         self
     }
 
+    #[cfg(test)]
     pub(crate) fn skip(&mut self, time: Millis) -> &mut Self {
         self.now += time;
         self.wait(1)

@@ -2,27 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{Millis, Outcome, Reason};
+
 use super::{cause::at_parts, sample::Failing};
-use crate::{
-    judge::tally::without_tally,
-    model::{Millis, Outcome, Reason},
-};
+use crate::tally::without_tally;
 
 /// Most characters of what a target has said.
 const MAX_SAID: usize = 100;
 
 /// How the outputs of heartbeats begin.
-pub(crate) const JOB_FAILED: &str = "the job has failed";
-pub(crate) const JOB_SUCCEEDED: &str = "the job has succeeded";
+pub const JOB_FAILED: &str = "the job has failed";
+pub const JOB_SUCCEEDED: &str = "the job has succeeded";
 const RUN_MISSED: &str = "the run of ";
 const TTL_EXPIRED: &str = "TTL expired";
 
 /// What is added to the silence of a job if the daemon has not been listening all the time.
-pub(crate) const MAY_BE_LOST: &str = "rollcall was away meanwhile, so a report may have been lost";
+pub const MAY_BE_LOST: &str = "rollcall was away meanwhile, so a report may have been lost";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Why {
+pub enum Why {
     /// It follows "web is down: ", such as `connection refused`.
     Finding(String),
     /// It follows the name in place of "is down", such as `failed with exit code 3`. It has nothing that a
@@ -62,13 +61,13 @@ impl Why {
 }
 
 /// The cause that a hub has found, without the count of pods at its beginning.
-pub(crate) fn without_count(cause: &str) -> &str {
+pub fn without_count(cause: &str) -> &str {
     let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
     cause.split_once("; ").filter(|it| is_count(it.0)).map_or(cause, |it| it.1)
 }
 
 /// A statement in which a [`Reason`] has its words, and not its name.
-pub(crate) fn in_words(statement: &str) -> String {
+pub fn in_words(statement: &str) -> String {
     let mut parts = statement.split(" with ");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |before, part| {
@@ -104,7 +103,7 @@ const fn words(reason: Reason) -> &'static str {
 }
 
 /// The words for the reason of a probe that has not succeeded.
-pub(crate) fn of_outcome(outcome: Outcome) -> Option<&'static str> {
+pub fn of_outcome(outcome: Outcome) -> Option<&'static str> {
     let is_own = matches!(outcome, Outcome::Inconclusive(_));
     outcome.reason().map(if is_own { of_own_fault } else { words })
 }
@@ -114,7 +113,7 @@ pub(crate) fn of_outcome(outcome: Outcome) -> Option<&'static str> {
     clippy::wildcard_enum_match_arm,
     reason = "whatever else gives no result is a local fault"
 )]
-pub(crate) const fn of_own_fault(reason: Reason) -> &'static str {
+pub const fn of_own_fault(reason: Reason) -> &'static str {
     match reason {
         Reason::Unreachable => "rollcall's host has no route there",
         Reason::Dns => "rollcall's name servers do not answer",
@@ -124,13 +123,13 @@ pub(crate) const fn of_own_fault(reason: Reason) -> &'static str {
 }
 
 /// Such as `02:00 UTC on 2026-12-30`.
-pub(crate) fn moment(at: Millis) -> String {
+pub fn moment(at: Millis) -> String {
     let at = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
     at.strftime("%H:%M UTC on %Y-%m-%d").to_string()
 }
 
 /// What a detail has besides that which its [`Why::Predicate`] says.
-pub(crate) fn further_detail(detail: &str) -> &str {
+pub fn further_detail(detail: &str) -> &str {
     let last = last_output(detail).unwrap_or(detail);
     match last.split_once(": ") {
         _ if detail.starts_with(RUN_MISSED) => {

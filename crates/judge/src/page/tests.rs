@@ -1,7 +1,7 @@
 //! When a page opens and closes, in outages that are played second by second.
 
 use super::*;
-use crate::judge::incident::{sample::Failure, testing::World};
+use crate::incident::{sample::Failure, testing::World};
 
 /// `web-1` fails, and no instance has been probed for five seconds.
 fn with_an_old_failure(instances: usize) -> World {
@@ -177,7 +177,7 @@ fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
 
 #[test]
 fn the_manual_has_the_waits() {
-    let manual = include_str!("../../../docs/reference/timings.md");
+    let manual = include_str!("../../../../docs/reference/timings.md");
     for (wait, row) in [
         (timing::STARTING, "New instances"),
         (PROBE, "Failing instances"),

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::model::Millis;
+use rollcall_model::Millis;
 
 /// For how long new instances may fail without counting against their service.
-pub(crate) const STARTING: Millis = 5 * 60_000;
+pub const STARTING: Millis = 5 * 60_000;
 
 /// The longest wait for a probe that is made at once: a default timeout and a second. The catalog does not show that
 /// a probe has failed again, so a cluster waits the whole time.
-pub(crate) const PROBE: Millis = 3000;
+pub const PROBE: Millis = 3000;
 
 /// The same if no instance serves. One that is back answers sooner, and silent ones must not delay the page.
 pub(crate) const PROBE_IF_DOWN: Millis = 1000;
@@ -18,25 +18,25 @@ pub(crate) const PROBE_IF_DOWN: Millis = 1000;
 pub(crate) const EXCHANGE: Millis = 2000;
 
 /// The longest wait for a scheduled probe: a default interval and its confirmation.
-pub(crate) const SCHEDULED_PROBE: Millis = 15_000;
+pub const SCHEDULED_PROBE: Millis = 15_000;
 
 /// The longest wait for all probes that may show the cause of a failure.
-pub(crate) const LOOK_AROUND: Millis = 20_000;
+pub const LOOK_AROUND: Millis = 20_000;
 
 /// The shortest time between a message and one that says that the outage has grown.
-pub(crate) const UPDATE: Millis = 60_000;
+pub const UPDATE: Millis = 60_000;
 
 /// How long a recovery is watched before a chat is told of it.
-pub(crate) const RECOVERY: Millis = 10_000;
+pub const RECOVERY: Millis = 10_000;
 
 /// How long a page outlasts its outage, so that a process that keeps crashing rings once.
-pub(crate) const CLOSING: Millis = 90_000;
+pub const CLOSING: Millis = 90_000;
 
 /// For how long after its end a failure of the same service continues an outage.
-pub(crate) const RELAPSE: Millis = 5 * 60_000;
+pub const RELAPSE: Millis = 5 * 60_000;
 
 /// How far apart the failures of one outage may be noticed.
-pub(crate) const TOGETHER: Millis = 60_000;
+pub const TOGETHER: Millis = 60_000;
 
 /// The same for intermittent errors, whose beginning is less certain.
 pub(crate) const ERRORS_TOGETHER: Millis = 5 * 60_000;
@@ -52,13 +52,13 @@ pub(crate) const BURST_TIME: Millis = 2 * 60_000;
 
 /// For how long a page outlives its daemon. By then the shipped rules have reported that: they take five minutes, a
 /// scrape and an evaluation a minute apart each, and the route's wait.
-pub(crate) const ABSENCE: Millis = 8 * 60_000;
+pub const ABSENCE: Millis = 8 * 60_000;
 
-pub(crate) const fn duration(wait: Millis) -> Duration {
+pub const fn duration(wait: Millis) -> Duration {
     Duration::from_millis(wait.unsigned_abs())
 }
 
 /// Whether a wait is over. A clock that is set back must not prolong it.
-pub(crate) const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
+pub const fn has_passed(since: Millis, wait: Millis, now: Millis) -> bool {
     (now - since).abs() >= wait
 }

@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::model::{CheckKey, duration::Period};
+use rollcall_model::{CheckKey, duration::Period};
 
 /// The penalty for one change, the same as for a route withdrawal in RFC 2439.
 const PER_CHANGE: f64 = 1000.0;

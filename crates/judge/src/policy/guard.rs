@@ -29,11 +29,12 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{Crowd, Evidence, Groups, Input, survey::Context};
-use crate::{
-    judge::self_health::Confidence,
-    model::{CheckKey, InstanceId, ServiceName, closed_set, duration::Period, share::Share},
+use rollcall_model::{
+    CheckKey, InstanceId, ServiceName, closed_set, duration::Period, share::Share,
 };
+
+use super::{Crowd, Evidence, Groups, Input, survey::Context};
+use crate::self_health::Confidence;
 
 mod hold;
 mod spread;
@@ -305,7 +306,7 @@ impl Guard {
     /// Whether failures there are never held and do not count.
     fn is_exempt(&self, groups: &Groups) -> bool {
         let is_named = |service: &ServiceName| {
-            crate::model::pattern::any_matches(&self.config.exempt_services, service.as_str())
+            rollcall_model::pattern::any_matches(&self.config.exempt_services, service.as_str())
         };
         groups.service.as_ref().is_some_and(is_named)
     }

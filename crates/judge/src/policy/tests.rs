@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use rollcall_model::share::Share;
+
 use super::*;
-use crate::model::share::Share;
 
 mod beginning;
 mod few;

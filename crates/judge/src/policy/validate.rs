@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::{damping, guard};
-use crate::model::{
+use rollcall_model::{
     duration::Period,
     section::{Flaw, Section, flaws},
 };
+
+use super::{damping, guard};
 
 /// Holding statuses for longer than a day needs an operator's daily attention.
 fn too_long(hold: Period) -> Option<Flaw> {

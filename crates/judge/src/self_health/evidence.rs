@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use crate::model::{Outcome, Reason};
+use rollcall_model::{Outcome, Reason};
 
 /// A loop that wakes up later than this was not scheduled in time.
 const LATE_WAKE: Duration = Duration::from_millis(250);

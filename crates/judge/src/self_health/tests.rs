@@ -1,7 +1,8 @@
 //! The score, second by second.
 
+use rollcall_model::Reason;
+
 use super::*;
-use crate::model::Reason;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -197,7 +198,7 @@ fn one_late_start_in_a_hundred_is_no_symptom() {
 
 #[test]
 fn anchors_that_all_fail_mean_that_the_network_is_gone() {
-    use crate::judge::self_health::Reachability::{Answers, Fails, Unknown};
+    use crate::self_health::Reachability::{Answers, Fails, Unknown};
     let mut bench = Bench::new();
     assert_eq!(bench.second(Answers, &[Answers, Answers]), None);
     assert_eq!(bench.doubt.confidence(), Confidence::Confirmed);
@@ -213,7 +214,7 @@ fn anchors_that_all_fail_mean_that_the_network_is_gone() {
 
 #[test]
 fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
-    use crate::judge::self_health::Reachability::{Answers, Fails};
+    use crate::self_health::Reachability::{Answers, Fails};
     let mut bench = Bench::new();
     let changes = [(); 3].map(|()| bench.second(Answers, &[Answers, Fails, Fails]));
     assert_eq!(changes, [None, None, Some(Change::Abstains)]);
@@ -225,7 +226,7 @@ fn most_anchors_failing_for_some_rounds_lead_to_abstention() {
 
 #[test]
 fn anchors_that_are_dead_for_good_do_not_blind_the_daemon() {
-    use crate::judge::self_health::Reachability::{Answers, Fails};
+    use crate::self_health::Reachability::{Answers, Fails};
     let mut bench = Bench::new();
     let mut abstained = 0;
     for _ in 0..600 {

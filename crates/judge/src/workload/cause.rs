@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rollcall_model::duration::Period;
+
 use super::{
     Evidence, Example, MINUTE, STEADY, Survey,
     node::Nodes,
@@ -9,10 +11,7 @@ use super::{
     reason::{Reason, inquiry_into_creation},
     warning::Topic,
 };
-use crate::{
-    judge::quote::{quoted, without_quotes},
-    model::duration::Period,
-};
+use crate::quote::{quoted, without_quotes};
 
 /// Most pods that are named.
 const MAX_PODS: usize = 10;

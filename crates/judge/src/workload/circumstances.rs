@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Link, MINUTE, Millis, pod::Pod};
-use crate::judge::page::timing::RELAPSE;
+use crate::page::timing::RELAPSE;
 
 /// How long before a failure a rollout is mentioned, and an outage.
 const ROLLOUT_WITHIN: Millis = 30 * MINUTE;
@@ -43,19 +43,19 @@ pub(super) struct Rollout {
 
 /// How a workload that has just failed is connected to the rest of its cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Ties {
-    pub(crate) needs: Vec<Need>,
+pub struct Ties {
+    pub needs: Vec<Need>,
     /// The [`Link::group`] of its own outage, if it may yet turn out to be one with others.
-    pub(crate) group: Option<ArcStr>,
+    pub group: Option<ArcStr>,
 }
 
 /// Something that a workload needs, and that is out: a Service that it names, DNS, or the path through Services.
 #[derive(Debug, Clone)]
-pub(crate) struct Need {
+pub struct Need {
     /// Such as `its REDIS_URL names redis.shop, which went down`.
-    pub(crate) statement: String,
-    pub(crate) link: Link,
-    pub(crate) out_since: Millis,
+    pub statement: String,
+    pub link: Link,
+    pub out_since: Millis,
 }
 
 impl Circumstances {

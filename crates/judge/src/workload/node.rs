@@ -5,8 +5,10 @@ use std::collections::HashMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::closed_set;
+
 use super::{Evidence, LONG_AGO, Millis, STEADY, Verdict};
-use crate::{judge::quote::quoted, model::closed_set};
+use crate::quote::quoted;
 
 /// How long a node may call itself not ready. A kubelet that starts does so until it has heard from its runtime.
 const KUBELET_START: Millis = 20_000;
@@ -16,14 +18,14 @@ const NEXT_LOSS: Millis = 30_000;
 
 /// What is kept of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Node {
-    pub(crate) status: Status,
-    pub(crate) since: Millis,
-    pub(crate) mark: Mark,
+pub struct Node {
+    pub status: Status,
+    pub since: Millis,
+    pub mark: Mark,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum Status {
+pub enum Status {
     #[default]
     Ready,
     /// It has not been ready since it was created.
@@ -36,7 +38,7 @@ pub(crate) enum Status {
 /// What says that a node is meant to go.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Mark {
+pub enum Mark {
     #[default]
     None,
     /// It is cordoned or being deleted. That excuses the node, but not the pods that die with it.
@@ -48,7 +50,7 @@ pub(crate) enum Mark {
 closed_set! {
     #[derive(Default, Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
-    pub(crate) Condition {
+    pub Condition {
         #[default]
         Ready = "ready",
         Joining = "joining",
@@ -72,8 +74,8 @@ pub(super) enum Effect {
 
 /// The verdict on a node. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Memory {
-    pub(crate) condition: Condition,
+pub struct Memory {
+    pub condition: Condition,
     since: Millis,
     /// The mark that it had when it stopped being ready; `None` while it is ready.
     mark: Option<Mark>,
@@ -82,20 +84,20 @@ pub(crate) struct Memory {
 
 /// The verdicts on all nodes, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Nodes(pub(crate) HashMap<ArcStr, Memory, foldhash::fast::RandomState>);
+pub struct Nodes(pub HashMap<ArcStr, Memory, foldhash::fast::RandomState>);
 
 /// What holds for all nodes at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Setting {
+pub struct Setting {
     /// Whether the API server has only just returned, so that kubelets may not have reached it yet.
-    pub(crate) is_after_outage: bool,
-    pub(crate) is_installation: bool,
-    pub(crate) now: Millis,
+    pub is_after_outage: bool,
+    pub is_installation: bool,
+    pub now: Millis,
 }
 
 impl Memory {
     /// The next verdict on a node. There is no `last` one when it is first seen.
-    pub(crate) fn judge(last: Option<Self>, node: &Node, setting: Setting) -> Self {
+    pub fn judge(last: Option<Self>, node: &Node, setting: Setting) -> Self {
         let Setting { is_after_outage, is_installation, now } = setting;
         let last = last.unwrap_or_default();
         let is_lost = matches!(last.condition, Condition::Lost | Condition::LongLost);
@@ -131,14 +133,14 @@ impl Memory {
     }
 
     /// Takes over what another hub has told people.
-    pub(crate) fn adopt(&mut self, told: Self) {
+    pub fn adopt(&mut self, told: Self) {
         if self.condition != Condition::Lost || told.condition >= Condition::Lost {
             *self = told;
         }
     }
 
     /// The same verdict in the form of those on workloads.
-    pub(crate) fn verdict(&self, name: &ArcStr) -> Verdict {
+    pub fn verdict(&self, name: &ArcStr) -> Verdict {
         let condition = match self.condition {
             Condition::Lost => super::Condition::Down,
             Condition::LongLost => super::Condition::Degraded,
@@ -154,13 +156,13 @@ impl Memory {
 
 impl Nodes {
     /// Whether one has only just been lost. Kubernetes marks a few a second, so it may not have come to others.
-    pub(crate) fn are_being_lost(&self, now: Millis) -> bool {
+    pub fn are_being_lost(&self, now: Millis) -> bool {
         let mut lost = self.0.values().filter(|it| it.condition == Condition::Lost);
         lost.any(|it| (now - it.since).abs() < NEXT_LOSS)
     }
 
     /// Whether Kubernetes calls a node ready, and the hub does not take it for lost.
-    pub(crate) fn is_ready(&self, name: &str) -> bool {
+    pub fn is_ready(&self, name: &str) -> bool {
         self.effect_of(name) == Effect::Ready
     }
 

@@ -46,42 +46,42 @@ impl State {
 /// What is kept of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(crate) struct Pod {
-    pub(crate) name: ArcStr,
-    pub(crate) node: Option<ArcStr>,
-    pub(crate) created: Millis,
+pub struct Pod {
+    pub name: ArcStr,
+    pub node: Option<ArcStr>,
+    pub created: Millis,
     /// Tells apart the pods of different templates.
-    pub(crate) revision: Option<ArcStr>,
+    pub revision: Option<ArcStr>,
     /// Its containers with their images, and a hash of these and the revision.
-    pub(crate) images: Vec<(ArcStr, ArcStr)>,
-    pub(crate) release: u64,
+    pub images: Vec<(ArcStr, ArcStr)>,
+    pub release: u64,
     /// Whether it has ended, is being deleted, or is about to be.
-    pub(crate) is_ending: bool,
+    pub is_ending: bool,
     /// Until when its owner wants it left out.
-    pub(crate) excused_until: Option<Millis>,
+    pub excused_until: Option<Millis>,
     /// Whether it is meant to end. It counts as ready once any container has run.
-    pub(crate) may_complete: bool,
+    pub may_complete: bool,
     /// Whether it is meant to be out at times: it gives way to all other pods, or has ended its work without an error.
-    pub(crate) may_idle: bool,
-    pub(crate) readiness: Readiness,
+    pub may_idle: bool,
+    pub readiness: Readiness,
     /// How long its readiness probe needs to find it ready.
-    pub(crate) probe_period: Millis,
+    pub probe_period: Millis,
     /// How long kubelet lets it take to start, and how long its annotation does.
-    pub(crate) startup_budget: Millis,
-    pub(crate) startup_grace: Option<Millis>,
+    pub startup_budget: Millis,
+    pub startup_grace: Option<Millis>,
     /// The end of a container that has not been ready since.
-    pub(crate) exit: Option<Exit>,
-    pub(crate) obstacle: Option<Obstacle>,
+    pub exit: Option<Exit>,
+    pub obstacle: Option<Obstacle>,
     /// The init container that the others wait for.
-    pub(crate) pending_init: Option<ArcStr>,
-    pub(crate) eviction: Option<Box<Eviction>>,
+    pub pending_init: Option<ArcStr>,
+    pub eviction: Option<Box<Eviction>>,
     /// What its agent reports, and whether that has counted too recently for a recovery to be proved.
-    pub(crate) failures: Vec<Failure>,
-    pub(crate) has_just_failed: bool,
+    pub failures: Vec<Failure>,
+    pub has_just_failed: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Readiness {
+pub enum Readiness {
     #[default]
     Never,
     Ready {
@@ -94,35 +94,35 @@ pub(crate) enum Readiness {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Exit {
-    pub(crate) container: ArcStr,
+pub struct Exit {
+    pub container: ArcStr,
     /// `None` if kubelet has lost its record of the exit. The times are then upper bounds.
-    pub(crate) code: Option<i32>,
-    pub(crate) is_out_of_memory: bool,
-    pub(crate) memory_limit: Option<ArcStr>,
+    pub code: Option<i32>,
+    pub is_out_of_memory: bool,
+    pub memory_limit: Option<ArcStr>,
     /// Whether its program could not be started.
-    pub(crate) has_not_run: bool,
+    pub has_not_run: bool,
     /// Whether it has run for long enough to have been killed for its liveness or startup probe.
-    pub(crate) may_be_killed: bool,
+    pub may_be_killed: bool,
     /// Its termination message, or that of its runtime.
-    pub(crate) message: ArcStr,
-    pub(crate) restarts: u32,
-    pub(crate) at: Millis,
+    pub message: ArcStr,
+    pub restarts: u32,
+    pub at: Millis,
     /// For how long it had run.
-    pub(crate) run: Millis,
+    pub run: Millis,
 }
 
 /// That kubelet, the scheduler or a drain has taken a pod away. A successor of the hub reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Eviction {
-    pub(crate) pod: ArcStr,
-    pub(crate) at: Millis,
-    pub(crate) message: ArcStr,
+pub struct Eviction {
+    pub pod: ArcStr,
+    pub at: Millis,
+    pub message: ArcStr,
 }
 
 /// What keeps a pod from being ready, besides an exit. The first explains most.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Obstacle {
+pub enum Obstacle {
     /// An image, and why it cannot be pulled if the status says so.
     Image(ArcStr, ArcStr),
     /// A container, and kubelet's message.
@@ -156,7 +156,7 @@ impl Obstacle {
 }
 
 impl Exit {
-    pub(crate) const fn is_loop(&self) -> bool {
+    pub const fn is_loop(&self) -> bool {
         self.restarts >= LOOP_RESTARTS && self.run < LOOP_RUN
     }
 }

@@ -2,13 +2,12 @@
 
 use arcstr::ArcStr;
 
+use rollcall_model::Reason;
+
 use super::{MINUTE, Millis, pod::Readiness};
 use crate::{
-    judge::{
-        quote::quoted,
-        reason::{is_response, with_reason},
-    },
-    model::Reason,
+    quote::quoted,
+    reason::{is_response, with_reason},
 };
 
 /// How long an agent may hold back the news of a recovery.
@@ -19,7 +18,7 @@ pub(super) const CONFIRMATION: Millis = 5000;
 
 /// What a check is to kubelet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Role {
+pub enum Role {
     /// It decides whether the container is ready.
     Readiness,
     /// The container is restarted if it fails.
@@ -31,23 +30,23 @@ pub(crate) enum Role {
 
 /// A critical check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     /// For kubelet's probes, the name of the container.
-    pub(crate) check: ArcStr,
-    pub(crate) role: Role,
-    pub(crate) interval: Millis,
-    pub(crate) since: Millis,
-    pub(crate) reason: Option<Reason>,
+    pub check: ArcStr,
+    pub role: Role,
+    pub interval: Millis,
+    pub since: Millis,
+    pub reason: Option<Reason>,
     /// The status of an HTTP response.
-    pub(crate) code: Option<u16>,
+    pub code: Option<u16>,
     /// Whether it has ever passed for this agent.
-    pub(crate) has_passed: bool,
+    pub has_passed: bool,
     /// The names of the components that the response calls failing, separated by commas.
-    pub(crate) components: ArcStr,
+    pub components: ArcStr,
 }
 
 /// Whether a network policy could cause this failure.
-pub(crate) const fn is_unconnected(reason: Reason) -> bool {
+pub const fn is_unconnected(reason: Reason) -> bool {
     matches!(reason, Reason::ConnectionRefused | Reason::TimeoutConnect | Reason::Unreachable)
 }
 
@@ -66,7 +65,7 @@ impl Failure {
     /// The one that says most of a pod. kubelet gets through where a network policy, a mesh or a list of allowed
     /// addresses stops an agent. So if one of kubelet's own probes gets no response, failures without a response count
     /// only once kubelet agrees: it calls the pod unready soon after they began.
-    pub(crate) fn of_pod(all: &[Self], readiness: Readiness) -> Option<&Self> {
+    pub fn of_pod(all: &[Self], readiness: Readiness) -> Option<&Self> {
         let is_agreed = |it: &Self| match readiness {
             Readiness::Lost { since } => since - it.since <= MINUTE,
             Readiness::Never | Readiness::Ready { .. } => false,

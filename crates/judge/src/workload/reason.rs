@@ -5,7 +5,7 @@ use super::{
     pod::{Exit, LOOP_RUN, Obstacle, Pod},
     warning::{Finding, Inquiry, Topic, Warning},
 };
-use crate::judge::quote::quoted;
+use crate::quote::quoted;
 
 /// What explains most about some pods.
 #[derive(Debug, Default)]

@@ -19,7 +19,7 @@ const MAX_BACKLOG: Millis = 5 * MINUTE;
 
 /// What is behind a check. Of several workloads, the last in this order counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Backend {
+pub enum Backend {
     #[default]
     Unknown,
     /// A Service that selects no ready pod, and no workload that is watched.
@@ -38,28 +38,28 @@ pub(crate) enum Backend {
 
 /// What is known of a target at one moment.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Target {
+pub struct Target {
     /// The checks that fail for all its agents.
-    pub(crate) failing: Vec<(Failure, Backend)>,
+    pub failing: Vec<(Failure, Backend)>,
     /// A hash of these agents; `None` if there are none.
-    pub(crate) agents: Option<u64>,
+    pub agents: Option<u64>,
     /// Whether it has none because the hub has no room to hand it to them.
-    pub(crate) is_left_out: bool,
-    pub(crate) are_nodes_being_lost: bool,
+    pub is_left_out: bool,
+    pub are_nodes_being_lost: bool,
     /// The longest of its checks.
-    pub(crate) interval: Millis,
+    pub interval: Millis,
     /// Until when a check may fail that has never passed, because the target is new.
-    pub(crate) starts_until: Millis,
+    pub starts_until: Millis,
     /// When the API server last came back. Until then, agents could not withdraw a report.
-    pub(crate) outage_ended: Option<Millis>,
+    pub outage_ended: Option<Millis>,
 }
 
 /// The verdict on a target. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Memory {
-    pub(crate) verdict: Verdict,
+pub struct Memory {
+    pub verdict: Verdict,
     /// The services whose outages explain all its failures.
-    pub(crate) follows: Vec<ArcStr>,
+    pub follows: Vec<ArcStr>,
     /// Whether it has failed by itself, and until when it does not count as recovered from that.
     held_until: Option<Millis>,
     agents: Option<u64>,
@@ -76,7 +76,7 @@ struct Wait {
 
 impl Backend {
     /// A workload by its verdict. `serving` is the lag of its pods that get the requests, if any is ready.
-    pub(crate) fn of(service: &ArcStr, verdict: &Verdict, serving: Option<Millis>) -> Self {
+    pub fn of(service: &ArcStr, verdict: &Verdict, serving: Option<Millis>) -> Self {
         match (verdict.condition, serving) {
             (Condition::Down, _) => Self::Down(service.clone()),
             (_, Some(lag)) if verdict.pods.serving > 0 => Self::Serving { lag },
@@ -113,11 +113,11 @@ impl Wait {
 
 impl Memory {
     /// Whether the next verdict depends on this one.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.verdict.condition != Condition::Fine || !self.waits.is_empty()
     }
 
-    pub(crate) fn judge(mut self, target: &Target, now: Millis) -> Self {
+    pub fn judge(mut self, target: &Target, now: Millis) -> Self {
         let mut waits = std::mem::take(&mut self.waits);
         let (mut own, mut following) = (None, Vec::new());
         for (failure, backend) in &target.failing {

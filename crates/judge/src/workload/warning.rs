@@ -2,10 +2,10 @@
 
 use arcstr::ArcStr;
 
-use crate::model::Millis;
+use rollcall_model::Millis;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Topic {
+pub enum Topic {
     Pull,
     /// Why no container has started.
     Setup,
@@ -19,26 +19,26 @@ pub(crate) enum Topic {
 
 /// Which Event is wanted. It never depends on the [`Warning`] that answers it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Inquiry {
-    pub(crate) topic: Topic,
+pub struct Inquiry {
+    pub topic: Topic,
     /// `None` for the controller.
-    pub(crate) pod: Option<ArcStr>,
-    pub(crate) container: Option<ArcStr>,
+    pub pod: Option<ArcStr>,
+    pub container: Option<ArcStr>,
     /// Older Events are about something else.
-    pub(crate) since: Millis,
+    pub since: Millis,
 }
 
 /// The newest Warning Event on a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Warning {
-    pub(crate) finding: Finding,
-    pub(crate) message: ArcStr,
+pub struct Warning {
+    pub finding: Finding,
+    pub message: ArcStr,
     /// When the hub first had one with this finding.
-    pub(crate) noticed: Millis,
+    pub noticed: Millis,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Finding {
+pub enum Finding {
     Pull,
     /// A `ConfigMap` or a Secret that is to be mounted does not exist.
     MissingVolume,

@@ -4,12 +4,13 @@ use std::fmt;
 
 use futures_util::future::BoxFuture;
 
+use rollcall_monitor::incidents::acknowledgements::Keeper;
+
 use super::state::{Error, Store};
-use crate::monitor::incidents::acknowledgements::Keeper;
 
 const ANNOTATION: &str = "rollcall.dev/acknowledgements";
 
-pub(crate) struct Annotation(pub(crate) Store);
+pub struct Annotation(pub Store);
 
 impl Keeper for Annotation {
     fn read(&self) -> BoxFuture<'_, Result<String, String>> {

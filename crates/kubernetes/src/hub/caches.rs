@@ -11,6 +11,13 @@ use kube::{Api, Client, Resource, runtime::watcher};
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, watch};
 
+use rollcall_judge::incident::Millis;
+use rollcall_monitor::notices::Notices;
+use rollcall_source::{
+    SourceId,
+    kubernetes::{AGENTS, Config, PODS},
+};
+
 use super::{
     Hub,
     jobs::CleanedUp,
@@ -22,18 +29,10 @@ use super::{
     verdicts::Objects,
 };
 use crate::{
-    judge::incident::Millis,
-    kubernetes::{
-        agents::Agent,
-        namespaces::{self, Namespace, Namespaces},
-        targets::{Lists, Targets},
-        watch::{Cache, Watch},
-    },
-    monitor::notices::Notices,
-    source::{
-        SourceId,
-        kubernetes::{AGENTS, Config, PODS},
-    },
+    agents::Agent,
+    namespaces::{self, Namespace, Namespaces},
+    targets::{Lists, Targets},
+    watch::{Cache, Watch},
 };
 
 /// Watches that have metrics like a source.

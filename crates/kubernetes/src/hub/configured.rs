@@ -8,23 +8,22 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::verdicts::{Objects, Setting};
-use crate::{
-    judge::{
-        incident::Millis,
-        service::Counts,
-        workload::{
-            Condition, Evidence, MINUTE, Tally, Verdict,
-            probe::Failure,
-            target::{Backend, Memory, Target},
-        },
-    },
-    monitor::{
-        hub::{Report, Subject},
-        node_report::Configured,
-        profiles::Profile,
+use rollcall_judge::{
+    incident::Millis,
+    service::Counts,
+    workload::{
+        Condition, Evidence, MINUTE, Tally, Verdict,
+        probe::Failure,
+        target::{Backend, Memory, Target},
     },
 };
+use rollcall_monitor::{
+    hub::{Report, Subject},
+    node_report::Configured,
+    profiles::Profile,
+};
+
+use super::verdicts::{Objects, Setting};
 
 /// An instance with the checks that fail for all its agents.
 #[derive(Debug)]

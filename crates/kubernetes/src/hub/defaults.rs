@@ -2,8 +2,10 @@
 
 use std::{collections::HashSet, sync::Arc};
 
+use rollcall_source::kubernetes::Config;
+
 use super::{summary::Key, verdicts::Objects};
-use crate::{kubernetes::service::Shared, source::kubernetes::Config};
+use crate::service::Shared;
 
 impl Objects {
     /// Copies only the summaries that this changes. Their profiles are put together when they are judged.

@@ -2,8 +2,10 @@
 
 use tracing::warn;
 
+use rollcall_model::pattern;
+use rollcall_source::kubernetes::Config;
+
 use super::verdicts::Objects;
-use crate::{model::pattern, source::kubernetes::Config};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Filter<'a> {

@@ -10,6 +10,18 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    incident::Millis,
+    workload::{
+        STEADY,
+        probe::{Failure, Role},
+    },
+};
+use rollcall_model::Reason;
+use rollcall_monitor::node_report::{
+    Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component,
+};
+
 use super::{
     configured::Failing,
     node_leases::NodeLease,
@@ -18,18 +30,7 @@ use super::{
     targets::Probed,
     verdicts::{Objects, Setting},
 };
-use crate::{
-    judge::{
-        incident::Millis,
-        workload::{
-            STEADY,
-            probe::{Failure, Role},
-        },
-    },
-    kubernetes::pod::Expected,
-    model::Reason,
-    monitor::node_report::{Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component},
-};
+use crate::pod::Expected;
 
 /// The entries about one object, each with the node that has written it.
 type Claims<'a> = Vec<(&'a ArcStr, &'a Entry)>;

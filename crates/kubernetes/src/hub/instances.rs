@@ -7,25 +7,23 @@ use std::{
 
 use tokio::sync::watch;
 
-use crate::{
-    judge::{Verdict, incident::dependencies},
-    monitor::{
-        checks::{
-            CheckSpec, Definition, Instance, Registration,
-            discovered::{KIND, NAMESPACE, NODE, SOURCE, WORKLOAD, WORKLOAD_KIND},
-        },
-        hub::{self, Subject},
-        services::NOTIFY_AFTER,
+use rollcall_judge::{Verdict, incident::dependencies};
+use rollcall_monitor::{
+    checks::{
+        CheckSpec, Definition, Instance, Registration,
+        discovered::{KIND, NAMESPACE, NODE, SOURCE, WORKLOAD, WORKLOAD_KIND},
     },
-    probe::{Endpoint, Host},
-    source::{
-        Discovered,
-        feed::{Reading, Source},
-    },
+    hub::{self, Subject},
+    services::NOTIFY_AFTER,
+};
+use rollcall_probe::{Endpoint, Host};
+use rollcall_source::{
+    Discovered,
+    feed::{Reading, Source},
 };
 
 #[derive(Debug)]
-pub(crate) struct Instances {
+pub struct Instances {
     subjects: watch::Receiver<Vec<Arc<Subject>>>,
     definition: Arc<Definition>,
 }

@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::summary::{Key, Owner};
-use crate::judge::{
+use rollcall_judge::{
     incident::Millis,
     workload::{FAILED_JOB, Kind},
 };
+
+use super::summary::{Key, Owner};
 
 /// The newest of each workload, and until when it is kept. Nothing tells whether its `CronJob` still exists.
 #[derive(Debug, Default)]

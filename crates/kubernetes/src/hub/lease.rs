@@ -27,17 +27,16 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_monitor::hub::{Hub, Role};
+use rollcall_outbound::http::Fence;
+use rollcall_runtime::metrics::kubernetes::Kubernetes as Metrics;
+use rollcall_source::SourceId;
+
 use super::node_leases::LABEL;
 use crate::{
-    kubernetes::{
-        watch::{Cache, Watch},
-        workload::Workload,
-    },
-    model::clock::{self, Timestamp},
-    monitor::hub::{Hub, Role},
-    outbound::http::Fence,
-    runtime::metrics::kubernetes::Kubernetes as Metrics,
-    source::SourceId,
+    watch::{Cache, Watch},
+    workload::Workload,
 };
 
 const DURATION_SECONDS: u16 = 15;
@@ -53,11 +52,11 @@ const REPLICAS: SourceId = SourceId("kubernetes-hubs");
 
 /// What a replica has last heard from the API server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Contact {
-    pub(crate) role: Role,
+pub struct Contact {
+    pub role: Role,
     at: Option<Instant>,
     /// Rises whenever it is a standby, so that it tells one time of leading from the next.
-    pub(crate) term: u64,
+    pub term: u64,
     /// Until when no other replica can lead, by both clocks: the monotonic one stops while a machine is suspended.
     valid_until: Option<(Instant, Timestamp)>,
     /// Why it may not use the Lease.
@@ -91,7 +90,7 @@ impl Contact {
     }
 
     /// The fence of what is sent in one term.
-    pub(crate) fn fence(contact: watch::Receiver<Self>, term: u64) -> Fence {
+    pub fn fence(contact: watch::Receiver<Self>, term: u64) -> Fence {
         Fence::new(move || {
             let now = contact.borrow();
             now.term == term && now.may_send()
@@ -100,16 +99,16 @@ impl Contact {
 }
 
 /// One replica's part in the election.
-pub(crate) struct Election {
-    pub(crate) client: Client,
+pub struct Election {
+    pub client: Client,
     /// That of the Lease, and of the replicas' Deployment.
-    pub(crate) name: String,
+    pub name: String,
     /// The name of this replica's pod.
-    pub(crate) identity: String,
+    pub identity: String,
     /// The port at which replicas answer each other.
-    pub(crate) port: Option<u16>,
-    pub(crate) metrics: Metrics,
-    pub(crate) contact: watch::Sender<Contact>,
+    pub port: Option<u16>,
+    pub metrics: Metrics,
+    pub contact: watch::Sender<Contact>,
 }
 
 /// What a replica has seen of the Lease.
@@ -122,7 +121,7 @@ struct Seen {
 
 impl Election {
     /// Campaigns for ever, but takes the Lease only while `is_able`.
-    pub(crate) async fn run(&self, is_able: impl Fn() -> bool) {
+    pub async fn run(&self, is_able: impl Fn() -> bool) {
         let address = |pod: &Pod| {
             let is_twin = Workload::of(pod).name == self.name && pod.name_any() != self.identity;
             pod.status.as_ref()?.pod_ip.as_ref()?.parse::<IpAddr>().ok().filter(|_| is_twin)
@@ -232,7 +231,7 @@ impl Election {
     }
 
     /// Lets another replica take over at once.
-    pub(crate) async fn resign(&self) {
+    pub async fn resign(&self) {
         let api = Api::<Lease>::default_namespaced(self.client.clone());
         let releasing = async {
             let mut lease = api.get(&self.name).await?;

@@ -9,7 +9,7 @@ use super::state::{Error, Store};
 
 const ANNOTATION: &str = "rollcall.dev/maintenance";
 
-pub(crate) type Requests = BTreeMap<ArcStr, ArcStr>;
+pub type Requests = BTreeMap<ArcStr, ArcStr>;
 
 /// One that cannot be read is empty, so that outages page.
 fn requests(text: &str) -> Requests {
@@ -17,16 +17,12 @@ fn requests(text: &str) -> Requests {
 }
 
 impl Store {
-    pub(crate) async fn read_maintenance(&self) -> Result<Requests, Error> {
+    pub async fn read_maintenance(&self) -> Result<Requests, Error> {
         Ok(requests(&self.read_annotation(ANNOTATION).await?))
     }
 
     /// Replaces `old`, and nothing newer.
-    pub(crate) async fn write_maintenance(
-        &self,
-        old: &Requests,
-        new: &Requests,
-    ) -> Result<(), Error> {
+    pub async fn write_maintenance(&self, old: &Requests, new: &Requests) -> Result<(), Error> {
         let text = serde_json::to_string(new).expect("it is JSON");
         self.write_annotation(ANNOTATION, |found| requests(found) == *old, text).await
     }

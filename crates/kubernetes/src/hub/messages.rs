@@ -2,8 +2,9 @@
 
 use arcstr::ArcStr;
 
+use rollcall_judge::workload::warning::Finding;
+
 use super::summary::{MAX_MESSAGE, bounded};
-use crate::judge::workload::warning::Finding;
 
 /// What these come after only lists the layers that an error has passed.
 const WRAPPERS: [&str; 4] = [

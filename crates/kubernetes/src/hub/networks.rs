@@ -11,18 +11,17 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::verdicts::{Objects, Setting};
-use crate::{
-    judge::workload::{
-        Condition, Evidence, Link, MINUTE, Need, STEADY, Tally, Verdict,
-        node::{Mark, Nodes},
-    },
-    model::Millis,
-    monitor::{
-        hub::{Report, Subject},
-        node_report::Path,
-    },
+use rollcall_judge::workload::{
+    Condition, Evidence, Link, MINUTE, Need, STEADY, Tally, Verdict,
+    node::{Mark, Nodes},
 };
+use rollcall_model::Millis;
+use rollcall_monitor::{
+    hub::{Report, Subject},
+    node_report::Path,
+};
+
+use super::verdicts::{Objects, Setting};
 
 /// The [`Link::group`] of these outages, of what follows them, and of the pods behind the cluster's DNS.
 pub(super) const GROUP: ArcStr = arcstr::literal!("the network");

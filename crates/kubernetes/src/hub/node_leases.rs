@@ -18,23 +18,22 @@ use tokio::{
 };
 use tracing::warn;
 
+use rollcall_judge::workload::node::Status;
+use rollcall_model::hash;
+use rollcall_monitor::{
+    node_report::{self, Flaw, NodeReport},
+    notices::{self, Notice},
+};
+use rollcall_runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES};
+
 use super::{
     lease::{Contact, TIMEOUT},
     planner::{Plan, Planned},
     summary::Machine,
 };
 use crate::{
-    judge::workload::node::Status,
-    kubernetes::{
-        watch::Cache,
-        work::{self, Work},
-    },
-    model::hash,
-    monitor::{
-        node_report::{self, Flaw, NodeReport},
-        notices::{self, Notice},
-    },
-    runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES},
+    watch::Cache,
+    work::{self, Work},
 };
 
 /// The label of these Leases, whose value is the name of the hub.

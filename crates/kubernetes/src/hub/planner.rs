@@ -13,25 +13,24 @@ use std::{
 use arcstr::ArcStr;
 use tracing::warn;
 
+use rollcall_judge::{
+    incident::Millis,
+    workload::node::{Mark, Status},
+};
+use rollcall_model::hash;
+use rollcall_source::{
+    kubernetes::Config,
+    sharding::{SLOTS, Slot, slot_of},
+};
+
 use super::{
     targets::Probed,
     verdicts::{Objects, Setting, are_same},
 };
 use crate::{
-    judge::{
-        incident::Millis,
-        workload::node::{Mark, Status},
-    },
-    kubernetes::{
-        agents::{Agent, Ring},
-        service::Shared,
-        work::{MAX_SIZE, Target, Work},
-    },
-    model::hash,
-    source::{
-        kubernetes::Config,
-        sharding::{SLOTS, Slot, slot_of},
-    },
+    agents::{Agent, Ring},
+    service::Shared,
+    work::{MAX_SIZE, Target, Work},
 };
 
 /// How long a node keeps its share without a ready agent.

@@ -9,6 +9,16 @@ use k8s_openapi::api::core::v1::{
 };
 use kube::ResourceExt as _;
 
+use rollcall_judge::{
+    incident::Millis,
+    workload::{
+        pod::{Eviction, Exit, Obstacle, Pod, Readiness},
+        probe::Role,
+    },
+};
+use rollcall_model::hash;
+use rollcall_source::kubernetes::Config;
+
 use super::{
     messages,
     references::{self, Reference},
@@ -16,22 +26,11 @@ use super::{
     summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis, millis_of},
 };
 use crate::{
-    judge::{
-        incident::Millis,
-        workload::{
-            pod::{Eviction, Exit, Obstacle, Pod, Readiness},
-            probe::Role,
-        },
-    },
-    kubernetes::{
-        annotations::{Annotations, Kind},
-        namespaces::Defaults,
-        pod::{Expected, is_batch, is_sidecar, may_complete, spec_containers},
-        profile::PartialProfile,
-        workload::Workload,
-    },
-    model::hash,
-    source::kubernetes::Config,
+    annotations::{Annotations, Kind},
+    namespaces::Defaults,
+    pod::{Expected, is_batch, is_sidecar, may_complete, spec_containers},
+    profile::PartialProfile,
+    workload::Workload,
 };
 
 /// Times that kubelet has taken at the same moment may differ by so much.

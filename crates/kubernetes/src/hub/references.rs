@@ -8,8 +8,9 @@ use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Container;
 use regex::Regex;
 
+use rollcall_model::hash;
+
 use super::summary::{MAX_NAME, bounded};
-use crate::model::hash;
 
 /// Most references of a pod, and most bytes of a value that is looked at.
 const MAX_REFERENCES: usize = 64;

@@ -9,6 +9,12 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::{
+    incident::Millis,
+    workload::{Condition, Evidence, Link, MINUTE, STEADY, Tally, Verdict},
+};
+use rollcall_monitor::hub::{Report, Subject};
+
 use super::{
     pods::Owned,
     references::service_key,
@@ -17,14 +23,7 @@ use super::{
     verdicts::Objects,
     workloads::{Workload, Workloads},
 };
-use crate::{
-    judge::{
-        incident::Millis,
-        workload::{Condition, Evidence, Link, MINUTE, STEADY, Tally, Verdict},
-    },
-    kubernetes::annotations::Kind,
-    monitor::hub::{Report, Subject},
-};
+use crate::annotations::Kind;
 
 /// By the key of the Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,14 +6,13 @@ use arcstr::ArcStr;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt as _;
 
+use rollcall_model::hash;
+use rollcall_source::kubernetes::Config;
+
 use super::references::service_key;
 use crate::{
-    kubernetes::{
-        annotations::{Annotations, Kind},
-        profile::PartialProfile,
-    },
-    model::hash,
-    source::kubernetes::Config,
+    annotations::{Annotations, Kind},
+    profile::PartialProfile,
 };
 
 /// The labels of a pod, or a selector, as hashes.

@@ -19,11 +19,14 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
+use rollcall_judge::incident::History;
+use rollcall_model::sync::Mutex;
+use rollcall_runtime::tasks::blocking;
+
 use super::{
     Verdicts,
     lease::{self, TIMEOUT},
 };
-use crate::{judge::incident::History, model::sync::Mutex, runtime::tasks::blocking};
 
 const KEY: &str = "state.json.gz";
 const VERSION: u32 = 1;
@@ -35,16 +38,16 @@ const MAX_SIZE: usize = 1000 << 10;
 const MAX_UNPACKED: u64 = 256 << 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct State {
+pub struct State {
     version: u32,
-    pub(crate) verdicts: Verdicts,
-    pub(crate) incidents: Arc<History>,
+    pub verdicts: Verdicts,
+    pub incidents: Arc<History>,
     /// The files of the receivers in the data directory, by name.
-    pub(crate) files: BTreeMap<String, Value>,
+    pub files: BTreeMap<String, Value>,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
     Api(#[from] kube::Error),
     #[error("the API server does not answer")]
@@ -55,14 +58,14 @@ pub(crate) enum Error {
 
 impl Error {
     /// The API server's message, if it lacks the `ConfigMap` or does not allow its use.
-    pub(crate) fn refusal(&self) -> Option<String> {
+    pub fn refusal(&self) -> Option<String> {
         if let Self::Api(error) = self { lease::refusal(error) } else { None }
     }
 }
 
 /// The `ConfigMap`, as it was last read or written.
 #[derive(Clone)]
-pub(crate) struct Store {
+pub struct Store {
     api: Api<ConfigMap>,
     hub: String,
     name: String,
@@ -72,7 +75,7 @@ pub(crate) struct Store {
 }
 
 impl State {
-    pub(crate) const fn new(
+    pub const fn new(
         verdicts: Verdicts,
         incidents: Arc<History>,
         files: BTreeMap<String, Value>,
@@ -129,7 +132,7 @@ impl State {
 }
 
 impl Store {
-    pub(crate) fn new(client: Client, hub: &str) -> Self {
+    pub fn new(client: Client, hub: &str) -> Self {
         let (api, name) = (Api::default_namespaced(client), format!("{hub}-state"));
         Self {
             api,
@@ -141,7 +144,7 @@ impl Store {
     }
 
     /// `None` if no hub has written it yet. One that cannot be used reads as empty, so that all outages page again.
-    pub(crate) async fn read(&mut self) -> Result<Option<State>, Error> {
+    pub async fn read(&mut self) -> Result<Option<State>, Error> {
         let is_known = self.refresh().await?;
         let packed = self.last.binary_data.as_ref().and_then(|it| it.get(KEY)).cloned();
         let Some(ByteString(packed)) = packed else { return Ok(None) };
@@ -154,7 +157,7 @@ impl Store {
 
     /// Fetches the `ConfigMap`, or creates it as it last was. Returns whether it has the state that was last read or
     /// written.
-    pub(crate) async fn refresh(&mut self) -> Result<bool, Error> {
+    pub async fn refresh(&mut self) -> Result<bool, Error> {
         let found = match self.get().await {
             Err(Error::Api(kube::Error::Api(status))) if status.code == 404 => {
                 let metadata = lease::new_metadata(&self.name, &self.hub, &self.metadata.lock());
@@ -169,7 +172,7 @@ impl Store {
     }
 
     /// Replaces what was last read or written, and nothing newer.
-    pub(crate) async fn write(&mut self, state: State) -> Result<(), Error> {
+    pub async fn write(&mut self, state: State) -> Result<(), Error> {
         let packed = ByteString(blocking(move || state.pack(MAX_SIZE)).await);
         let data = Some(BTreeMap::from([(KEY.to_owned(), packed)]));
         let mut is_retry = false;

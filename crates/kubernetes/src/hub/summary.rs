@@ -13,20 +13,19 @@ use k8s_openapi::{
 };
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::{
+    incident::Millis,
+    workload::{
+        Controller, Kind, Run, STEADY,
+        node::{Mark, Node, Status},
+    },
+};
+use rollcall_source::kubernetes::Config;
+
 use super::{pods::family, services::Labels};
 use crate::{
-    judge::{
-        incident::Millis,
-        workload::{
-            Controller, Kind, Run, STEADY,
-            node::{Mark, Node, Status},
-        },
-    },
-    kubernetes::{
-        annotations::{self, Annotations},
-        profile::PartialProfile,
-    },
-    source::kubernetes::Config,
+    annotations::{self, Annotations},
+    profile::PartialProfile,
 };
 
 /// Most bytes of a name, which is also Kubernetes' limit, of a kind, and of a message.
@@ -257,7 +256,7 @@ pub(super) fn millis_of(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
-/// At most so many bytes of a text, on one line and without the marks of a [quote](crate::judge::quote).
+/// At most so many bytes of a text, on one line and without the marks of a [quote](rollcall_judge::quote).
 pub(super) fn bounded(text: &str, most: usize) -> ArcStr {
     let is_cut = text.len() > most;
     let room = if is_cut { most - '…'.len_utf8() } else { most };

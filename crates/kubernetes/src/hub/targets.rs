@@ -7,6 +7,19 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    incident::{Millis, dependencies},
+    workload::{
+        self, Condition, Link,
+        probe::Failure,
+        target::{Backend, Memory, Target},
+    },
+};
+use rollcall_monitor::{
+    checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
+    hub::{Report, Subject},
+};
+
 use super::{
     references::service_key,
     selections::Selections,
@@ -14,21 +27,7 @@ use super::{
     verdicts::{Objects, Setting},
     workloads::Workloads,
 };
-use crate::{
-    judge::{
-        incident::{Millis, dependencies},
-        workload::{
-            self, Condition, Link,
-            probe::Failure,
-            target::{Backend, Memory, Target},
-        },
-    },
-    kubernetes::{annotations::Kind, service::Shared},
-    monitor::{
-        checks::discovered::{KIND, NAMESPACE, UID, WORKLOAD},
-        hub::{Report, Subject},
-    },
-};
+use crate::{annotations::Kind, service::Shared};
 
 /// A target that agents probe.
 #[derive(Debug, Clone)]

@@ -20,6 +20,14 @@ use k8s_openapi::api::core::v1 as core;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use rollcall_judge::workload::{
+    Condition,
+    node::{Mark, Status},
+    pod::{Obstacle, Readiness},
+};
+use rollcall_model::clock::Timestamp;
+use rollcall_source::kubernetes::Pods;
+
 use super::{
     pods::Owned,
     state::State,
@@ -27,16 +35,7 @@ use super::{
     verdicts::Objects,
     *,
 };
-use crate::{
-    judge::workload::{
-        Condition,
-        node::{Mark, Status},
-        pod::{Obstacle, Readiness},
-    },
-    kubernetes::tests::object,
-    model::clock::Timestamp,
-    source::kubernetes::Pods,
-};
+use crate::tests::object;
 
 const NOW: Millis = 1_800_000_000_000;
 
@@ -92,13 +91,13 @@ fn judged(config: &Config, pods: &[core::Pod], owners: Vec<Option<Owner>>) -> Ve
     let sees_all = config.label_selector.is_empty();
     let setting = Setting { sees_all, ..setting(NOW) };
     let reports = Verdicts::default().judge(&objects, setting);
-    let line = |it: &crate::monitor::hub::Report| {
+    let line = |it: &rollcall_monitor::hub::Report| {
         format!("{} {}: {}", it.subject.id, it.verdict.condition.as_str(), it.output())
     };
     reports.values().flatten().map(line).collect()
 }
 
-fn summary(patch: &Value) -> crate::judge::workload::pod::Pod {
+fn summary(patch: &Value) -> rollcall_judge::workload::pod::Pod {
     Owned::of(&pod(patch), &Config::default()).unwrap().pod
 }
 
@@ -333,7 +332,7 @@ fn a_workload_that_is_down_outlives_its_last_pod_only_if_its_owner_is_unknown() 
 
 #[test]
 fn a_state_that_is_too_large_loses_its_tickets_first() {
-    let alert = |severity: &str, nth: u64| json!({ "labels": { "severity": severity, "service_name": crate::model::hash::check("", &nth.to_string()) } });
+    let alert = |severity: &str, nth: u64| json!({ "labels": { "severity": severity, "service_name": rollcall_model::hash::check("", &nth.to_string()) } });
     let alerts: Value =
         (0..1000).map(|nth| alert(if nth == 0 { "critical" } else { "warning" }, nth)).collect();
     let state = State::new(

@@ -7,6 +7,9 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::workload::{Condition, Link, Memory, Need, Ties};
+use rollcall_model::Millis;
+
 use super::{
     networks::{self, Networks},
     references::Reference,
@@ -15,10 +18,6 @@ use super::{
     summary::Key,
     targets,
     workloads::{Workload, Workloads},
-};
-use crate::{
-    judge::workload::{Condition, Link, Memory, Need, Ties},
-    model::Millis,
 };
 
 /// The cluster and the verdicts on it, at one moment.

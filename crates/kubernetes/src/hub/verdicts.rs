@@ -14,6 +14,20 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::{
+    incident::Millis,
+    quote::without_quotes,
+    workload::{
+        self, Condition, Controller, Kind, Memory, Tally, Verdict,
+        node::{self, Nodes},
+        warning::Warning,
+    },
+};
+use rollcall_monitor::{
+    hub::{Report, Reports, Subject},
+    profiles::LabelKeys,
+};
+
 use super::{
     configured,
     networks::{self, Networks},
@@ -27,22 +41,7 @@ use super::{
     ties::Surroundings,
     workloads::{Workloads, is_listed, kind_of},
 };
-use crate::{
-    judge::{
-        incident::Millis,
-        quote::without_quotes,
-        workload::{
-            self, Condition, Controller, Kind, Memory, Tally, Verdict,
-            node::{self, Nodes},
-            warning::Warning,
-        },
-    },
-    kubernetes::{agents::Agent, namespaces::Namespaces, service::Shared},
-    monitor::{
-        hub::{Report, Reports, Subject},
-        profiles::LabelKeys,
-    },
-};
+use crate::{agents::Agent, namespaces::Namespaces, service::Shared};
 
 /// How long kubelets and agents get to reach an API server that has come back.
 const RECONNECT: Millis = 60_000;
@@ -88,7 +87,7 @@ pub(super) struct Setting {
 
 /// The last verdicts. They are a part of the state that a successor reads.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Verdicts {
+pub struct Verdicts {
     /// By the id of the instance.
     workloads: BTreeMap<ArcStr, Memory>,
     nodes: Nodes,
@@ -131,12 +130,12 @@ impl Setting {
 }
 
 impl Verdicts {
-    pub(crate) fn at_installation() -> Self {
+    pub fn at_installation() -> Self {
         Self { is_installation: true, ..Self::default() }
     }
 
     /// Those that a successor has to know.
-    pub(crate) fn open(&self) -> Self {
+    pub fn open(&self) -> Self {
         let workloads = self.workloads.iter().filter(|it| it.1.is_open());
         let nodes = self.nodes.0.iter().filter(|it| it.1.condition != node::Condition::Ready);
         Self {
@@ -155,7 +154,7 @@ impl Verdicts {
     }
 
     /// Takes over what another hub has told people.
-    pub(crate) fn adopt(&mut self, told: Self) {
+    pub fn adopt(&mut self, told: Self) {
         self.is_installation = false;
         self.is_settled &= told == Self::default();
         for judged in self.judged.values_mut() {

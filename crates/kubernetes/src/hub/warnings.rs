@@ -8,17 +8,16 @@ use kube::{Api, Client, api::ListParams};
 use tokio::time::timeout;
 use tracing::info;
 
+use rollcall_judge::workload::{
+    Condition, MINUTE, STEADY,
+    warning::{Finding, Inquiry, Topic, Warning},
+};
+use rollcall_model::Millis;
+use rollcall_monitor::hub::{Report, Reports};
+
 use super::{
     messages,
     summary::{Key, millis},
-};
-use crate::{
-    judge::workload::{
-        Condition, MINUTE, STEADY,
-        warning::{Finding, Inquiry, Topic, Warning},
-    },
-    model::Millis,
-    monitor::hub::{Report, Reports},
 };
 
 /// A verdict may fall due while one request is under way, and then waits for its own as well.

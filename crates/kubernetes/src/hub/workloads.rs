@@ -7,6 +7,12 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::workload::{
+    Controller, Demand, Kind, MINUTE, Memory, target::Backend, warning::Finding,
+};
+use rollcall_model::Millis;
+use rollcall_monitor::{hub::Subject, profiles::Profile};
+
 use super::{
     pods::Owned,
     references::service_key,
@@ -14,14 +20,7 @@ use super::{
     summary::Key,
     verdicts::Objects,
 };
-use crate::{
-    judge::workload::{
-        Controller, Demand, Kind, MINUTE, Memory, target::Backend, warning::Finding,
-    },
-    kubernetes::{namespaces::Namespaces, profile::PartialProfile},
-    model::Millis,
-    monitor::{hub::Subject, profiles::Profile},
-};
+use crate::{namespaces::Namespaces, profile::PartialProfile};
 
 #[derive(Debug, Default)]
 pub(super) struct Workload<'a> {

@@ -5,13 +5,12 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::PodSpec;
 
+use rollcall_judge::{incident::Millis, workload::probe::Role};
+
 use super::{probes::Inherited, spec_containers};
 use crate::{
-    judge::{incident::Millis, workload::probe::Role},
-    kubernetes::{
-        annotations::{Annotations, Family, Tuning},
-        check::Timing,
-    },
+    annotations::{Annotations, Family, Tuning},
+    check::Timing,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +21,7 @@ pub(crate) struct Expected {
 }
 
 impl Expected {
-    pub(in crate::kubernetes) fn all(spec: &PodSpec, annotations: &Annotations) -> Vec<Self> {
+    pub(crate) fn all(spec: &PodSpec, annotations: &Annotations) -> Vec<Self> {
         let Tuning { interval, expected_status, body_contains, .. } = &annotations.tuning;
         // Then it asks something else than kubelet does.
         let is_tuned = expected_status.is_some()

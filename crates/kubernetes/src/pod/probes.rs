@@ -7,16 +7,15 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 
-use super::path;
-use crate::{
-    judge::workload::probe::Role,
-    kubernetes::check::{self, Draft, Timing},
-    model::Schedule,
-    probe::{
-        Host,
-        kubernetes::{Action, HttpGet, Transport},
-    },
+use rollcall_judge::workload::probe::Role;
+use rollcall_model::Schedule;
+use rollcall_probe::{
+    Host,
+    kubernetes::{Action, HttpGet, Transport},
 };
+
+use super::path;
+use crate::check::{self, Draft, Timing};
 
 /// The probe of a container that becomes its check.
 #[derive(Debug)]

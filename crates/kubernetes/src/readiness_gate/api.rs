@@ -10,12 +10,11 @@ use kube::{
 use serde_json::json;
 use tokio::time::timeout;
 
+use rollcall_model::clock;
+
 use crate::{
-    kubernetes::{
-        gate::{self, CONDITION, Condition, Gated},
-        workload::{self, Workload},
-    },
-    model::clock,
+    gate::{self, CONDITION, Condition, Gated},
+    workload::{self, Workload},
 };
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -25,7 +24,7 @@ const PAGE_SIZE: u32 = 20;
 
 /// Why a request has failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
     Api(#[from] kube::Error),
     #[error("the API server does not answer")]
@@ -33,7 +32,7 @@ pub(crate) enum Error {
 }
 
 /// The pods of the cluster. Tests substitute their own, to choose how requests interleave.
-pub(crate) trait Pods {
+pub trait Pods {
     /// Writes a pod's condition; `is_transition` if its status changes.
     fn set_condition(
         &self,

@@ -8,16 +8,15 @@ use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::*;
-use crate::{
-    monitor::checks::{CommandSenders, checkpoint::Checkpoint},
-    runtime::metrics::Daemon,
-    source::{SourceId, testing::discovered},
-    store::{
-        WriteError,
-        row::{Check, CheckShape, Node, Service, ServiceShape},
-    },
+use rollcall_monitor::checks::{CommandSenders, checkpoint::Checkpoint};
+use rollcall_runtime::metrics::Daemon;
+use rollcall_source::{SourceId, testing::discovered};
+use rollcall_store::{
+    WriteError,
+    row::{Check, CheckShape, Node, Service, ServiceShape},
 };
+
+use super::*;
 
 thread_local! {
     /// Draws the delays of requests, the same in every run.
@@ -110,7 +109,7 @@ fn gate(cluster: &Cluster) -> ReadinessGate<&Cluster> {
         CheckTable::new(Checkpoint::default(), CommandSenders::probed(mpsc::channel(1).0));
     check_table.put(
         discovered(SourceId("test"), "pod", "").registration,
-        crate::monitor::checks::Source::Config,
+        rollcall_monitor::checks::Source::Config,
     );
     ReadinessGate {
         pods: cluster,
@@ -153,7 +152,7 @@ async fn publish(gate: &ReadinessGate<&Cluster>, uid: usize, status: Option<Heal
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_follows_the_published_status_on_transitions_only() {
-    use crate::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
+    use crate::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     cluster.conditions.lock().unwrap()[0] = None;
     let (gate, mut progress) = (gate(&cluster), Progress::default());
@@ -205,7 +204,10 @@ async fn an_update_that_fails_is_counted_and_repeated_later() {
 #[tokio::test(start_paused = true)]
 async fn of_pods_that_fail_together_exactly_one_stays() {
     for (pods, delay) in (1..=4).flat_map(|pods| {
-        [0, 1, 5, 50].repeat(crate::testing::size(1, 5)).into_iter().map(move |delay| (pods, delay))
+        [0, 1, 5, 50]
+            .repeat(rollcall_testing::size(1, 5))
+            .into_iter()
+            .map(move |delay| (pods, delay))
     }) {
         let cluster = Cluster { delay, ..Cluster::of(pods, Some(Condition::Passing)) };
         let agent = async |index| {
@@ -225,7 +227,7 @@ async fn of_pods_that_fail_together_exactly_one_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn late_echoes_change_nothing_but_a_foreign_write_is_undone() {
-    use crate::kubernetes::gate::Condition::{Critical, Passing, Withdrawing};
+    use crate::gate::Condition::{Critical, Passing, Withdrawing};
     let cluster = Cluster::of(2, Some(Passing));
     let (gate, mut progress) = (gate(&cluster), Progress::default());
     publish(&gate, 0, Some(Health::Critical)).await;

@@ -1,11 +1,9 @@
 //! Whether an agent's own node is cut off from the network.
 
-use crate::{
-    model::{Outcome, Reason},
-    monitor::checks::{
-        CheckTable,
-        discovered::{PEER_NODE, SHARED_INSTANCES},
-    },
+use rollcall_model::{Outcome, Reason};
+use rollcall_monitor::checks::{
+    CheckTable,
+    discovered::{PEER_NODE, SHARED_INSTANCES},
 };
 
 /// One silent peer may be the node of the API server.

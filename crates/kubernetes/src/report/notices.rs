@@ -16,15 +16,14 @@ use tokio::{
 };
 use tracing::warn;
 
-use super::{Error, Reporter, SPACING, TIMEOUT};
-use crate::{
-    model::compact::Pairs,
-    monitor::{
-        checks::{CheckTable, discovered},
-        notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic},
-        profiles::{LabelKeys, Profile},
-    },
+use rollcall_model::compact::Pairs;
+use rollcall_monitor::{
+    checks::{CheckTable, discovered},
+    notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic},
+    profiles::{LabelKeys, Profile},
 };
+
+use super::{Error, Reporter, SPACING, TIMEOUT};
 
 /// How long a notice stays after its end. Its target may have moved to an agent that has yet to probe it.
 const LINGER: Duration = Duration::from_secs(300);
@@ -40,7 +39,7 @@ type Listed = BTreeMap<Topic, (Notice, Option<Instant>)>;
 
 impl Reporter {
     /// Never returns.
-    pub(crate) fn pass_on_notices(
+    pub fn pass_on_notices(
         &self,
         latest: watch::Receiver<Latest>,
     ) -> impl Future<Output = ()> + use<> {

@@ -7,12 +7,10 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
-pub(crate) mod probes;
+pub mod probes;
 
-use crate::{
-    model::{Millis, clock},
-    monitor::node_report::{Entry, OWN_NODE, Path},
-};
+use rollcall_model::{Millis, clock};
+use rollcall_monitor::node_report::{Entry, OWN_NODE, Path};
 
 /// The pause after a round. It is shorter in the first moments of a failure, while the hub waits for that to last.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -40,7 +38,7 @@ pub(crate) enum Finding {
 
 type Probe = Box<dyn Fn(Path) -> BoxFuture<'static, Finding> + Send + Sync>;
 
-pub(crate) struct Paths {
+pub struct Paths {
     probe: Probe,
     started: Instant,
     states: Vec<State>,

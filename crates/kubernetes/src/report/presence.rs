@@ -6,12 +6,11 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use tokio::time::{Instant, timeout};
 
+use rollcall_judge::incident::Millis;
+use rollcall_model::clock;
+use rollcall_monitor::node_report::{MAX_AGE, RENEW_EVERY};
+
 use super::TIMEOUT;
-use crate::{
-    judge::incident::Millis,
-    model::clock,
-    monitor::node_report::{MAX_AGE, RENEW_EVERY},
-};
 
 /// How long a hub has to renew a Lease that is old, and how long after an outage of the API server.
 const CONFIRMATION: Duration = Duration::from_secs(20);

@@ -10,18 +10,17 @@ use http_body_util::BodyExt as _;
 use kube::client::Body;
 use serde_json::Value;
 
-use super::*;
-use crate::{
-    kubernetes::report::paths::Finding,
-    model::{Observation, sync::Mutex},
-    monitor::{
-        checks::{Source, grace::Grace},
-        node_report::MAX_SIZE,
-    },
-    runtime::metrics::Daemon,
-    sink::testing::{FAILS, World},
-    source::{SourceId, testing::discovered},
+use rollcall_model::{Observation, sync::Mutex};
+use rollcall_monitor::{
+    checks::{Source, grace::Grace},
+    node_report::MAX_SIZE,
 };
+use rollcall_runtime::metrics::Daemon;
+use rollcall_sink::testing::{FAILS, World};
+use rollcall_source::{SourceId, testing::discovered};
+
+use super::*;
+use crate::report::paths::Finding;
 
 mod network;
 
@@ -349,7 +348,7 @@ fn a_report_that_is_too_large_keeps_its_first_failures() {
 
 #[tokio::test(start_paused = true)]
 async fn notices_are_written_when_they_change_and_outlast_a_restart_and_a_move() {
-    use crate::monitor::notices::{ANNOTATION, Notice, Notices, Topic};
+    use rollcall_monitor::notices::{ANNOTATION, Notice, Notices, Topic};
     let (topic, services) = (Topic::NoResult("internal".into()), ["web".into()].into());
     let example = "secret.example".to_owned();
     let notice = Notice::new(topic, services, example);

@@ -1,7 +1,7 @@
 //! Which agents share the work, and which probe each other.
 
 use super::*;
-use crate::kubernetes::{
+use crate::{
     agents::{Agent, Peer, Ring, owns, sharding},
     annotations::Tuning,
     profile::PartialProfile,

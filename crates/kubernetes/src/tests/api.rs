@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 #[derive(Debug, Clone)]
-pub(in crate::kubernetes) enum Answer {
+pub(crate) enum Answer {
     /// Objects at version 7, and the token of the next page.
     Page(Vec<Value>, &'static str),
     Object(Value),
@@ -30,15 +30,13 @@ pub(in crate::kubernetes) enum Answer {
 }
 
 /// A watch that has nothing to say.
-pub(in crate::kubernetes) const QUIET: Answer = Answer::Open(String::new());
+pub(crate) const QUIET: Answer = Answer::Open(String::new());
 
 /// The requests so far, as `SECOND RESOURCE list|watch TOKEN|VERSION`.
-pub(in crate::kubernetes) type Log = Arc<Mutex<Vec<String>>>;
+pub(crate) type Log = Arc<Mutex<Vec<String>>>;
 
 /// A client of a server that answers by the decoded URL.
-pub(in crate::kubernetes) fn serve(
-    mut answer: impl FnMut(&str) -> Answer + Send + 'static,
-) -> (Client, Log) {
+pub(crate) fn serve(mut answer: impl FnMut(&str) -> Answer + Send + 'static) -> (Client, Log) {
     let (log, began) = (Log::default(), Instant::now());
     let written = Arc::clone(&log);
     let service = tower::service_fn(move |request: Request<Body>| {

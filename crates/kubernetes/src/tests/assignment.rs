@@ -4,22 +4,21 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::timeout};
 
+use rollcall_runtime::metrics::{Daemon, kubernetes::Kubernetes};
+use rollcall_source::{
+    kubernetes::{AGENTS, SERVICES},
+    sharding::Share,
+};
+
 use super::{
     api::{Answer, QUIET},
     *,
 };
 use crate::{
-    kubernetes::{
-        assignment::{Assigner, Assignment},
-        service::Shared,
-        watch::Cache,
-        work::{ANNOTATION, Target, Work},
-    },
-    runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::{
-        kubernetes::{AGENTS, SERVICES},
-        sharding::Share,
-    },
+    assignment::{Assigner, Assignment},
+    service::Shared,
+    watch::Cache,
+    work::{ANNOTATION, Target, Work},
 };
 
 /// The assignment after a while. The agent may ask for nothing but its Lease.
@@ -58,7 +57,7 @@ fn listed(work: &Work) -> Answer {
     Answer::Page(vec![lease(&work.pack())], "")
 }
 
-fn list(assignment: &Assignment, source: crate::source::SourceId) -> &[Discovered] {
+fn list(assignment: &Assignment, source: rollcall_source::SourceId) -> &[Discovered] {
     &assignment.lists.iter().find(|it| it.0 == source).unwrap().1
 }
 

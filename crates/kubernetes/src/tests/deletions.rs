@@ -14,18 +14,17 @@ use tokio::{
     time::timeout,
 };
 
-use super::{api::Answer, *};
-use crate::{
-    judge::Machine,
-    kubernetes::{agents::Peer, deletions::Deletions, service::Shared},
-    model::{CheckKey, Observation, Outcome, Reason, clock},
-    monitor::{
-        Monitor,
-        checks::{CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
-        events::Log,
-    },
-    runtime::metrics::Daemon,
+use rollcall_judge::Machine;
+use rollcall_model::{CheckKey, Observation, Outcome, Reason, clock};
+use rollcall_monitor::{
+    Monitor,
+    checks::{CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
+    events::Log,
 };
+use rollcall_runtime::metrics::Daemon;
+
+use super::{api::Answer, *};
+use crate::{agents::Peer, deletions::Deletions, service::Shared};
 
 /// The name is also the UID.
 fn service(name: &str) -> Discovered {

@@ -8,19 +8,20 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use rollcall_monitor::{
+    checks::discovered::MAINTENANCE_UNTIL, node_report::Coverage, profiles::Profile,
+};
+use rollcall_runtime::metrics::{Daemon, kubernetes::Kubernetes};
+use rollcall_source::{
+    feed::Source as _,
+    kubernetes::{PODS, Pods, SERVICES},
+};
+
 use super::{
     api::{Answer, QUIET},
     *,
 };
-use crate::{
-    kubernetes::discovery::Discovery,
-    monitor::{checks::discovered::MAINTENANCE_UNTIL, node_report::Coverage, profiles::Profile},
-    runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::{
-        feed::Source as _,
-        kubernetes::{PODS, Pods, SERVICES},
-    },
-};
+use crate::discovery::Discovery;
 
 struct Found {
     /// The instances of the pods and of the Services, if they have been listed.

@@ -2,18 +2,18 @@
 
 use k8s_openapi::api::core::v1 as core;
 
+use rollcall_monitor::{checks::discovered, node_report::Coverage};
+
+use rollcall_model::{Tripwire, clock::Timestamp};
+use rollcall_monitor::checks::grace::Grace;
+use rollcall_probe::http::Redirects;
+use rollcall_source::kubernetes::Pods;
+
 use super::*;
-use crate::monitor::{checks::discovered, node_report::Coverage};
 use crate::{
-    kubernetes::{
-        gate::Checks,
-        pod::{Plan, Pod, Site},
-        workload::{self, Workload},
-    },
-    model::{Tripwire, clock::Timestamp},
-    monitor::checks::grace::Grace,
-    probe::http::Redirects,
-    source::kubernetes::Pods,
+    gate::Checks,
+    pod::{Plan, Pod, Site},
+    workload::{self, Workload},
 };
 
 /// When the container has started.

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use rollcall_probe::ProbeSpec;
+
 use super::*;
 use crate::{
-    kubernetes::{
-        gateway::{GrpcMethod, HttpMethod, RouteSpec, Spec},
-        route::{self, Gateways, Method},
-        service::Shared,
-    },
-    probe::ProbeSpec,
+    gateway::{GrpcMethod, HttpMethod, RouteSpec, Spec},
+    route::{self, Gateways, Method},
+    service::Shared,
 };
 
 fn listener(name: &str, port: u16, patch: &Value) -> Value {

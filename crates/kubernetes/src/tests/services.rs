@@ -1,7 +1,7 @@
 //! The checks of Services and Ingresses.
 
 use super::*;
-use crate::kubernetes::{pattern, service::Shared};
+use crate::{pattern, service::Shared};
 
 fn metadata() -> Value {
     let annotations = json!({ "prometheus.io/probe": "true" });

@@ -5,14 +5,13 @@ use std::time::Duration;
 use prometheus::core::Collector as _;
 use tokio::{sync::watch, time::timeout};
 
+use rollcall_runtime::metrics::{Daemon, kubernetes::Kubernetes};
+
 use super::{
     api::{Answer, QUIET},
     *,
 };
-use crate::{
-    kubernetes::targets::{Lists, Targets},
-    runtime::metrics::{Daemon, kubernetes::Kubernetes},
-};
+use crate::targets::{Lists, Targets};
 
 /// What has been found after a while.
 struct Found {

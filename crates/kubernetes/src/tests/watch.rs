@@ -7,15 +7,14 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt as _, runtime::watcher::Event};
 use tokio::time::timeout;
 
+use rollcall_runtime::metrics::{Daemon, kubernetes::Kubernetes};
+use rollcall_source::SourceId;
+
 use super::{
     api::{Answer, QUIET},
     *,
 };
-use crate::{
-    kubernetes::watch::Watch,
-    runtime::metrics::{Daemon, kubernetes::Kubernetes},
-    source::SourceId,
-};
+use crate::watch::Watch;
 
 #[tokio::test]
 async fn only_a_complete_list_replaces_the_last() {

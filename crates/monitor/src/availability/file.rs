@@ -7,8 +7,10 @@ use serde::{
     de::{Error as _, MapAccess, Visitor},
 };
 
+use rollcall_model::ServiceName;
+use rollcall_runtime::files::StateFile;
+
 use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
-use crate::{model::ServiceName, runtime::files::StateFile};
 
 const DISORDER: &str = "its times are out of order";
 

@@ -1,6 +1,6 @@
 //! The time for which the daemon has been running, over all its starts, by hour of the wall clock.
 
-use crate::model::clock::Timestamp;
+use rollcall_model::clock::Timestamp;
 
 /// In seconds.
 pub(super) const HOUR: i64 = 3600;

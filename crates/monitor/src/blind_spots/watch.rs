@@ -6,31 +6,30 @@ use prometheus::IntGaugeVec;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use rollcall_judge::self_health::{Report, SelfHealth, Symptom};
+use rollcall_probe::ResolverOutage;
+use rollcall_runtime::housekeeping;
+
 use super::{Cause, State, Statement};
-use crate::{
-    judge::self_health::{Report, SelfHealth, Symptom},
-    monitor::checks::CheckTable,
-    probe::ResolverOutage,
-    runtime::housekeeping,
-};
+use crate::checks::CheckTable;
 
 /// How often lost anchors are looked for. A job's report may be due at any moment.
 const WITH_ANCHORS: Duration = Duration::from_secs(1);
 
 /// The task that looks for them.
 #[derive(Debug)]
-pub(crate) struct Watch<R> {
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) self_health: SelfHealth,
+pub struct Watch<R> {
+    pub check_table: Arc<CheckTable>,
+    pub self_health: SelfHealth,
     /// Tells how it stands with the name servers of the checks.
-    pub(crate) resolver: R,
+    pub resolver: R,
     /// `rollcall_blind_spot`.
-    pub(crate) gauges: IntGaugeVec,
+    pub gauges: IntGaugeVec,
 }
 
 impl<R: Fn() -> Option<ResolverOutage>> Watch<R> {
     /// Never returns.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let mut shown = Vec::new();
         loop {
             let report = self.self_health.report(Instant::now());

@@ -2,26 +2,28 @@
 
 use arcstr::ArcStr;
 
+use rollcall_judge::incident::list;
+
 use super::Cause;
-use crate::{judge::incident::list, monitor::notices::Notice};
+use crate::notices::Notice;
 
 /// Most agents that are named.
 const MAX_NAMED: usize = 3;
 
 /// What is said of one blind spot. The texts are sentences without their full stops.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Statement {
-    pub(crate) cause: Cause,
+pub struct Statement {
+    pub cause: Cause,
     pub(crate) is_page: bool,
     /// What rollcall cannot see.
-    pub(crate) headline: String,
+    pub headline: String,
     /// What has been found. It may be empty, and may name any service.
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 impl Statement {
     /// `None` if the notice is about something else. The `place` is empty, or such as ` on node-1`.
-    pub(crate) fn of(notice: &Notice, place: &str) -> Option<Self> {
+    pub fn of(notice: &Notice, place: &str) -> Option<Self> {
         let cause = Cause::of(&notice.topic).filter(|_| notice.is_blind_spot)?;
         let agents: Vec<ArcStr> = notice.agents.iter().cloned().collect();
         let who = match &agents[..] {
@@ -40,19 +42,19 @@ impl Statement {
     }
 
     /// As the value of a label.
-    pub(crate) const fn severity(&self) -> &'static str {
+    pub const fn severity(&self) -> &'static str {
         if self.is_page { "critical" } else { "warning" }
     }
 
     /// The headline, and what rollcall does meanwhile.
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         format!("{}. {}.", self.headline, self.cause.meanwhile())
     }
 }
 
 impl Cause {
     /// What rollcall does while it lasts.
-    pub(crate) const fn meanwhile(self) -> &'static str {
+    pub const fn meanwhile(self) -> &'static str {
         match self {
             Self::CutOff => {
                 "Meanwhile the silence of remote targets and jobs does not count, so their outages go unnoticed"
@@ -73,7 +75,7 @@ impl Cause {
     }
 
     /// What is said when it is over. It is also true if the checks or the agents that had it are gone.
-    pub(crate) fn end(self, place: &str) -> String {
+    pub fn end(self, place: &str) -> String {
         match self {
             Self::CutOff => format!("rollcall{place} is no longer cut off from the network"),
             Self::Abstaining => format!("rollcall{place} no longer ignores failed probes"),

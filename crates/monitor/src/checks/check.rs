@@ -10,17 +10,16 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::{CheckSpec, Class, Definition, Instance};
-use crate::{
-    judge::Machine,
-    model::{
-        CheckKey, InstanceId, ServiceName,
-        compact::{Blanks, Interner, Pairs, Template},
-        hash,
-    },
-    monitor::state::CheckState,
-    probe::{Endpoint, Host, Target},
+use rollcall_judge::Machine;
+use rollcall_model::{
+    CheckKey, InstanceId, ServiceName,
+    compact::{Blanks, Interner, Pairs, Template},
+    hash,
 };
+use rollcall_probe::{Endpoint, Host, Target};
+
+use super::{CheckSpec, Class, Definition, Instance};
+use crate::state::CheckState;
 
 /// One check of one instance: its definition, its target and its current state.
 #[derive(Debug)]
@@ -46,7 +45,7 @@ pub struct Shape {
     pub service: ServiceName,
     /// The metadata of the instance.
     pub meta: Arc<Pairs>,
-    pub(in crate::monitor) tags: Arc<[ArcStr]>,
+    pub(crate) tags: Arc<[ArcStr]>,
     /// Where the instance listens, as far as that is not where it is probed.
     host: Option<Host>,
     port: Option<u16>,
@@ -159,12 +158,13 @@ impl Check {
 
     /// Has the class count the time from now on according to the state. Call it after each change of
     /// the last result, of maintenance and of staleness.
-    pub(crate) fn count_time(&self) {
+    #[doc(hidden)]
+    pub fn count_time(&self) {
         self.slot.count_time(&self.class.slot.time, self.sampled_time());
     }
 
     /// Records the judge's state, and counts the time accordingly.
-    pub(in crate::monitor) fn judged(&self, machine: &Machine) {
+    pub(crate) fn judged(&self, machine: &Machine) {
         self.slot.judged_and_count_time(machine, &self.class.slot.time, || self.sampled_time());
     }
 

@@ -16,12 +16,11 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    judge::{Machine, Maintenance, Streak, Verdict},
-    model::{Answer, CheckKey, InstanceId, Outcome, clock::Timestamp},
-    monitor::{keeps_verdict, state::Stats},
-    runtime::files,
-};
+use rollcall_judge::{Machine, Maintenance, Streak, Verdict};
+use rollcall_model::{Answer, CheckKey, InstanceId, Outcome, clock::Timestamp};
+use rollcall_runtime::files;
+
+use crate::{keeps_verdict, state::Stats};
 
 use super::{Check, checkpoint::log::Record};
 
@@ -30,7 +29,7 @@ mod saved;
 mod saver;
 mod wire;
 
-pub(crate) use saver::Saver;
+pub use saver::Saver;
 
 use saved::Saved;
 
@@ -135,17 +134,18 @@ pub enum Error {
     },
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 impl super::CheckTable {
     /// Everything that must survive a restart.
-    pub(crate) fn snapshot(&self) -> Checkpoint {
+    #[doc(hidden)]
+    pub fn snapshot(&self) -> Checkpoint {
         Checkpoint::take(self.checks(), self.read().maintenance.clone())
     }
 }
 
 impl Checkpoint {
     /// Captures the current state of these checks, without their counts, as the file does.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     fn take(checks: impl IntoIterator<Item = Arc<Check>>, maintenance: Maintained) -> Self {
         let mut saved = Saved::default();
         for check in checks {
@@ -258,7 +258,8 @@ impl Checkpoint {
     }
 
     /// Whether a state has been saved in a data directory.
-    pub(crate) fn exists(directory: &Path) -> bool {
+    #[doc(hidden)]
+    pub fn exists(directory: &Path) -> bool {
         directory.join(FILE).exists()
     }
 

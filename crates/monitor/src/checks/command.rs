@@ -8,11 +8,10 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+use rollcall_judge::{Machine, Maintenance};
+use rollcall_model::{CheckKey, sync::Mutex};
+
 use super::Check;
-use crate::{
-    judge::{Machine, Maintenance},
-    model::{CheckKey, sync::Mutex},
-};
 
 /// An instruction to whoever runs the checks.
 #[derive(Debug, Clone)]
@@ -165,10 +164,11 @@ impl Outbox {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 impl CommandSenders {
     /// Delivers only the commands for probed checks; the others are discarded.
-    pub(crate) fn probed(probed: mpsc::Sender<Vec<Command>>) -> Self {
+    #[doc(hidden)]
+    pub fn probed(probed: mpsc::Sender<Vec<Command>>) -> Self {
         Self { probed, pushed: mpsc::channel(1).0 }
     }
 }

@@ -13,10 +13,8 @@ use std::{
 
 use tokio::sync::Notify;
 
-use crate::{
-    model::{CheckKey, sync::Mutex},
-    runtime::tasks::Progress,
-};
+use rollcall_model::{CheckKey, sync::Mutex};
+use rollcall_runtime::tasks::Progress;
 
 /// The keys of checks with something to publish.
 #[derive(Debug, Default)]
@@ -63,7 +61,8 @@ impl DirtySet {
     }
 
     /// Takes the checks recorded by [`DirtySet::recovered`].
-    pub(crate) fn take_recovered(&self) -> impl Iterator<Item = CheckKey> + use<> {
+    #[doc(hidden)]
+    pub fn take_recovered(&self) -> impl Iterator<Item = CheckKey> + use<> {
         mem::take(&mut self.left.lock().recovered).into_iter()
     }
 
@@ -136,7 +135,8 @@ impl DirtySet {
     }
 
     /// Records whether a check has an output that is left for [`DirtySet::take_all_outputs`].
-    pub(crate) fn set_deferred(&self, key: &CheckKey, is_deferred: bool) {
+    #[doc(hidden)]
+    pub fn set_deferred(&self, key: &CheckKey, is_deferred: bool) {
         let deferred = &mut self.left.lock().deferred;
         if is_deferred {
             deferred.insert(key.clone());
@@ -146,7 +146,8 @@ impl DirtySet {
     }
 
     /// Like [`DirtySet::take_outputs`], with the checks whose output was deferred.
-    pub(crate) fn take_all_outputs(&self) -> Vec<CheckKey> {
+    #[doc(hidden)]
+    pub fn take_all_outputs(&self) -> Vec<CheckKey> {
         let outputs = self.take_outputs();
         let mut all = mem::take(&mut self.left.lock().deferred);
         all.extend(outputs);

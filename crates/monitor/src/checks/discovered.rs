@@ -2,70 +2,68 @@
 
 use arcstr::ArcStr;
 
-use crate::{model::compact::Pairs, runtime::metrics::text::push_label};
+use rollcall_model::compact::Pairs;
+use rollcall_runtime::metrics::text::push_label;
 
 /// The source that owns the instance. Instances from the configuration and the API have none.
-pub(crate) const SOURCE: &str = "rollcall_source";
+pub const SOURCE: &str = "rollcall_source";
 
 /// Tells apart successive instances that have the same id.
-pub(crate) const UID: &str = "uid";
+pub const UID: &str = "uid";
 
 /// Until when a pod asks to be in maintenance (RFC 3339).
-pub(crate) const MAINTENANCE_UNTIL: &str = "rollcall_maintenance_until";
+pub const MAINTENANCE_UNTIL: &str = "rollcall_maintenance_until";
 
 /// The ids of the checks that are kubelet's probes, separated by commas, if a hub tells people of those.
-pub(crate) const LEFT_TO_HUB: &str = "rollcall_left_to_hub";
+pub const LEFT_TO_HUB: &str = "rollcall_left_to_hub";
 
 /// Is present if the agent reports the failures of all its checks to a hub, which tells people of them.
-pub(crate) const REPORTED: &str = "rollcall_reported";
+pub const REPORTED: &str = "rollcall_reported";
 
 /// For a configured instance that a hub judges, how many instances of its service the agents share.
-pub(crate) const SHARED_INSTANCES: &str = "rollcall_shared_instances";
+pub const SHARED_INSTANCES: &str = "rollcall_shared_instances";
 
-pub(crate) const NAMESPACE: &str = "target_namespace";
-pub(crate) const NODE: &str = "target_node";
-pub(crate) const SOURCE_NODE: &str = "source_node";
-pub(crate) const KIND: &str = "target_kind";
-pub(crate) const WORKLOAD: &str = "workload";
-pub(crate) const WORKLOAD_KIND: &str = "workload_kind";
-pub(crate) const POD: &str = "target_pod";
-pub(crate) const PEER_NODE: &str = "peer_node";
+pub const NAMESPACE: &str = "target_namespace";
+pub const NODE: &str = "target_node";
+pub const SOURCE_NODE: &str = "source_node";
+pub const KIND: &str = "target_kind";
+pub const WORKLOAD: &str = "workload";
+pub const WORKLOAD_KIND: &str = "workload_kind";
+pub const POD: &str = "target_pod";
+pub const PEER_NODE: &str = "peer_node";
 
 /// Keys that are labels of every series of a check. A source gives all instances of a service the
 /// same values for them.
-pub(crate) const CLASS_LABELS: &[&str] = &[NAMESPACE, NODE, SOURCE_NODE];
+pub const CLASS_LABELS: &[&str] = &[NAMESPACE, NODE, SOURCE_NODE];
 
 /// Keys that are labels of `rollcall_target_info` only.
-pub(crate) const INFO_LABELS: &[&str] = &[KIND, WORKLOAD, WORKLOAD_KIND, POD, PEER_NODE];
+pub const INFO_LABELS: &[&str] = &[KIND, WORKLOAD, WORKLOAD_KIND, POD, PEER_NODE];
 
 /// The name of the source that owns an instance, if any does.
-pub(crate) fn source(meta: &Pairs) -> Option<&str> {
+pub fn source(meta: &Pairs) -> Option<&str> {
     meta.get(SOURCE).map(|name| &**name)
 }
 
 /// Whether this check of an instance is one of [`LEFT_TO_HUB`].
-pub(crate) fn is_left_to_hub(meta: &Pairs, check: &str) -> bool {
+pub fn is_left_to_hub(meta: &Pairs, check: &str) -> bool {
     let ids = meta.get(LEFT_TO_HUB).filter(|_| source(meta).is_some());
     ids.is_some_and(|ids| ids.split(',').any(|id| id == check))
 }
 
 /// Whether an instance has [`REPORTED`].
-pub(crate) fn is_reported(meta: &Pairs) -> bool {
+pub fn is_reported(meta: &Pairs) -> bool {
     (source(meta).is_some() || meta.contains_key(SHARED_INSTANCES)) && meta.contains_key(REPORTED)
 }
 
 /// The UID of the pod, Service, Ingress or route that an instance stands for.
-#[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only agents report"))]
-pub(crate) fn object_uid(meta: &Pairs) -> Option<&ArcStr> {
+pub fn object_uid(meta: &Pairs) -> Option<&ArcStr> {
     let is_object = source(meta)?.starts_with("kubernetes-") && meta.contains_key(NAMESPACE);
     meta.get(UID).filter(|_| is_object)
 }
 
 /// Refuses a client's metadata if it names a source, which would let it choose the labels by which
 /// its alerts are routed.
-pub(crate) fn refuse_source<K: AsRef<str>>(
-    keys: impl IntoIterator<Item = K>,
-) -> Result<(), String> {
+pub fn refuse_source<K: AsRef<str>>(keys: impl IntoIterator<Item = K>) -> Result<(), String> {
     if keys.into_iter().any(|key| key.as_ref() == SOURCE) {
         return Err(format!("Key '{SOURCE}' is reserved for instances that rollcall discovers"));
     }
@@ -73,7 +71,7 @@ pub(crate) fn refuse_source<K: AsRef<str>>(
 }
 
 /// Appends those of the keys as labels that a discovered instance has.
-pub(crate) fn push_labels(labels: &mut String, meta: &Pairs, keys: &[&str]) {
+pub fn push_labels(labels: &mut String, meta: &Pairs, keys: &[&str]) {
     if source(meta).is_none() {
         return;
     }
@@ -85,7 +83,7 @@ pub(crate) fn push_labels(labels: &mut String, meta: &Pairs, keys: &[&str]) {
 }
 
 /// Whether an instance has a label of this name because it was discovered.
-pub(crate) fn has_label(meta: &Pairs, name: &str) -> bool {
+pub fn has_label(meta: &Pairs, name: &str) -> bool {
     let is_ours = CLASS_LABELS.contains(&name) || INFO_LABELS.contains(&name);
     is_ours && source(meta).is_some() && meta.contains_key(name)
 }

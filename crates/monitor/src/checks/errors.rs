@@ -8,14 +8,13 @@ use std::{
     time::Duration,
 };
 
-use super::{Check, CheckTable, Class, Definition, InstanceChecks};
-use crate::{
-    judge::{
-        Machine,
-        error_rate::{Errors, Test},
-    },
-    model::{CheckKey, Observation, Outcome, ServiceName, Status},
+use rollcall_judge::{
+    Machine,
+    error_rate::{Errors, Test},
 };
+use rollcall_model::{CheckKey, Observation, Outcome, ServiceName, Status};
+
+use super::{Check, CheckTable, Class, Definition, InstanceChecks};
 
 impl Definition {
     /// Whether it is probed at least once a minute.
@@ -31,12 +30,14 @@ impl Check {
     }
 
     /// See [`Test::add_withheld_failures`].
-    pub(crate) fn add_withheld_failures(&self, count: u8) {
+    #[doc(hidden)]
+    pub fn add_withheld_failures(&self, count: u8) {
         self.class.slot.errors.amend(|test| test.add_withheld_failures(count));
     }
 
     /// See [`Test::end_follow_ups`].
-    pub(crate) fn end_follow_ups(&self) {
+    #[doc(hidden)]
+    pub fn end_follow_ups(&self) {
         self.class.slot.errors.amend(Test::end_follow_ups);
     }
 }
@@ -52,13 +53,13 @@ impl CheckTable {
 
     /// Whether the command to recheck this check was given by [`Self::follow_up`]. The released
     /// [`Command`](super::Command) can get no variant that would say so.
-    pub(in crate::monitor) fn take_follow_up(&self, key: &CheckKey) -> bool {
+    pub(crate) fn take_follow_up(&self, key: &CheckKey) -> bool {
         self.follow_ups.lock().remove(key)
     }
 
     /// Adds a result to the test of its class. `before` is the check's state without it.
     #[inline]
-    pub(in crate::monitor) fn test_for_errors(
+    pub(crate) fn test_for_errors(
         &self,
         check: &Check,
         before: &Machine,
@@ -86,7 +87,8 @@ impl CheckTable {
 
     /// The errors of all tests that run. Those that were found `earlier`, before a restart or under
     /// another name of their check, go on until probes show their end.
-    pub(crate) fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
+    #[doc(hidden)]
+    pub fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
         let state = self.read();
         let earlier: HashMap<_, _> = earlier.iter().map(|it| (it.service.as_str(), it)).collect();
         let names = LazyCell::new(|| {

@@ -5,15 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use rollcall_judge::service::State;
+use rollcall_model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex};
+
 use super::Check;
-use crate::{
-    judge::service::State,
-    model::{CheckId, CheckKey, InstanceId, Observation, Outcome, Reason, sync::Mutex},
-};
 
 /// Why failures of a check that has never succeeded do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Grace {
+pub enum Grace {
     /// The target is starting: no failure counts.
     Starting,
     /// kubelet calls the pod ready, so silence is the network's doing. A refused connection counts:
@@ -25,7 +24,7 @@ pub(crate) enum Grace {
 
 impl Grace {
     /// Whether a failure for this reason does not count.
-    pub(crate) fn covers(self, reason: Reason) -> bool {
+    pub fn covers(self, reason: Reason) -> bool {
         let is_silence = matches!(reason, Reason::TimeoutConnect | Reason::Unreachable);
         match self {
             Self::Starting => true,
@@ -46,7 +45,7 @@ impl Grace {
 
 /// The graces of all checks that have one.
 #[derive(Debug, Default)]
-pub(crate) struct Graces(Mutex<BTreeMap<InstanceId, OfInstance>>);
+pub struct Graces(Mutex<BTreeMap<InstanceId, OfInstance>>);
 
 type OfInstance = BTreeMap<CheckId, Granted>;
 
@@ -59,7 +58,7 @@ struct Granted {
 
 impl Graces {
     /// Makes these the only graces of an instance's checks.
-    pub(crate) fn set(&self, instance: &InstanceId, graces: &[(CheckId, Grace)]) {
+    pub fn set(&self, instance: &InstanceId, graces: &[(CheckId, Grace)]) {
         let mut all = self.0.lock();
         let before = all.remove(instance).unwrap_or_default();
         let granted = graces.iter().map(|(check, grace)| {
@@ -73,7 +72,7 @@ impl Graces {
 
     /// Turns a failure that a grace covers into an inconclusive result that says why. Returns
     /// whether it has done so.
-    pub(crate) fn excuse(&self, check: &Check, observation: &mut Observation) -> bool {
+    pub fn excuse(&self, check: &Check, observation: &mut Observation) -> bool {
         let Outcome::Failure(reason) = observation.outcome else { return false };
         if has_succeeded(check) {
             return false;
@@ -90,7 +89,7 @@ impl Graces {
     }
 
     /// Whether the target works for kubelet, but no probe of this check has reached it.
-    pub(crate) fn is_unreachable(&self, check: &Check) -> bool {
+    pub fn is_unreachable(&self, check: &Check) -> bool {
         let granted =
             self.0.lock().get(&check.instance).and_then(|of| of.get(&check.definition.id).copied());
         granted.is_some_and(|granted| granted.is_used && granted.grace != Grace::Starting)
@@ -98,7 +97,7 @@ impl Graces {
     }
 
     /// Whether failures of this check may still be excused.
-    pub(crate) fn has(&self, check: &Check) -> bool {
+    pub fn has(&self, check: &Check) -> bool {
         let is_granted = self
             .0
             .lock()
@@ -114,12 +113,12 @@ impl Graces {
     }
 
     /// Whether the probes of a check have never said anything, and no grace explains that.
-    pub(crate) fn is_inconclusive(&self, check: &Check) -> bool {
+    pub fn is_inconclusive(&self, check: &Check) -> bool {
         self.contribution(check, true) == State::Inconclusive
     }
 
     /// The checks that have a grace.
-    pub(crate) fn keys(&self) -> Vec<CheckKey> {
+    pub fn keys(&self) -> Vec<CheckKey> {
         let mut keys = Vec::new();
         for (instance, graces) in &*self.0.lock() {
             let key = |check| CheckKey { instance: instance.clone(), check };

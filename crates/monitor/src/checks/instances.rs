@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, mem, ops::Bound, slice, sync::Arc};
 
-use super::{Check, Instance, Source};
-use crate::model::{
+use rollcall_model::{
     CheckId, InstanceId, ServiceName,
     compact::{Lookup, Pairs, Slab, Sorted},
 };
+
+use super::{Check, Instance, Source};
 
 /// An instance with its source and its checks, in two words. Each check knows its instance.
 #[derive(Debug, Clone)]

@@ -8,6 +8,14 @@ use std::{
 use arcstr::ArcStr;
 use foldhash::fast::RandomState;
 
+use rollcall_judge::{Machine, Streak};
+use rollcall_model::{
+    CheckId, CheckKey, InstanceId, ServiceName, clock,
+    compact::{Interner, Pairs},
+};
+use rollcall_probe::ProbeType;
+use rollcall_runtime::metrics::text;
+
 use super::{
     Check, CheckSpec, Class, Command, Definition, Difference, Instance, InstanceView, Registration,
     Shape, Source, Start,
@@ -15,16 +23,7 @@ use super::{
     discovered,
     instances::{InstanceChecks, Instances},
 };
-use crate::{
-    judge::{Machine, Streak},
-    model::{
-        CheckId, CheckKey, InstanceId, ServiceName, clock,
-        compact::{Interner, Pairs},
-    },
-    monitor::state::ClassState,
-    probe::ProbeType,
-    runtime::metrics::text,
-};
+use crate::state::ClassState;
 
 /// Everything that is registered.
 #[derive(Debug, Default)]

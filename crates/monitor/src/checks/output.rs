@@ -1,11 +1,10 @@
 //! The output of a check, as consumers read it.
 
+use rollcall_judge::{Machine, Maintenance};
+use rollcall_model::Outcome;
+
 use super::Check;
-use crate::{
-    judge::{Machine, Maintenance},
-    model::Outcome,
-    monitor::state::Stats,
-};
+use crate::state::Stats;
 
 impl Check {
     /// The output of the last result, if that is in favour of the verdict.

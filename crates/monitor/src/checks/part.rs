@@ -3,27 +3,27 @@
 
 use arcstr::ArcStr;
 
-use crate::model::{compact::Pairs, hash};
+use rollcall_model::{compact::Pairs, hash};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Part {
+pub struct Part {
     /// The same for all parts of a whole, and for no other instance of their service.
-    pub(crate) whole: u64,
+    pub whole: u64,
     /// What people call it, such as `wiki.example.org:22` or `node n1`.
-    pub(crate) name: ArcStr,
+    pub name: ArcStr,
 }
 
 impl Part {
     /// The metadata key that makes an instance a part of its host. Its value is `HOST:PORT`.
-    pub(crate) const KEY: &str = "rollcall_part";
+    pub const KEY: &str = "rollcall_part";
 
     /// That of an instance with this metadata. Each `node` of a cluster has a whole of its own.
-    pub(crate) fn of_host(node: &str, meta: &Pairs) -> Option<Self> {
+    pub fn of_host(node: &str, meta: &Pairs) -> Option<Self> {
         let name = meta.get(Self::KEY)?;
         Some(Self { whole: hash::check(node, name.rsplit_once(':')?.0), name: name.clone() })
     }
 
-    pub(crate) fn of_node(node: &str) -> Self {
+    pub fn of_node(node: &str) -> Self {
         Self { whole: 0, name: arcstr::format!("node {node}") }
     }
 }

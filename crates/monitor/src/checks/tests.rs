@@ -5,15 +5,14 @@ use std::{num::NonZeroU32, time::Duration};
 use super::*;
 use tokio::sync::mpsc;
 
-use crate::{
-    judge::Streak,
-    model::{
-        Observation, Outcome, Reason,
-        clock::{self, Timestamp},
-    },
-    monitor::state::Stats,
-    probe::ProbeSpec,
+use rollcall_judge::Streak;
+use rollcall_model::{
+    Observation, Outcome, Reason,
+    clock::{self, Timestamp},
 };
+use rollcall_probe::ProbeSpec;
+
+use crate::state::Stats;
 
 pub(super) fn definition(id: &str, seconds: u64) -> Arc<Definition> {
     let one = NonZeroU32::MIN;
@@ -22,7 +21,7 @@ pub(super) fn definition(id: &str, seconds: u64) -> Arc<Definition> {
         id: id.parse().unwrap(),
         name: None,
         notes: None,
-        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(crate::probe::tcp::Spec::default())).unwrap()),
+        probe: Arc::new(Probe::new(&ProbeSpec::Tcp(rollcall_probe::tcp::Spec::default())).unwrap()),
         schedule: Schedule {
             interval,
             timeout: interval,
@@ -195,7 +194,7 @@ fn seen(rig: &Rig, id: &str, verdict: Verdict, last: Timestamp) {
         last_started: Some(last),
         last_conclusive: Some(last),
         last_outcome: Some(Outcome::Failure(Reason::Status)),
-        answer: crate::model::Answer::Http(503),
+        answer: rollcall_model::Answer::Http(503),
         changed: Some(last),
         detail: Some("refused".into()),
         ..Stats::default()
@@ -229,7 +228,7 @@ async fn a_check_goes_on_where_a_restart_left_it() {
     assert_eq!((stats("a").probes, stats("a").streak), (0, Streak::new(-3).with_gap(254)));
     assert_eq!(stats("a").detail.as_deref(), Some("refused"));
     assert_eq!(stats("a").last_outcome, Some(Outcome::Failure(Reason::Status)));
-    assert_eq!(stats("a").answer, crate::model::Answer::Http(503));
+    assert_eq!(stats("a").answer, rollcall_model::Answer::Http(503));
     assert_eq!(
         (stats("b").changed, stats("b").streak),
         (Some(Timestamp::from_seconds(1)), Streak::new(-3).with_gap(254)),

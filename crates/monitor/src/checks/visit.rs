@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{self as judge, service};
+use rollcall_model::{InstanceId, ServiceName, Status, compact::Pairs};
+
 use super::{
     Check, CheckTable, Graces, Instance, InstanceChecks, InstanceView, NODE_INSTANCE, State,
-};
-use crate::{
-    judge::{self, service},
-    model::{InstanceId, ServiceName, Status, compact::Pairs},
 };
 
 /// Instances per slice. Nothing can be registered while a slice is looked at.
@@ -17,7 +16,7 @@ const SLICE: usize = 512;
 
 /// An instance in the check table.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct InstanceRef<'a> {
+pub struct InstanceRef<'a> {
     held: &'a InstanceChecks,
     state: &'a State,
     graces: &'a Graces,
@@ -26,40 +25,40 @@ pub(crate) struct InstanceRef<'a> {
 }
 
 impl<'a> InstanceRef<'a> {
-    pub(crate) fn id(self) -> &'a InstanceId {
+    pub fn id(self) -> &'a InstanceId {
         self.held.id()
     }
 
-    pub(crate) fn service(self) -> &'a ServiceName {
+    pub fn service(self) -> &'a ServiceName {
         self.held.service()
     }
 
-    pub(crate) fn meta(self) -> &'a Pairs {
+    pub fn meta(self) -> &'a Pairs {
         self.held.meta()
     }
 
-    pub(crate) fn tags(self) -> &'a [ArcStr] {
+    pub fn tags(self) -> &'a [ArcStr] {
         let InstanceChecks::Unchecked(_, instance) = self.held else {
             return &self.held.checks()[0].tags;
         };
         &instance.tags
     }
 
-    pub(crate) fn checks(self) -> &'a [Arc<Check>] {
+    pub fn checks(self) -> &'a [Arc<Check>] {
         self.held.checks()
     }
 
-    pub(crate) fn to_instance(self) -> Instance {
+    pub fn to_instance(self) -> Instance {
         self.held.to_instance()
     }
 
     /// See [`InstanceView::current_status`].
-    pub(crate) fn current_status(self) -> Status {
+    pub fn current_status(self) -> Status {
         current_status(self.held.checks(), self.is_in_maintenance())
     }
 
     /// What it contributes to the verdict on its service; see `CheckState::contribution`.
-    pub(crate) fn contribution(self, forecasts: bool) -> service::State {
+    pub fn contribution(self, forecasts: bool) -> service::State {
         if self.is_in_maintenance() {
             return service::State::Maintenance;
         }
@@ -92,7 +91,8 @@ impl State {
 
 impl InstanceView {
     /// Like [`InstanceView::status`], but a check that is healthy by a stale result is unknown.
-    pub(crate) fn current_status(&self) -> Status {
+    #[doc(hidden)]
+    pub fn current_status(&self) -> Status {
         current_status(&self.checks, self.maintenance.is_some())
     }
 }
@@ -107,14 +107,14 @@ fn current_status(checks: &[Arc<Check>], is_in_maintenance: bool) -> Status {
 /// A pass over all instances, ordered by service name and id. Those that are added, removed or moved
 /// to another service meanwhile may be missing.
 #[derive(Debug)]
-pub(crate) struct Visit<'a> {
+pub struct Visit<'a> {
     check_table: &'a CheckTable,
     last: Option<InstanceChecks>,
 }
 
 impl Visit<'_> {
     /// Calls `look` for the instances of the next slice. Returns false if there were none.
-    pub(crate) fn advance(&mut self, mut look: impl FnMut(InstanceRef<'_>)) -> bool {
+    pub fn advance(&mut self, mut look: impl FnMut(InstanceRef<'_>)) -> bool {
         let state = self.check_table.read();
         let (mut last, graces, failing_node) =
             (None, self.check_table.graces(), state.failing_node());
@@ -130,16 +130,14 @@ impl Visit<'_> {
 
 impl CheckTable {
     /// Begins a pass over all instances.
-    pub(crate) const fn visit(&self) -> Visit<'_> {
+    #[doc(hidden)]
+    pub const fn visit(&self) -> Visit<'_> {
         Visit { check_table: self, last: None }
     }
 
     /// Calls `look` for the instances of a service, ordered by id. It must be quick.
-    pub(crate) fn each_instance_of(
-        &self,
-        service: &ServiceName,
-        mut look: impl FnMut(InstanceRef<'_>),
-    ) {
+    #[doc(hidden)]
+    pub fn each_instance_of(&self, service: &ServiceName, mut look: impl FnMut(InstanceRef<'_>)) {
         let state = self.read();
         let (graces, failing_node) = (self.graces(), state.failing_node());
         for held in state.instances.of(service) {
@@ -148,12 +146,14 @@ impl CheckTable {
     }
 
     /// Whether a service has an instance.
-    pub(crate) fn has_service(&self, service: &ServiceName) -> bool {
+    #[doc(hidden)]
+    pub fn has_service(&self, service: &ServiceName) -> bool {
         self.read().instances.of(service).next().is_some()
     }
 
     /// The number of instances.
-    pub(crate) fn count_instances(&self) -> usize {
+    #[doc(hidden)]
+    pub fn count_instances(&self) -> usize {
         self.read().instances.values().count()
     }
 }

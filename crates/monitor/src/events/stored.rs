@@ -4,15 +4,16 @@ use std::{net::SocketAddr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::Event;
-use crate::model::{
+use rollcall_model::{
     Answer, Cause, CheckKey, Observation, Outcome, Phase, Phases, Publication, Reason, Registered,
     Serving, Status, Transition, clock::Timestamp,
 };
 
+use super::Event;
+
 /// A transition as stored.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub struct Stored {
     sequence: u64,
     service: String,
     instance: String,
@@ -51,7 +52,7 @@ struct Probe {
 }
 
 impl Stored {
-    pub(crate) fn of(event: &Event) -> Self {
+    pub fn of(event: &Event) -> Self {
         let transition = &event.transition;
         let (mut operator, mut probe, mut registered, mut published) = (None, None, None, None);
         match &transition.cause {
@@ -82,7 +83,7 @@ impl Stored {
     }
 
     /// Decodes the event; `None` if this version does not understand it.
-    pub(crate) fn read(self) -> Option<Event> {
+    pub fn read(self) -> Option<Event> {
         let cause = match (self.probe, self.registered, self.published) {
             (Some(probe), ..) => probe.read()?,
             (None, Some((what, detail)), _) => {

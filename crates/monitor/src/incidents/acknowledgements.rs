@@ -20,19 +20,18 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
+use rollcall_judge::incident::{Acknowledgement, Incident, Millis};
+use rollcall_model::clock;
+use rollcall_runtime::{files::StateFile, housekeeping, printable, tasks::blocking};
+
 use super::{IncidentState, Incidents};
-use crate::{
-    judge::incident::{Acknowledgement, Incident, Millis},
-    model::clock,
-    runtime::{files::StateFile, housekeeping, printable, tasks::blocking},
-};
 
 #[cfg(test)]
 mod tests;
 
 /// In characters.
-pub(crate) const MAX_BY: usize = 128;
-pub(crate) const MAX_NOTE: usize = 512;
+pub const MAX_BY: usize = 128;
+pub const MAX_NOTE: usize = 512;
 
 /// Most acknowledgements, and most bytes of them: half of what the annotations of a `ConfigMap` may have.
 const MAX_KEPT: usize = 500;
@@ -54,7 +53,7 @@ const TURN_WAIT: Duration = Duration::from_secs(3);
 const ATTEMPTS: usize = 8;
 
 /// Holds one text for several daemons. An error is a message for the user.
-pub(crate) trait Keeper: fmt::Debug + Send + Sync {
+pub trait Keeper: fmt::Debug + Send + Sync {
     /// The latest text. It is empty at first.
     fn read(&self) -> BoxFuture<'_, Result<String, String>>;
 
@@ -64,7 +63,7 @@ pub(crate) trait Keeper: fmt::Debug + Send + Sync {
 
 /// Why a change is not confirmed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("{0}")]
     Invalid(String),
     #[error("the incident is ending: only services that follow a recovered dependency still fail")]
@@ -104,7 +103,7 @@ struct Unused(Vec<(Acknowledgement, Instant)>);
 impl Incidents {
     /// Acknowledges a whole incident, or `only` some of its services. What others have acknowledged stays while it
     /// holds. Returns once that is stored.
-    pub(crate) async fn acknowledge(
+    pub async fn acknowledge(
         &self,
         (incident, only): (&Incident, Option<&BTreeSet<ArcStr>>),
         by: &str,
@@ -132,7 +131,7 @@ impl Incidents {
     }
 
     /// Withdraws all acknowledgements of an incident, or those of `only` some of its services.
-    pub(crate) async fn withdraw(
+    pub async fn withdraw(
         &self,
         (incident, only): (&Incident, Option<&BTreeSet<ArcStr>>),
     ) -> Result<(), Error> {
@@ -151,18 +150,18 @@ impl Incidents {
     }
 
     /// Refuses changes until [`Self::share_through`], since the keeper's list would replace them.
-    pub(crate) fn expect_keeper(&self) {
+    pub fn expect_keeper(&self) {
         self.storage.is_shared.store(true, Relaxed);
     }
 
     /// Has the acknowledgements in common with other daemons. The first keeper stays.
-    pub(crate) fn share_through(&self, keeper: impl Keeper + 'static) {
+    pub fn share_through(&self, keeper: impl Keeper + 'static) {
         self.storage.keeper.get_or_init(|| Box::new(keeper));
         self.expect_keeper();
     }
 
     /// Follows the keeper, and drops the acknowledgements that are of no more use. Never returns.
-    pub(crate) async fn keep_acknowledgements(self) {
+    pub async fn keep_acknowledgements(self) {
         tokio::join!(self.follow_keeper(), self.sweep());
     }
 

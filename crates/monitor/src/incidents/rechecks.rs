@@ -11,18 +11,17 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::{Instant, sleep};
 
-use super::{Incidents, TICK};
-use crate::{
-    judge::{
-        incident::{FailingServices, Pages},
-        page::{
-            Page,
-            timing::{PROBE, RECOVERY, duration, has_passed},
-        },
+use rollcall_judge::{
+    incident::{FailingServices, Pages},
+    page::{
+        Page,
+        timing::{PROBE, RECOVERY, duration, has_passed},
     },
-    model::{Outcome, Status, clock},
-    monitor::checks::{Check, CheckTable},
 };
+use rollcall_model::{Outcome, Status, clock};
+
+use super::{Incidents, TICK};
+use crate::checks::{Check, CheckTable};
 
 /// The shortest time between two probes of a dependency or dependent, however many services fail.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -42,7 +41,7 @@ const MAX_HEALTHY: usize = 16;
 const MAX_FAILING: usize = 100;
 
 /// Never returns.
-pub(crate) async fn run(incidents: &Incidents, check_table: &CheckTable) {
+pub async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
     let mut before = Arc::<FailingServices>::default();
     let mut neighbours = HashMap::<ArcStr, Instant>::new();

@@ -16,7 +16,7 @@ pub(crate) type Waiting = Vec<oneshot::Sender<()>>;
 
 impl Incidents {
     /// Returns at once unless this daemon is a hub.
-    pub(crate) async fn catch_up(&self) {
+    pub async fn catch_up(&self) {
         let (request, release) = oneshot::channel();
         if self.waiting.lock().as_mut().map(|all| all.push(request)).is_some() {
             let caught_up = async {
@@ -28,8 +28,7 @@ impl Incidents {
     }
 
     /// The requests since the last call. None waits before the first.
-    #[cfg(any(test, feature = "kubernetes"))]
-    pub(crate) fn take_waiting(&self) -> Waiting {
+    pub fn take_waiting(&self) -> Waiting {
         self.waiting.lock().replace(Waiting::new()).unwrap_or_default()
     }
 }

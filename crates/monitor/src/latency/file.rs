@@ -5,12 +5,11 @@ use std::{collections::BTreeMap, io, path::Path};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::{ServiceName, clock::Timestamp};
+use rollcall_runtime::files::StateFile;
+
 use super::{Bucket, History, Latencies, MAX_SERVICES, Services, hours};
-use crate::{
-    model::{ServiceName, clock::Timestamp},
-    monitor::availability::Window,
-    runtime::files::StateFile,
-};
+use crate::availability::Window;
 
 #[derive(Serialize, Deserialize)]
 struct Saved {

@@ -13,14 +13,13 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_judge::{Machine, Maintenance, Streak, Thresholds, Verdict};
+use rollcall_model::{CheckKey, Outcome, Reason, Status, clock::Timestamp, compact::Pairs};
+use rollcall_probe::ProbeType;
+use rollcall_runtime::files::StateFile;
+
 use super::{Entry, Input, Recorder, Subject};
-use crate::{
-    judge::{Machine, Maintenance, Streak, Thresholds, Verdict},
-    model::{CheckKey, Outcome, Reason, Status, clock::Timestamp, compact::Pairs},
-    monitor::checks::CheckTable,
-    probe::ProbeType,
-    runtime::files::StateFile,
-};
+use crate::checks::CheckTable;
 
 /// How often the file is replaced while the daemon runs.
 const EVERY: Duration = Duration::from_secs(300);
@@ -67,12 +66,12 @@ enum SavedInput {
 #[derive(Serialize, Deserialize)]
 struct SavedMachine(String, i32, u8, bool);
 
-pub(crate) fn at(directory: &Path) -> StateFile {
+pub fn at(directory: &Path) -> StateFile {
     StateFile::new(directory.join("recording.json"), 1)
 }
 
 /// Saves the recordings now and then until `stop`, and then once more.
-pub(crate) async fn keep(check_table: Arc<CheckTable>, file: StateFile, stop: CancellationToken) {
+pub async fn keep(check_table: Arc<CheckTable>, file: StateFile, stop: CancellationToken) {
     file.save_every(EVERY, &stop, move |to| save(check_table.recorder(), to)).await;
 }
 
@@ -89,7 +88,7 @@ pub(super) fn save(recorder: &Recorder, file: &StateFile) -> io::Result<()> {
 }
 
 /// Fills the recordings, which must still be empty.
-pub(crate) fn load(recorder: &Recorder, file: &StateFile) {
+pub fn load(recorder: &Recorder, file: &StateFile) {
     file.load(|saved| restore(recorder, saved));
 }
 

@@ -2,36 +2,35 @@
 
 use std::{collections::HashMap, num::NonZeroU32, time::Duration};
 
+use rollcall_judge::{Change, Machine, Maintenance, Streak, ThresholdError, Thresholds, Verdict};
+use rollcall_model::{CheckKey, Outcome, Status, clock::Timestamp};
+
 use super::{Entry, Input, Subject};
-use crate::{
-    judge::{Change, Machine, Maintenance, Streak, ThresholdError, Thresholds, Verdict},
-    model::{CheckKey, Outcome, Status, clock::Timestamp},
-};
 
 /// Thresholds that replace the real ones.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Overrides {
-    pub(crate) passing: Option<NonZeroU32>,
-    pub(crate) warning: Option<NonZeroU32>,
-    pub(crate) critical: Option<NonZeroU32>,
+pub struct Overrides {
+    pub passing: Option<NonZeroU32>,
+    pub warning: Option<NonZeroU32>,
+    pub critical: Option<NonZeroU32>,
 }
 
 /// The transitions of a replay.
 #[derive(Debug, Default)]
-pub(crate) struct Replay<'a> {
-    pub(crate) transitions: Vec<Transition<'a>>,
+pub struct Replay<'a> {
+    pub transitions: Vec<Transition<'a>>,
     /// How long checks were critical, each until its last entry.
-    pub(crate) critical_for: Duration,
+    pub critical_for: Duration,
 }
 
 /// A change of status in a replay.
 #[derive(Debug)]
-pub(crate) struct Transition<'a> {
+pub struct Transition<'a> {
     /// The entry that caused it.
-    pub(crate) entry: &'a Entry,
-    pub(crate) change: Change,
+    pub entry: &'a Entry,
+    pub change: Change,
     /// The time since the first result of the row started; `None` if that is not in the recording.
-    pub(crate) detection: Option<Duration>,
+    pub detection: Option<Duration>,
 }
 
 /// The replay of one check.
@@ -63,10 +62,7 @@ impl Overrides {
 }
 
 /// Replays entries. Each check starts from the state that it really had before its first one.
-pub(crate) fn replay(
-    entries: &[Entry],
-    overrides: Overrides,
-) -> Result<Replay<'_>, ThresholdError> {
+pub fn replay(entries: &[Entry], overrides: Overrides) -> Result<Replay<'_>, ThresholdError> {
     let mut checks: HashMap<&CheckKey, Progress> = HashMap::new();
     let mut replay = Replay::default();
     for entry in entries {

@@ -4,13 +4,12 @@ use std::num::NonZeroU32;
 
 use proptest::prelude::*;
 
+use rollcall_judge::{Change, Streak};
+use rollcall_model::Reason;
+
 use super::{
     replay::{Overrides, replay},
     *,
-};
-use crate::{
-    judge::{Change, Streak},
-    model::Reason,
 };
 
 fn subject(instance: &str, thresholds: [u32; 3], as_in_consul: bool) -> Arc<Subject> {

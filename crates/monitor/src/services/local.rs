@@ -5,40 +5,39 @@ use std::{net::SocketAddr, sync::Arc};
 use arcstr::ArcStr;
 use tokio_util::task::TaskTracker;
 
-use super::population::{Population, Subject};
-use crate::{
-    judge::{
-        error_rate::Errors,
-        incident::{Millis, Neighbour, Place, Symptom, Trace, sample::Failure},
-        service::State,
-    },
-    model::{
-        Outcome, Status,
-        clock::{self, Timestamp},
-        compact::Pairs,
-        hash,
-        sync::Mutex,
-    },
-    monitor::checks::{Changes, Check, CheckTable, InstanceRef, discovered},
-    probe::{Endpoint, Host, http::reported_components},
+use rollcall_judge::{
+    error_rate::Errors,
+    incident::{Millis, Neighbour, Place, Symptom, Trace, sample::Failure},
+    service::State,
 };
+use rollcall_model::{
+    Outcome, Status,
+    clock::{self, Timestamp},
+    compact::Pairs,
+    hash,
+    sync::Mutex,
+};
+use rollcall_probe::{Endpoint, Host, http::reported_components};
+
+use super::population::{Population, Subject};
+use crate::checks::{Changes, Check, CheckTable, InstanceRef, discovered};
 
 /// The instances that this daemon checks.
 #[derive(Debug)]
-pub(crate) struct Local {
+pub struct Local {
     pub(super) check_table: Arc<CheckTable>,
     changes: Mutex<Changes>,
     unread_sources: TaskTracker,
 }
 
 impl Local {
-    pub(crate) fn new(check_table: Arc<CheckTable>) -> Self {
+    pub fn new(check_table: Arc<CheckTable>) -> Self {
         let changes = Mutex::new(check_table.changes());
         Self { check_table, changes, unread_sources: TaskTracker::new() }
     }
 
     /// Makes it incomplete while there is a token for a source that has not been read.
-    pub(crate) fn awaiting(self, unread_sources: TaskTracker) -> Self {
+    pub fn awaiting(self, unread_sources: TaskTracker) -> Self {
         Self { unread_sources, ..self }
     }
 }
@@ -74,7 +73,7 @@ impl Population for Local {
     }
 }
 
-pub(crate) struct Held<'a>(pub(crate) InstanceRef<'a>);
+pub struct Held<'a>(pub InstanceRef<'a>);
 
 impl Subject for Held<'_> {
     fn service(&self) -> ArcStr {

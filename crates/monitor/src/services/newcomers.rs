@@ -9,13 +9,11 @@ use std::collections::HashMap;
 
 use arcstr::ArcStr;
 
-use crate::{
-    judge::{
-        page::timing::{CLOSING, STARTING, has_passed},
-        service::State,
-    },
-    model::Millis,
+use rollcall_judge::{
+    page::timing::{CLOSING, STARTING, has_passed},
+    service::State,
 };
+use rollcall_model::Millis;
 
 /// The instances of one sample, by their keys.
 #[derive(Debug, Default)]

@@ -2,21 +2,20 @@
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    error_rate::Errors,
+    incident::{Millis, Neighbour, Pages, Place, Sample, sample::Failure},
+    service::State,
+};
+use rollcall_model::compact::Pairs;
+
 use crate::{
-    judge::{
-        error_rate::Errors,
-        incident::{Millis, Neighbour, Pages, Place, Sample, sample::Failure},
-        service::State,
-    },
-    model::compact::Pairs,
-    monitor::{
-        checks::{Changes, Part},
-        hub::Report,
-    },
+    checks::{Changes, Part},
+    hub::Report,
 };
 
 /// All instances: those of the check table, of a cluster, or of a hub.
-pub(crate) trait Population: Send + Sync {
+pub trait Population: Send + Sync {
     /// Resets [`Self::has_changed`].
     fn begin_sample(&self) {}
 
@@ -65,7 +64,7 @@ pub(crate) trait Population: Send + Sync {
 }
 
 /// An instance of a [`Population`].
-pub(crate) trait Subject {
+pub trait Subject {
     fn service(&self) -> ArcStr;
 
     /// Tells it apart from all other instances.

@@ -11,34 +11,33 @@ use std::{
 use arcstr::ArcStr;
 use tracing::warn;
 
+use rollcall_judge::{
+    error_rate::Errors,
+    incident::{
+        History, Millis, Sample, dependencies,
+        sample::{self, Failure},
+    },
+    service::{Counts, State},
+};
+use rollcall_model::{compact::Pairs, duration::Period};
+
 use super::{
     Sampled,
     newcomers::Roster,
     population::{Population, Subject},
 };
 use crate::{
-    judge::{
-        error_rate::Errors,
-        incident::{
-            History, Millis, Sample, dependencies,
-            sample::{self, Failure},
-        },
-        service::{Counts, State},
-    },
-    model::{compact::Pairs, duration::Period},
-    monitor::{
-        checks::{NODE_INSTANCE, discovered},
-        hub::Report,
-        mutes::{Selector, Windows},
-        profiles::{LabelKeys, Profile, Profiles},
-    },
+    checks::{NODE_INSTANCE, discovered},
+    hub::Report,
+    mutes::{Selector, Windows},
+    profiles::{LabelKeys, Profile, Profiles},
 };
 
 /// The metadata key that says how long an outage must last before people are told.
-pub(crate) const NOTIFY_AFTER: &str = "notify_after";
+pub const NOTIFY_AFTER: &str = "notify_after";
 
 /// The longest such time.
-pub(crate) const MAX_NOTIFY_AFTER: Duration = Duration::from_secs(86_400);
+pub const MAX_NOTIFY_AFTER: Duration = Duration::from_secs(86_400);
 
 /// The metadata keys that may name an instance's node, and its zone. The first one present is used.
 const NODE: [&str; 2] = [discovered::NODE, "consul_node"];

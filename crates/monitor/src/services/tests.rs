@@ -7,18 +7,17 @@ use std::{
 
 use tokio::time::advance;
 
+use rollcall_judge::{
+    incident::{History, Millis, dependencies::Problem, sample::Failure},
+    service::{Condition, State},
+};
+use rollcall_model::compact::Pairs;
+use rollcall_runtime::metrics::Daemon;
+
 use super::{population::Subject, *};
 use crate::{
-    judge::{
-        incident::{History, Millis, dependencies::Problem, sample::Failure},
-        service::{Condition, State},
-    },
-    model::compact::Pairs,
-    monitor::{
-        incidents::IncidentState,
-        mutes::{Mutes, Selector},
-    },
-    runtime::metrics::Daemon,
+    incidents::IncidentState,
+    mutes::{Mutes, Selector},
 };
 
 const MOMENT: Duration = Duration::from_millis(1);

@@ -2,21 +2,20 @@
 
 use std::sync::Arc;
 
+use rollcall_judge::error_rate::Errors;
+
 use super::{
     Local,
     population::{Population, Subject},
 };
 use crate::{
-    judge::error_rate::Errors,
-    monitor::{
-        checks::{Changes, discovered},
-        hub::{self, Hub, Report},
-    },
+    checks::{Changes, discovered},
+    hub::{self, Hub, Report},
 };
 
 /// It has the other instances of the check table too, which are counted as usual.
 #[derive(Debug)]
-pub(crate) struct Workloads(pub(crate) Local);
+pub struct Workloads(pub Local);
 
 impl Workloads {
     fn hub(&self) -> Arc<Hub> {

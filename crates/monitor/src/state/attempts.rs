@@ -10,7 +10,7 @@ use std::{collections::VecDeque, mem, sync::Arc, time::Duration};
 use schemars::json_schema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
-use crate::model::{Certificate, Observation, Outcome, schema::inline_schema};
+use rollcall_model::{Certificate, Observation, Outcome, inline_schema};
 
 mod bytes;
 
@@ -182,8 +182,9 @@ fn text_of(observation: &Observation) -> Option<&str> {
 mod tests {
     use std::net::SocketAddr;
 
+    use rollcall_model::{Answer, Phase, Phases, Reason, clock::Timestamp};
+
     use super::*;
-    use crate::model::{Answer, Phase, Phases, Reason, clock::Timestamp};
 
     fn attempt(second: i64, outcome: Outcome) -> Observation {
         let mut phases = Phases::default();

@@ -8,12 +8,11 @@ use std::{
     time::Duration,
 };
 
+use rollcall_model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex};
+use rollcall_runtime::metrics::histogram::{Exemplar, Exponential};
+
 use super::{errors::ErrorTest, nanos, time::TimeCounter};
-use crate::{
-    model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex},
-    monitor::latency::Pending,
-    runtime::metrics::histogram::{Exemplar, Exponential},
-};
+use crate::latency::Pending;
 
 /// Upper bounds of the duration histogram in seconds; the last bucket, up to infinity, is implied.
 /// They match the metric catalogue: one at each common latency objective, and the last finite one
@@ -55,7 +54,8 @@ pub struct ClassState {
     details: OnceLock<Box<Mutex<Details>>>,
     /// [`Extras`].
     extras: AtomicU8,
-    pub(crate) time: TimeCounter,
+    #[doc(hidden)]
+    pub time: TimeCounter,
     pub(crate) latency: Pending,
     pub(crate) errors: ErrorTest,
 }
@@ -72,14 +72,14 @@ pub(crate) enum Extras {
 
 /// What the duration histogram has beyond its classic buckets.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Details {
+pub struct Details {
     /// The latest traced probe of each bucket.
-    pub(crate) exemplars: [Option<Exemplar>; DURATION_BUCKETS.len() + 1],
-    pub(crate) native: Exponential,
+    pub exemplars: [Option<Exemplar>; DURATION_BUCKETS.len() + 1],
+    pub native: Exponential,
     /// The classic buckets and the sum of exactly the probes in `native`. The format has one count
     /// for both kinds of bucket, and Prometheus refuses a histogram that does not add up.
-    pub(crate) buckets: [u64; DURATION_BUCKETS.len() + 1],
-    pub(crate) total: Duration,
+    pub buckets: [u64; DURATION_BUCKETS.len() + 1],
+    pub total: Duration,
 }
 
 fn bucket(took: Duration) -> usize {
@@ -157,11 +157,13 @@ impl ClassState {
         details.total = details.total.saturating_add(took);
     }
 
-    pub(crate) fn record_exemplar(&self, exemplar: Exemplar) {
+    #[doc(hidden)]
+    pub fn record_exemplar(&self, exemplar: Exemplar) {
         self.details_mut().exemplars[bucket(exemplar.took)] = Some(exemplar);
     }
 
-    pub(crate) fn details(&self) -> Details {
+    #[doc(hidden)]
+    pub fn details(&self) -> Details {
         self.details.get().map(|_| self.details_mut().clone()).unwrap_or_default()
     }
 

@@ -2,10 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use crate::{
-    judge::error_rate::{Errors, Step, Test},
-    model::{Answer, Observation, Outcome, Reason, sync::Mutex},
-};
+use rollcall_judge::error_rate::{Errors, Step, Test};
+use rollcall_model::{Answer, Observation, Outcome, Reason, sync::Mutex};
 
 /// Most characters of a probe's output that are kept.
 const MAX_DETAIL: usize = 256;

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use rollcall_model::Certificate;
+use rollcall_probe::tls;
+
 use super::CheckState;
-use crate::{model::Certificate, probe::tls};
 
 /// Lifetimes in seconds; zero if they are not known, as after a restart until the next handshake.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Lifetimes {
+pub struct Lifetimes {
     own: u64,
     chain: u64,
 }
@@ -19,19 +21,20 @@ impl Lifetimes {
     }
 
     /// That of the target's own certificate.
-    pub(crate) fn own(self) -> Option<Duration> {
+    pub fn own(self) -> Option<Duration> {
         (self.own > 0).then(|| Duration::from_secs(self.own))
     }
 
     /// That of the certificate on its path that expires first.
-    pub(crate) fn chain(self) -> Option<Duration> {
+    pub fn chain(self) -> Option<Duration> {
         (self.chain > 0).then(|| Duration::from_secs(self.chain))
     }
 }
 
 impl CheckState {
     /// The lifetimes of the certificates that were presented last.
-    pub(crate) fn lifetimes(&self) -> Lifetimes {
+    #[doc(hidden)]
+    pub fn lifetimes(&self) -> Lifetimes {
         self.state().rare().lifetimes
     }
 }

@@ -6,11 +6,10 @@
 
 use std::time::Duration;
 
+use rollcall_judge::service;
+use rollcall_model::{Outcome, Schedule, Status, clock::Timestamp};
+
 use super::{CheckState, Rare, State, moment};
-use crate::{
-    judge::service,
-    model::{Outcome, Schedule, Status, clock::Timestamp},
-};
 
 /// The exported values of a target at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +30,8 @@ pub struct Sample {
     /// The status.
     pub status: Status,
     /// See [`CheckState::current_status`].
-    pub(crate) current_status: Option<Status>,
+    #[doc(hidden)]
+    pub current_status: Option<Status>,
 }
 
 impl State {
@@ -45,13 +45,15 @@ impl State {
 impl CheckState {
     /// The status for metrics; `None` if it is healthy, but by a result that is stale. A critical
     /// status stays, so that no alert ends for lack of results.
-    pub(crate) fn current_status(&self) -> Option<Status> {
+    #[doc(hidden)]
+    pub fn current_status(&self) -> Option<Status> {
         self.state().current_status()
     }
 
     /// What it contributes to the verdict on its service. Without `forecasts`, a result that only says that
     /// a valid certificate will expire passes.
-    pub(crate) fn contribution(&self, forecasts: bool) -> service::State {
+    #[doc(hidden)]
+    pub fn contribution(&self, forecasts: bool) -> service::State {
         let state = self.state();
         let is_fruitless = || {
             matches!(state.outcome, Some(Outcome::Inconclusive(_)))
@@ -64,7 +66,8 @@ impl CheckState {
     }
 
     /// Whether the last result only says that a valid certificate will expire.
-    pub(crate) fn is_forecast(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_forecast(&self) -> bool {
         self.state().rare().is_forecast
     }
 
@@ -136,7 +139,7 @@ impl Sample {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Observation, Outcome, Reason};
+    use rollcall_model::{Observation, Outcome, Reason};
 
     /// At 100,000 targets each byte costs 0.1 MB for the duration of a scrape.
     #[test]

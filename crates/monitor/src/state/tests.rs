@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use rollcall_judge::Maintenance;
+use rollcall_model::Certificate;
+
 use super::{class::BOUNDS_NANOS, *};
-use crate::{judge::Maintenance, model::Certificate};
 
 fn observation(outcome: Outcome, millis: u64) -> Observation {
     let started = Timestamp::from_seconds(100);

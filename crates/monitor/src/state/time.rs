@@ -8,11 +8,10 @@ use std::{mem, sync::MutexGuard, time::Duration};
 
 use tokio::time::Instant;
 
+use rollcall_judge::{Machine, Streak};
+use rollcall_model::{Outcome, Status, clock::Timestamp, sync::Mutex};
+
 use super::{CheckState, Rare, State};
-use crate::{
-    judge::{Machine, Streak},
-    model::{Outcome, Status, clock::Timestamp, sync::Mutex},
-};
 
 /// The most that a failure counts beyond the next success; see [`CheckState::count_time`]. One lost
 /// probe of an hourly check is not an hour of failure.
@@ -33,14 +32,14 @@ pub(super) enum Counted {
 /// Times summed over the targets of a class. Both only grow, and `failing` never faster than
 /// `observed`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Times {
-    pub(crate) observed: Duration,
-    pub(crate) failing: Duration,
+pub struct Times {
+    pub observed: Duration,
+    pub failing: Duration,
 }
 
 /// Keeps the [`Times`] of a class.
 #[derive(Debug, Default)]
-pub(crate) struct TimeCounter(Mutex<Tally>);
+pub struct TimeCounter(Mutex<Tally>);
 
 #[derive(Debug, Default)]
 struct Tally {
@@ -74,7 +73,7 @@ impl Tally {
 
 impl TimeCounter {
     /// The times up to this moment.
-    pub(crate) fn read(&self) -> Times {
+    pub fn read(&self) -> Times {
         self.tally().times
     }
 
@@ -150,12 +149,12 @@ impl CheckState {
     /// A probe is a sample of the `interval` that it stands for. If a confirmation could cut that
     /// short, a target that fails every third request would read 1 %. So a failure counts at least as
     /// long as the target had not been heard from before it, up to `interval`.
-    pub(in crate::monitor) fn count_time(&self, counter: &TimeCounter, interval: Duration) {
+    pub(crate) fn count_time(&self, counter: &TimeCounter, interval: Duration) {
         self.state().count_time(counter, || interval);
     }
 
     /// [`Self::judged`] and [`Self::count_time`] under one lock, since every probe needs both.
-    pub(in crate::monitor) fn judged_and_count_time(
+    pub(crate) fn judged_and_count_time(
         &self,
         machine: &Machine,
         counter: &TimeCounter,
@@ -167,7 +166,7 @@ impl CheckState {
     }
 
     /// Ends the counting for good.
-    pub(in crate::monitor) fn stop_counting_time(&self, counter: &TimeCounter) {
+    pub(crate) fn stop_counting_time(&self, counter: &TimeCounter) {
         let mut state = self.state();
         let from = mem::replace(&mut state.counted, Counted::Removed);
         counter.shift(from, Counted::Removed, Duration::ZERO);

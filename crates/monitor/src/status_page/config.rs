@@ -8,16 +8,15 @@ use std::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::logo::Logo;
-use crate::{
-    model::{
-        ServiceName, pattern,
-        section::{Flaw, Section, flaws},
-    },
-    monitor::availability::Availability,
+use rollcall_model::{
+    ServiceName, pattern,
+    section::{Flaw, Section, flaws},
 };
 
-pub(crate) const MAX_GROUPS: usize = 100;
+use super::logo::Logo;
+use crate::availability::Availability;
+
+pub const MAX_GROUPS: usize = 100;
 
 /// Most sites that may frame the page. They are all in one header.
 const MAX_FRAME_ANCESTORS: usize = 16;
@@ -25,56 +24,65 @@ const MAX_FRAME_ANCESTORS: usize = 16;
 /// The public [status page](../status-page.md) at `/ui/status/`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-#[non_exhaustive]
+// Tests in other crates write it as a literal.
+#[cfg_attr(not(feature = "testing"), non_exhaustive)]
 pub struct StatusPage {
     /// The heading of the page.
     pub title: String,
     /// An image beside the heading: a `.png`, `.jpg`, `.gif`, `.webp` or `.svg` file. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) logo_file: Option<Logo>,
+    #[doc(hidden)]
+    pub logo_file: Option<Logo>,
     /// The address of the page for the public, which the feed links to. Default: none, so that its
     /// links are relative.
-    pub(crate) url: Option<String>,
+    #[doc(hidden)]
+    pub url: Option<String>,
     /// The services that it shows, in this order, by name or by a pattern such as `shop-*`.
     /// Whoever can reach `listen.http` or `listen.metrics` sees their names, statuses and
     /// availability. Without these and `groups`, there is no status page.
     pub services: Vec<String>,
     /// Further services under headings, before those of `services`.
-    pub(crate) groups: Vec<Group>,
+    #[doc(hidden)]
+    pub groups: Vec<Group>,
     /// What the public reads in place of a service's name.
-    pub(crate) display_names: BTreeMap<String, String>,
+    #[doc(hidden)]
+    pub display_names: BTreeMap<String, String>,
     /// A service that still has a usable instance reads "degraded" only if at least this percentage of
     /// its instances is not passing, and otherwise "up". With 50, one bad instance of three is not shown.
     #[schemars(range(max = 100))]
-    pub(crate) degraded_percent: u8,
+    #[doc(hidden)]
+    pub degraded_percent: u8,
     /// The `maintenance_windows` that it announces, by name or by a pattern.
-    pub(crate) maintenance_windows: Vec<String>,
+    #[doc(hidden)]
+    pub maintenance_windows: Vec<String>,
     /// What it tells of an outage besides its times: `cause`, `instances`, `output`. Each of them may
     /// contain addresses.
     #[schemars(with = "Vec<String>")]
-    pub(crate) reveal: Vec<Detail>,
+    #[doc(hidden)]
+    pub reveal: Vec<Detail>,
     /// The sites that may show the page in a frame, such as `https://example.com` or
     /// `https://*.example.com`.
     #[schemars(with = "Vec<String>")]
-    pub(crate) frame_ancestors: Vec<Origin>,
+    #[doc(hidden)]
+    pub frame_ancestors: Vec<Origin>,
 }
 
 /// Services under one heading of the status page.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "StatusGroup")]
-pub(crate) struct Group {
+pub struct Group {
     /// The heading. Required.
-    pub(crate) name: String,
+    pub name: String,
     /// Its services, in this order, by name or by a pattern. A service belongs to the first group that
     /// has it. Required.
-    pub(crate) services: Vec<String>,
+    pub services: Vec<String>,
 }
 
 /// What the page tells of an outage only if it is asked to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Detail {
+pub enum Detail {
     Cause,
     Instances,
     Output,
@@ -83,7 +91,7 @@ pub(crate) enum Detail {
 /// A site, as a Content-Security-Policy names it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Origin(pub(crate) String);
+pub struct Origin(pub String);
 
 impl TryFrom<String> for Origin {
     type Error = &'static str;
@@ -163,7 +171,8 @@ impl Section for StatusPage {
 }
 
 impl StatusPage {
-    pub(crate) const fn is_enabled(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn is_enabled(&self) -> bool {
         !self.services.is_empty() || !self.groups.is_empty()
     }
 
@@ -173,11 +182,13 @@ impl StatusPage {
         grouped.chain(iter::once((None, &self.services[..])))
     }
 
-    pub(crate) fn shows(&self, service: &str) -> bool {
+    #[doc(hidden)]
+    pub fn shows(&self, service: &str) -> bool {
         self.lists().any(|(_, patterns)| pattern::any_matches(patterns, service))
     }
 
-    pub(crate) fn display_name<'a>(&'a self, service: &'a str) -> &'a str {
+    #[doc(hidden)]
+    pub fn display_name<'a>(&'a self, service: &'a str) -> &'a str {
         self.display_names.get(service).map_or(service, String::as_str)
     }
 
@@ -191,7 +202,7 @@ impl StatusPage {
             let prefix = chosen.split(['*', '?', '[']).next().unwrap_or_default();
             let mut all = availability.services(prefix);
             all.retain(|name| {
-                name.as_str() != crate::monitor::checks::NODE_INSTANCE
+                name.as_str() != crate::checks::NODE_INSTANCE
                     && pattern::matches(chosen, name.as_str())
             });
             all

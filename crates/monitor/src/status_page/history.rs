@@ -17,14 +17,14 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::judge::{
+use rollcall_judge::{
     incident::{FailingServices, Millis},
     page::timing::RELAPSE,
     service::Condition,
 };
 
 /// For how long what has ended is shown.
-pub(crate) const SHOWN_FOR: Millis = 30 * 86_400_000;
+pub const SHOWN_FOR: Millis = 30 * 86_400_000;
 
 /// Most outages of single services that are kept after their end.
 const MAX_ENDED: usize = 10_000;
@@ -37,7 +37,7 @@ const MAX_UNKNOWN: Millis = 300_000;
 const MAX_APART: Millis = 15 * 60_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OutageHistory {
+pub struct OutageHistory {
     services: BTreeMap<ArcStr, Record>,
     /// In the order in which they were closed.
     ended: VecDeque<Outage>,
@@ -57,16 +57,16 @@ struct Record {
 
 /// A time in which a service was down or degraded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outage {
-    pub(crate) service: ArcStr,
-    pub(crate) began: Millis,
-    pub(crate) ended: Option<Millis>,
+pub struct Outage {
+    pub service: ArcStr,
+    pub began: Millis,
+    pub ended: Option<Millis>,
     /// When the service last changed its condition, and to which if the outage goes on.
-    pub(crate) changed: Millis,
-    pub(crate) condition: Condition,
+    pub changed: Millis,
+    pub condition: Condition,
     /// How long it was down, and how long degraded.
-    pub(crate) down: Millis,
-    pub(crate) degraded: Millis,
+    pub down: Millis,
+    pub degraded: Millis,
     /// While it goes on: for how many seconds the service had been observed at `changed`. Release 0.2.0
     /// did not store that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -178,18 +178,18 @@ impl OutageHistory {
     }
 
     /// Since when a service has had its present condition, if that is known.
-    pub(crate) fn since(&self, service: &str) -> Option<Millis> {
+    pub fn since(&self, service: &str) -> Option<Millis> {
         self.services.get(service).filter(|record| record.unknown_since.is_none())?.since
     }
 
     /// The outage of a service that goes on.
-    pub(crate) fn outage(&self, service: &str) -> Option<&Outage> {
+    pub fn outage(&self, service: &str) -> Option<&Outage> {
         self.services.get(service)?.outage.as_ref()
     }
 
     /// The outages of the services that are `shown`, in groups that are one outage for the public. Each group
     /// begins with its earliest.
-    pub(crate) fn entries(&self, now: Millis, shown: impl Fn(&str) -> bool) -> Vec<Vec<&Outage>> {
+    pub fn entries(&self, now: Millis, shown: impl Fn(&str) -> bool) -> Vec<Vec<&Outage>> {
         let open = self.services.values().filter_map(|record| record.outage.as_ref());
         let mut all: Vec<_> = open.chain(&self.ended).filter(|it| shown(&it.service)).collect();
         all.sort_unstable_by_key(|it| (&it.incident, it.began, &it.service));
@@ -214,7 +214,7 @@ mod tests {
         Condition::{Degraded, Down, Maintenance, Unknown, Up},
         *,
     };
-    use crate::judge::incident::FailingService;
+    use rollcall_judge::incident::FailingService;
 
     /// The conditions of `web`, each from a minute on.
     fn play(steps: &[(i64, Condition)]) -> OutageHistory {

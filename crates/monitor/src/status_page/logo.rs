@@ -24,9 +24,9 @@ const TYPES: [(&str, &str); 6] = [
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "PathBuf")]
-pub(crate) struct Logo {
-    pub(crate) media_type: String,
-    pub(crate) content: Bytes,
+pub struct Logo {
+    pub media_type: String,
+    pub content: Bytes,
 }
 
 impl TryFrom<PathBuf> for Logo {

@@ -7,10 +7,11 @@ use std::{io, path::Path, sync::Arc};
 use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::incident::Millis;
+use rollcall_model::{closed_set, sync::Mutex};
+use rollcall_runtime::files::StateFile;
+
 use super::Saved;
-use crate::{
-    judge::incident::Millis, model::closed_set, model::sync::Mutex, runtime::files::StateFile,
-};
 
 /// Most messages that are kept, and most of them that have not ended.
 const MAX_KEPT: usize = 200;
@@ -30,7 +31,7 @@ const MAX_DAYS: i64 = 365;
 closed_set! {
     #[derive(Default, Serialize, Deserialize, clap::ValueEnum)]
     #[serde(rename_all = "lowercase")]
-    pub(crate) Kind {
+    pub Kind {
         /// A notice.
         #[default]
         Info = "info",
@@ -42,7 +43,7 @@ closed_set! {
 }
 
 closed_set! {
-    pub(crate) Phase {
+    pub Phase {
         Planned = "planned",
         Open = "open",
         Ended = "ended",
@@ -52,42 +53,42 @@ closed_set! {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Message {
-    pub(crate) id: u64,
-    pub(crate) kind: Kind,
-    pub(crate) title: String,
-    pub(crate) services: Vec<String>,
-    pub(crate) created: Millis,
-    pub(crate) changed: Millis,
-    pub(crate) start: Millis,
-    pub(crate) end: Option<Millis>,
+pub struct Message {
+    pub id: u64,
+    pub kind: Kind,
+    pub title: String,
+    pub services: Vec<String>,
+    pub created: Millis,
+    pub changed: Millis,
+    pub start: Millis,
+    pub end: Option<Millis>,
     /// Oldest first.
-    pub(crate) updates: Vec<Update>,
+    pub updates: Vec<Update>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Update {
-    pub(crate) at: Millis,
-    pub(crate) text: String,
+pub struct Update {
+    pub at: Millis,
+    pub text: String,
 }
 
 /// What is to be different in a message.
 #[derive(Debug, Default)]
-pub(crate) struct Edit {
-    pub(crate) kind: Option<Kind>,
-    pub(crate) title: Option<String>,
+pub struct Edit {
+    pub kind: Option<Kind>,
+    pub title: Option<String>,
     /// Is added to those before.
-    pub(crate) text: Option<String>,
-    pub(crate) services: Option<Vec<String>>,
-    pub(crate) start: Option<Millis>,
-    pub(crate) end: Option<Millis>,
+    pub text: Option<String>,
+    pub services: Option<Vec<String>>,
+    pub start: Option<Millis>,
+    pub end: Option<Millis>,
     /// Whether it ends now, unless it has.
-    pub(crate) resolves: bool,
+    pub resolves: bool,
 }
 
 /// Why nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("{0}")]
     Invalid(String),
     #[error("no such message")]
@@ -105,13 +106,13 @@ fn at_most(what: &str, count: usize, most: usize) -> Result<(), Error> {
 }
 
 impl Phase {
-    pub(crate) const fn is_over(self) -> bool {
+    pub const fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Cancelled)
     }
 }
 
 impl Message {
-    pub(crate) fn phase(&self, now: Millis) -> Phase {
+    pub fn phase(&self, now: Millis) -> Phase {
         match self.end {
             Some(end) if end < self.start => Phase::Cancelled,
             Some(end) if end <= now => Phase::Ended,
@@ -162,15 +163,15 @@ impl Message {
 
 /// All messages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct List {
+pub struct List {
     /// No id is used twice.
     last_id: u64,
     /// Oldest first.
-    pub(crate) messages: Vec<Arc<Message>>,
+    pub messages: Vec<Arc<Message>>,
 }
 
 impl List {
-    pub(crate) fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
+    pub fn post(&mut self, now: Millis, edit: Edit) -> Result<Arc<Message>, Error> {
         self.last_id += 1;
         let id = self.last_id;
         self.messages.push(Message { id, created: now, start: now, ..Message::default() }.into());
@@ -183,7 +184,7 @@ impl List {
         Ok(message)
     }
 
-    pub(crate) fn edit(&mut self, now: Millis, id: u64, edit: Edit) -> Result<Arc<Message>, Error> {
+    pub fn edit(&mut self, now: Millis, id: u64, edit: Edit) -> Result<Arc<Message>, Error> {
         let at = self.position(id)?;
         Arc::make_mut(&mut self.messages[at]).apply(now, edit)?;
         if !self.messages[at].phase(now).is_over() {
@@ -193,7 +194,7 @@ impl List {
         Ok(Arc::clone(&self.messages[at]))
     }
 
-    pub(crate) fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
+    pub fn remove(&mut self, id: u64) -> Result<Arc<Message>, Error> {
         Ok(self.messages.remove(self.position(id)?))
     }
 
@@ -204,7 +205,7 @@ impl List {
 
 /// The messages and their file.
 #[derive(Debug, Default)]
-pub(crate) struct Messages {
+pub struct Messages {
     list: ArcSwap<List>,
     /// Locked for the whole of a change. `None` if another program serves the API without a data
     /// directory.
@@ -219,12 +220,12 @@ impl Messages {
         *self.file.lock() = Some(file);
     }
 
-    pub(crate) fn list(&self) -> Arc<List> {
+    pub fn list(&self) -> Arc<List> {
         self.list.load_full()
     }
 
     /// Changes a copy of the list, which takes its place once it is on disk. Blocks.
-    pub(crate) fn change<T>(
+    pub fn change<T>(
         &self,
         change: impl FnOnce(&mut List) -> Result<T, Error>,
     ) -> Result<T, Error> {

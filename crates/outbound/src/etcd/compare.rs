@@ -8,30 +8,30 @@ use super::{
     },
 };
 
-pub(crate) fn mod_revision(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
+pub fn mod_revision(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
     of(Keys::one(key), CompareResult::Equal, TargetUnion::ModRevision(revision))
 }
 
-pub(crate) fn create_revision(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
+pub fn create_revision(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
     of(Keys::one(key), CompareResult::Equal, TargetUnion::CreateRevision(revision))
 }
 
-#[cfg(test)]
-pub(crate) fn value(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::Compare {
+#[cfg(any(test, feature = "testing"))]
+pub fn value(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::Compare {
     of(Keys::one(key), CompareResult::Equal, TargetUnion::Value(value.into()))
 }
 
-pub(crate) fn lease(key: impl Into<Vec<u8>>, lease: i64) -> pb::Compare {
+pub fn lease(key: impl Into<Vec<u8>>, lease: i64) -> pb::Compare {
     of(Keys::one(key), CompareResult::Equal, TargetUnion::Lease(lease))
 }
 
 /// Holds unless the key was put after `revision`. It does not notice a deletion.
-pub(crate) fn unchanged_since(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
+pub fn unchanged_since(key: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
     of(Keys::one(key), CompareResult::Less, TargetUnion::ModRevision(revision + 1))
 }
 
 /// [`unchanged_since`] for every key with a prefix.
-pub(crate) fn prefix_unchanged_since(prefix: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
+pub fn prefix_unchanged_since(prefix: impl Into<Vec<u8>>, revision: i64) -> pb::Compare {
     of(Keys::prefix(prefix), CompareResult::Less, TargetUnion::ModRevision(revision + 1))
 }
 

@@ -5,24 +5,26 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{outbound::http::Destination, probe::tls};
+use rollcall_probe::tls;
+
+use crate::http::Destination;
 
 /// How to reach an etcd cluster.
 #[derive(Debug, Clone, PartialEq, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "EtcdConnection")]
-pub(crate) struct Config {
+pub struct Config {
     /// The client URLs of its members, such as `https://etcd-1:2379`. A plain `host:port` is
     /// `https://` if `tls` has a setting, else `http://`. Required.
-    pub(crate) endpoints: Vec<String>,
+    pub endpoints: Vec<String>,
     /// TLS settings for `https://` endpoints.
     #[serde(default)]
-    pub(crate) tls: tls::Spec,
+    pub tls: tls::Spec,
     /// The user to log in as. Requires `password_file`. Default: none.
-    pub(crate) username: Option<String>,
+    pub username: Option<String>,
     /// File with the user's password; read for each login. Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) password_file: Option<PathBuf>,
+    pub password_file: Option<PathBuf>,
 }
 
 /// A user of etcd.
@@ -34,13 +36,13 @@ pub(super) struct Login {
 
 impl Config {
     /// Checks the URLs and reads the files once.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), String> {
         self.destinations()?;
         self.login().map(drop)
     }
 
     /// The `host:port` of each member.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    pub fn addresses(&self) -> Vec<String> {
         self.destinations().unwrap_or_default().iter().map(Destination::address).collect()
     }
 

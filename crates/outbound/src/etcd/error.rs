@@ -6,7 +6,7 @@ use tonic::{Code, ConnectError, Status};
 
 /// Why a call failed. Only after [`Error::Unknown`] can it have had an effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     /// No member was reached, or none has a leader.
     #[error("etcd is unavailable: {0}")]
     Unavailable(String),
@@ -28,7 +28,7 @@ const NO_SPACE: &str = "database space exceeded";
 
 impl Error {
     /// Whether etcd takes no more writes until an operator has made room.
-    pub(crate) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         matches!(self, Self::Unknown(text) if text.contains(NO_SPACE))
     }
 }

@@ -30,7 +30,7 @@ const RETRY_REFUSED: Duration = Duration::from_secs(5);
 
 /// What has become of the keys.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Update {
+pub enum Update {
     /// These are all: at first, after a compaction, and after etcd has been restored from a backup,
     /// when the revision may be lower than before. It also ends a [`Update::CutOff`].
     Listed(Listing),
@@ -43,7 +43,7 @@ pub(crate) enum Update {
 }
 
 /// The updates of a range of keys. Nothing is asked of etcd while nobody waits for the next.
-pub(crate) struct Follow(BoxStream<'static, Update>);
+pub struct Follow(BoxStream<'static, Update>);
 
 impl Follow {
     pub(super) fn new(pool: Pool, keys: Keys) -> Self {
@@ -63,7 +63,7 @@ impl Follow {
     }
 
     /// Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Update {
+    pub async fn next(&mut self) -> Update {
         self.0.next().await.expect("the stream has no end")
     }
 }

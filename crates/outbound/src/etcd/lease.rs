@@ -15,14 +15,14 @@ const REPEATABLE: Kind = Kind { may_repeat: true, ..WRITE };
 
 /// A lease that etcd has granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Lease {
-    pub(crate) id: i64,
+pub struct Lease {
+    pub id: i64,
     /// At least what was asked for.
-    pub(crate) ttl: Duration,
+    pub ttl: Duration,
 }
 
 impl Client {
-    pub(crate) async fn grant(&self, ttl: Duration) -> Result<Lease, Error> {
+    pub async fn grant(&self, ttl: Duration) -> Result<Lease, Error> {
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1000)).unwrap_or(i64::MAX);
         let granted = self.leases.call(REPEATABLE, |to| to.grant(ttl)).await?;
         Ok(Lease { id: granted.id, ttl: seconds(granted.ttl).unwrap_or_default() })
@@ -31,7 +31,7 @@ impl Client {
     /// Renews a lease once. It then lasts for the returned time, counted from before the call.
     ///
     /// A frozen member would use up the lease's time, so the others are asked without waiting for it.
-    pub(crate) async fn keep_alive(&self, lease: i64) -> Result<Duration, Error> {
+    pub async fn keep_alive(&self, lease: i64) -> Result<Duration, Error> {
         let pool = &*self.leases;
         let renew = move |to: Connection| to.keep_alive(lease);
         let ask = |member: usize| async move {
@@ -57,7 +57,7 @@ impl Client {
     }
 
     /// Ends a lease, unless it has ended. After an error it may have ended or not.
-    pub(crate) async fn revoke(&self, lease: i64) -> Result<(), Error> {
+    pub async fn revoke(&self, lease: i64) -> Result<(), Error> {
         match self.calls.call(REPEATABLE, |to| to.revoke(lease)).await {
             Err(Error::LeaseNotFound) => Ok(()),
             result => result,
@@ -65,8 +65,8 @@ impl Client {
     }
 
     /// What is left of a lease, in whole seconds; nothing if it has ended.
-    #[cfg(test)]
-    pub(crate) async fn time_to_live(&self, lease: i64) -> Result<Option<Duration>, Error> {
+    #[cfg(any(test, feature = "testing"))]
+    pub async fn time_to_live(&self, lease: i64) -> Result<Option<Duration>, Error> {
         match self.calls.call(READ, |to| to.time_to_live(lease)).await {
             Err(Error::LeaseNotFound) => Ok(None),
             result => result.map(seconds),

@@ -21,7 +21,7 @@ use super::{
         watch_client::WatchClient,
     },
 };
-use crate::outbound::http::Destination;
+use crate::http::Destination;
 
 const CONNECT: Duration = Duration::from_secs(2);
 /// etcd hashes the password with bcrypt, and then writes to its log.
@@ -208,7 +208,7 @@ impl Connection {
     }
 
     /// Returns the lease's seconds.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) async fn time_to_live(self, id: i64) -> Result<i64, Failure> {
         let request = self.request(pb::LeaseTimeToLiveRequest { id });
         Ok(LeaseClient::new(self.channel).lease_time_to_live(request).await?.into_inner().ttl)

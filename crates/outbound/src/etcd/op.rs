@@ -2,21 +2,17 @@
 
 use super::pb::{self, request_op::Request};
 
-pub(crate) fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::RequestOp {
+pub fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> pb::RequestOp {
     put_leased(key, value, 0)
 }
 
 /// Puts a key that is deleted when the lease ends.
-pub(crate) fn put_leased(
-    key: impl Into<Vec<u8>>,
-    value: impl Into<Vec<u8>>,
-    lease: i64,
-) -> pb::RequestOp {
+pub fn put_leased(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64) -> pb::RequestOp {
     let put = pb::PutRequest { key: key.into(), value: value.into(), lease, ..Default::default() };
     of(Request::RequestPut(put))
 }
 
-pub(crate) fn delete(key: impl Into<Vec<u8>>) -> pb::RequestOp {
+pub fn delete(key: impl Into<Vec<u8>>) -> pb::RequestOp {
     of(Request::RequestDeleteRange(pb::DeleteRangeRequest {
         key: key.into(),
         ..Default::default()
@@ -24,7 +20,7 @@ pub(crate) fn delete(key: impl Into<Vec<u8>>) -> pb::RequestOp {
 }
 
 /// A transaction within the transaction.
-pub(crate) fn txn(request: pb::TxnRequest) -> pb::RequestOp {
+pub fn txn(request: pb::TxnRequest) -> pb::RequestOp {
     of(Request::RequestTxn(request))
 }
 

@@ -1,6 +1,6 @@
-//! etcd's messages, generated from `proto/etcd/etcd.proto`.
+//! etcd's messages, generated from `etcd.proto`.
 
-pub(crate) use self::generated::*;
+pub use self::generated::*;
 
 #[allow(
     clippy::all,
@@ -24,13 +24,13 @@ impl RangeResponse {
 
 impl TxnResponse {
     /// The revision of the transaction; if it changed nothing, the one that it saw.
-    pub(crate) fn revision(&self) -> i64 {
+    pub fn revision(&self) -> i64 {
         self.header.as_ref().map_or(0, |header| header.revision)
     }
 }
 
 impl Event {
-    pub(crate) fn is_delete(&self) -> bool {
+    pub fn is_delete(&self) -> bool {
         self.r#type() == event::EventType::Delete
     }
 

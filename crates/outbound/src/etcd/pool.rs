@@ -14,7 +14,7 @@ use super::{
     error::Failure,
     member::{Connection, Member, within},
 };
-use crate::outbound::http::Destination;
+use crate::http::Destination;
 
 /// One connection to each member.
 #[derive(Debug)]

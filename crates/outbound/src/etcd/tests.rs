@@ -5,11 +5,12 @@ use std::{fs, time::Duration};
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
 
+use rollcall_probe::tls;
+
 use super::{
     Client, Config, Error, Follow, Update, compare, op, pb, prefix_end,
     testing::{Etcd, client, pki::Authority},
 };
-use crate::probe::tls;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -60,7 +61,7 @@ fn a_prefix_ends_at_the_next_one() {
 
 #[tokio::test]
 async fn transactions_compare_and_limits_are_told() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -100,7 +101,7 @@ async fn transactions_compare_and_limits_are_told() {
 
 #[tokio::test]
 async fn a_list_has_all_pages_at_one_revision_however_large() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -128,7 +129,7 @@ async fn a_list_has_all_pages_at_one_revision_however_large() {
 
 #[tokio::test]
 async fn a_lease_takes_its_keys_with_it() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -150,7 +151,7 @@ async fn a_lease_takes_its_keys_with_it() {
 
 #[tokio::test]
 async fn a_watch_resumes_and_lists_again_when_history_is_gone() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = Etcd::start(1);
@@ -189,7 +190,7 @@ async fn a_watch_resumes_and_lists_again_when_history_is_gone() {
 
 #[tokio::test]
 async fn a_frozen_follower_and_a_lost_quorum_are_noticed() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = Etcd::start(3);
@@ -232,7 +233,7 @@ async fn a_frozen_follower_and_a_lost_quorum_are_noticed() {
 
 #[tokio::test]
 async fn tls_and_a_login_that_expires() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
+use rollcall_model::sync::Mutex;
+use rollcall_runtime::metrics::outbound::Series;
+
 use super::Error;
-use crate::{model::sync::Mutex, runtime::metrics::outbound::Series};
 
 /// Consecutive failed attempts that open the circuit.
 const FAILURES: u32 = 5;

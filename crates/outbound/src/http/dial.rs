@@ -21,8 +21,9 @@ use tokio::{
 };
 use tower::ServiceExt as _;
 
+use rollcall_model::error::with_causes;
+
 use super::{Destination, Proxy, Resolver, TIMEOUT};
-use crate::model::error::with_causes;
 
 /// A connection that is closed this long after a request, without an answer, has been given up.
 const GIVEN_UP: Duration = Duration::from_secs(1);

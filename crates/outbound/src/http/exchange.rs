@@ -12,33 +12,33 @@ use super::{Client, Error, MAX_BODY};
 
 /// A request to a path below the URL of a destination.
 #[derive(Debug, Clone)]
-pub(crate) struct Call {
-    pub(crate) method: Method,
+pub struct Call {
+    pub method: Method,
     /// With the query. It is sent as it is: dot segments are not resolved.
-    pub(crate) path: String,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Bytes,
+    pub path: String,
+    pub headers: HeaderMap,
+    pub body: Bytes,
     /// How long the answer may take to begin.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
 }
 
 /// Why a call has no answer.
 #[derive(Debug)]
-pub(crate) struct Unanswered {
-    pub(crate) error: Error,
+pub struct Unanswered {
+    pub error: Error,
     /// Whether the server may have received it.
     pub(crate) is_sent: bool,
 }
 
 impl Call {
-    pub(crate) fn get(path: String, timeout: Duration) -> Self {
+    pub fn get(path: String, timeout: Duration) -> Self {
         Self { method: Method::GET, path, headers: HeaderMap::new(), body: Bytes::new(), timeout }
     }
 }
 
 impl Client {
     /// Makes one attempt, without the circuit breaker. The body of the answer is still to be read.
-    pub(crate) async fn exchange(&self, call: Call) -> Result<Response<Incoming>, Unanswered> {
+    pub async fn exchange(&self, call: Call) -> Result<Response<Incoming>, Unanswered> {
         let unsent = |error| Unanswered { error, is_sent: false };
         let base = self.destination.url.as_str().trim_end_matches('/');
         let uri = format!("{base}{}", call.path).parse::<Uri>();
@@ -63,7 +63,7 @@ impl Client {
 }
 
 /// Reads the body of an answer.
-pub(crate) async fn read_body(response: Response<Incoming>) -> Result<Response<Bytes>, Error> {
+pub async fn read_body(response: Response<Incoming>) -> Result<Response<Bytes>, Error> {
     let (head, body) = response.into_parts();
     let body = Limited::new(body, MAX_BODY).collect().await;
     let body = body.map_err(|error| Error::transport(&*error))?;

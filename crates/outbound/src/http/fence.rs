@@ -9,14 +9,14 @@ const RECHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Says whether requests may be sent at this very moment. The default always allows them.
 #[derive(Clone)]
-pub(crate) struct Fence(Arc<dyn Fn() -> bool + Send + Sync>);
+pub struct Fence(Arc<dyn Fn() -> bool + Send + Sync>);
 
 impl Fence {
-    pub(crate) fn new(is_open: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+    pub fn new(is_open: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self(Arc::new(is_open))
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.0()
     }
 

@@ -6,17 +6,15 @@ use http::HeaderMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{
-    model::error::with_causes,
-    probe::http::{HeaderName, HeaderValue, read_secret},
-};
+use rollcall_model::error::with_causes;
+use rollcall_probe::http::{HeaderName, HeaderValue, read_secret};
 
-pub(crate) type Headers = BTreeMap<HeaderName, Value>;
+pub type Headers = BTreeMap<HeaderName, Value>;
 
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a text on one line, or `{ file: PATH }`")]
 #[schemars(inline)]
-pub(crate) enum Value {
+pub enum Value {
     Text(HeaderValue),
     File(FileValue),
 }
@@ -25,7 +23,7 @@ pub(crate) enum Value {
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "HeaderFile")]
-pub(crate) struct FileValue {
+pub struct FileValue {
     /// The file, which is read for every request. Line breaks at its end are ignored. Required.
     #[schemars(with = "String")]
     file: PathBuf,

@@ -16,7 +16,7 @@ use hyper_util::client::legacy::connect::dns;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// How long a lookup is waited for if there are addresses to fall back on. Its answer is also reused for so long.
 const LOOKUP_WAIT: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ type Lookup = BoxFuture<'static, Answer>;
 
 /// Clones share what they know.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Names(Arc<Mutex<HashMap<String, Name>>>);
+pub struct Names(Arc<Mutex<HashMap<String, Name>>>);
 
 #[derive(Debug, Default)]
 struct Name {
@@ -54,7 +54,7 @@ pub(super) enum Resolver {
 
 impl Names {
     /// Keeps the addresses of these hosts up to date, and forgets all others. Never returns.
-    pub(crate) async fn learn(&self, hosts: &BTreeSet<String>) {
+    pub async fn learn(&self, hosts: &BTreeSet<String>) {
         self.0.lock().retain(|host, _| hosts.contains(host));
         let follow = async |host: &String| {
             let mut is_known = true;

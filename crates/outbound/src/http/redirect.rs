@@ -7,8 +7,9 @@
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response, StatusCode, header};
 
+use rollcall_probe::tls;
+
 use super::{Client, Destination, Error, exchange::read_body};
-use crate::probe::tls;
 
 /// Most redirects in one attempt.
 const MAX_REDIRECTS: usize = 10;
@@ -16,7 +17,7 @@ const MAX_REDIRECTS: usize = 10;
 impl Client {
     /// Like [`Self::send`] with `GET`, but follows redirects, all within the one timeout. `headers`
     /// go to every host.
-    pub(crate) async fn get_following(&self, headers: &HeaderMap) -> Result<Bytes, Error> {
+    pub async fn get_following(&self, headers: &HeaderMap) -> Result<Bytes, Error> {
         self.call(|| Box::pin(self.follow(headers))).await
     }
 
@@ -93,11 +94,10 @@ mod tests {
     use http::Uri;
     use tokio::{net::TcpListener, task::JoinSet};
 
+    use rollcall_runtime::metrics::Daemon;
+
     use super::*;
-    use crate::{
-        outbound::{Outbound, proxy},
-        runtime::metrics::Daemon,
-    };
+    use crate::{Outbound, proxy};
 
     /// `/CODE?LOCATION` answers with these, `/hops/N` redirects N times, and `/list` says whether it
     /// got credentials. Returns the `host:port`.

@@ -7,11 +7,12 @@ use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{HeaderMap, Method, Response};
 use tokio::time::{Instant, timeout};
 
+use rollcall_model::sync::Mutex;
+
 use super::{
     Client, Connections, Error, exchange,
     names::{MAX_AGE, Resolver},
 };
-use crate::model::sync::Mutex;
 
 /// Most addresses of a name that are used.
 const MAX_REPLICAS: usize = 32;
@@ -24,13 +25,13 @@ const STRAGGLER_PAUSE: Duration = Duration::from_secs(5);
 
 /// A post that at least one replica has accepted.
 #[derive(Debug)]
-pub(crate) struct Posted<T> {
+pub struct Posted<T> {
     /// That of the lowest address, so that it mostly comes from the same replica.
-    pub(crate) answer: T,
+    pub answer: T,
     /// Whether a replica has missed it that has accepted earlier ones.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
     /// If a replica is back, since when it has missed posts.
-    pub(crate) missed_since: Option<Instant>,
+    pub missed_since: Option<Instant>,
 }
 
 /// The addresses that a name has or has lately had.
@@ -48,10 +49,7 @@ struct Replica {
 impl Client {
     /// Like [`Self::post_json`], to all addresses at once. One is enough, since a name may have addresses at which
     /// nothing listens, as `localhost` often has. Through a proxy there is only one.
-    pub(crate) async fn post_json_to_all(
-        &self,
-        body: Vec<u8>,
-    ) -> Result<Posted<Response<String>>, Error> {
+    pub async fn post_json_to_all(&self, body: Vec<u8>) -> Result<Posted<Response<String>>, Error> {
         let to = &self.destination;
         let Some(host) = to.url.domain().filter(|_| to.proxy.is_none()) else {
             let answer = self.post_json(body).await?;
@@ -72,7 +70,7 @@ impl Client {
 
     /// What the addresses that have been posted to answer to a `GET` with this parameter. Failures are left out, and
     /// do not count against the destination, which may allow only posts.
-    pub(crate) async fn get_from_all(&self, (name, value): (&str, &str)) -> Vec<Bytes> {
+    pub async fn get_from_all(&self, (name, value): (&str, &str)) -> Vec<Bytes> {
         let mut to = self.destination.clone();
         to.url.query_pairs_mut().append_pair(name, value);
         let mut pools: Vec<_> = (self.replicas.0.lock().iter_mut())

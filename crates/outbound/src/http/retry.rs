@@ -6,8 +6,9 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use http::HeaderMap;
 use tokio::time::sleep;
 
+use rollcall_model::clock;
+
 use super::{Error, breaker::Breaker};
-use crate::model::clock;
 
 const RETRY_AFTER: &str = "retry-after";
 

@@ -5,8 +5,10 @@ use std::{cell::RefCell, fs, net::SocketAddr};
 use axum::{Router, extract::ConnectInfo, routing::post};
 use tokio::{net::TcpListener, time::Instant};
 
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
-use crate::{outbound::proxy, runtime::metrics::Daemon};
+use crate::proxy;
 
 fn metrics() -> Outbound {
     Outbound::new(&proxy::Config::default(), &Daemon::new()).unwrap()

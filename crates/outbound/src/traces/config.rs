@@ -8,14 +8,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use crate::{
-    model::{
-        section::{Flaw, Section, flaws},
-        share::Share,
-    },
-    outbound::http::Destination,
-    probe::tls,
+use rollcall_model::{
+    section::{Flaw, Section, flaws},
+    share::Share,
 };
+use rollcall_probe::tls;
+
+use crate::http::Destination;
 
 /// Traces of probes and API requests. See [Traces](traces.md).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -66,7 +65,7 @@ impl Default for Config {
 
 /// What holds for a daemon that traces.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Settings {
+pub struct Settings {
     pub(super) destination: Destination,
     pub(super) protocol: Transport,
     pub(super) sample: Share,
@@ -79,7 +78,8 @@ type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Config {
     /// The settings with the variables of this process; `None` if nothing is traced.
-    pub(crate) fn settings(&self) -> Result<Option<Settings>, String> {
+    #[doc(hidden)]
+    pub fn settings(&self) -> Result<Option<Settings>, String> {
         self.resolve(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
     }
 

@@ -23,13 +23,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use rollcall_runtime::build;
+
 use super::{Settings, Tracer, Transport};
 use crate::{
-    outbound::{
-        Outbound,
-        http::{Client, Error},
-    },
-    runtime::build,
+    Outbound,
+    http::{Client, Error},
 };
 
 /// How many probes and requests may wait for export.
@@ -43,7 +42,7 @@ const GATHER: Duration = Duration::from_secs(1);
 
 /// The task that exports what a [`Tracer`] records.
 #[derive(Debug)]
-pub(crate) struct Exporter {
+pub struct Exporter {
     /// With the time when it was made.
     otlp: (SpanExporter, Instant),
     resource: Resource,
@@ -55,7 +54,7 @@ pub(crate) struct Exporter {
 }
 
 /// Makes a tracer and its exporter. Connects to nothing yet.
-pub(crate) fn start(
+pub fn start(
     settings: &Settings,
     node: &str,
     outbound: &Outbound,
@@ -114,7 +113,7 @@ fn resource(node: &str) -> Resource {
 }
 
 impl Exporter {
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    pub async fn run(mut self, stop: CancellationToken) {
         let mut is_failing = false;
         let exporting = async {
             loop {
@@ -142,7 +141,7 @@ impl Exporter {
         self.queue.recv_many(&mut traces, BATCH).await;
         let spans: Vec<_> = traces.into_iter().flatten().collect();
         // A gRPC channel would stay with its server for ever.
-        if self.otlp.1.elapsed() >= crate::outbound::http::MAX_CONNECTION_AGE {
+        if self.otlp.1.elapsed() >= crate::http::MAX_CONNECTION_AGE {
             self.otlp = (connect(self.protocol, &self.client, &self.resource)?, Instant::now());
         }
         let attempt = || async {

@@ -4,20 +4,19 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
+use rollcall_model::Reason;
+
 use super::{
     Findings, Unusable,
     file::{Yes, given},
     invalid,
 };
 use crate::{
-    model::Reason,
-    probe::{
-        Endpoint, Host,
-        dial::{self, Family},
-        fault::Fault,
-        resolve,
-        trace::Trace,
-    },
+    Endpoint, Host,
+    dial::{self, Family},
+    fault::Fault,
+    resolve,
+    trace::Trace,
 };
 
 /// How a module chooses an address.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Findings, Module, ModuleTarget, http};
-use crate::probe::{
+use crate::{
     CommonSettings, Endpoint, Host, Kind, Probe, ProbeSpec, ProbeType, dns, fault::Fault, grpc,
     icmp, tcp, trace::Trace, websocket,
 };
@@ -13,16 +13,17 @@ const INSTANCE: &str = "{instance}";
 
 /// A module with its target.
 #[derive(Debug, PartialEq)]
-pub(in crate::probe) struct Check {
+pub(crate) struct Check {
     module: Arc<Module>,
     target: String,
-    pub(in crate::probe) protocol: ProbeType,
+    pub(crate) protocol: ProbeType,
 }
 
 impl Probe {
     /// The check that runs a module against a target, by default the instance. Also returns the
     /// endpoint in the target, if it names one of its own.
-    pub(crate) fn of_module(
+    #[doc(hidden)]
+    pub fn of_module(
         module: &Arc<Module>,
         target: Option<&str>,
     ) -> Result<(Self, Option<Endpoint>), String> {
@@ -41,7 +42,7 @@ impl Probe {
 }
 
 impl Check {
-    pub(in crate::probe) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.module.name
     }
 
@@ -52,12 +53,12 @@ impl Check {
     }
 
     /// What is probed, for display.
-    pub(in crate::probe) fn url(&self, instance: &Endpoint) -> String {
+    pub(crate) fn url(&self, instance: &Endpoint) -> String {
         http::shown(&self.target(instance))
     }
 
     /// The default settings of its probe type.
-    pub(in crate::probe) fn spec(&self) -> ProbeSpec {
+    pub(crate) fn spec(&self) -> ProbeSpec {
         if self.protocol == ProbeType::Tcp {
             ProbeSpec::Tcp(tcp::Spec::default())
         } else if self.protocol == ProbeType::Dns {
@@ -69,15 +70,11 @@ impl Check {
         } else if self.protocol == ProbeType::Websocket {
             ProbeSpec::Websocket(websocket::Spec::default())
         } else {
-            ProbeSpec::Http(crate::probe::http::HttpSpec::default())
+            ProbeSpec::Http(crate::http::HttpSpec::default())
         }
     }
 
-    pub(in crate::probe) async fn probe(
-        &self,
-        instance: &Endpoint,
-        trace: &mut Trace,
-    ) -> Result<(), Fault> {
+    pub(crate) async fn probe(&self, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
         let target = self.target(instance);
         let params = ModuleTarget { target: &target, hostname: None };
         self.module.probe(params, &mut Findings::default(), trace).await

@@ -10,7 +10,7 @@ use super::{
     file::{Tls, given, path},
     invalid, lack, refused, unsupported,
 };
-use crate::probe::{PrepareError, tls};
+use crate::{PrepareError, tls};
 
 /// Whether TLS 1.2 is allowed.
 pub(super) fn has_tls12(config: &Tls) -> bool {

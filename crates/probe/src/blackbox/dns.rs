@@ -7,6 +7,8 @@ use hickory_proto::{
     rr::{DNSClass, RData, Record, RecordType},
 };
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     ModuleTarget, Unusable,
     address::{self, Choice},
@@ -17,14 +19,11 @@ use super::{
     series::{Series, gauge},
 };
 use crate::{
-    model::{Phase, Reason},
-    probe::{
-        Endpoint,
-        dns::{self, QueryName, Question, Transport},
-        fault::Fault,
-        tls,
-        trace::Trace,
-    },
+    Endpoint,
+    dns::{self, QueryName, Question, Transport},
+    fault::Fault,
+    tls,
+    trace::Trace,
 };
 
 /// The names of response codes, by their numbers.

@@ -5,51 +5,50 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use bytes::Bytes;
 use tokio::time::timeout_at;
 
+use rollcall_model::{
+    Phase, Phases,
+    clock::{self, Timestamp},
+};
+
 use super::{
     Findings, Module, ModuleTarget, Prepared, http,
     series::{Series, gauge},
 };
 use crate::{
-    model::{
-        Phase, Phases,
-        clock::{self, Timestamp},
-    },
-    probe::{
-        bodies,
-        egress::Policy,
-        fault::{DETAIL_LEN, Fault, printable},
-        resolve::Gate,
-        secrets::Secrets,
-        trace::Trace,
-    },
+    bodies,
+    egress::Policy,
+    fault::{DETAIL_LEN, Fault, printable},
+    resolve::Gate,
+    secrets::Secrets,
+    trace::Trace,
 };
 
 /// Runs modules within an egress policy. Clones share their name lookups.
 #[derive(Debug, Clone)]
-pub(crate) struct Exporter(Arc<Gate>);
+pub struct Exporter(Arc<Gate>);
 
 /// What to probe.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Request<'a> {
-    pub(crate) module: &'a Arc<Module>,
-    pub(crate) target: &'a str,
+pub struct Request<'a> {
+    pub module: &'a Arc<Module>,
+    pub target: &'a str,
     /// The name for `Host` and SNI, if not that of the target.
-    pub(crate) hostname: Option<&'a str>,
-    pub(crate) timeout: Duration,
+    pub hostname: Option<&'a str>,
+    pub timeout: Duration,
 }
 
 /// The result of a probe.
 #[derive(Debug, Clone)]
-pub(crate) struct Report {
-    pub(crate) module: Arc<Module>,
+pub struct Report {
+    pub module: Arc<Module>,
     /// Safe to display.
-    pub(crate) target: String,
+    pub target: String,
     /// In Prometheus's text format.
-    pub(crate) metrics: Bytes,
+    pub metrics: Bytes,
     /// The reason and its details, unless the probe has succeeded.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// Whether there was no room for the body, so that the result says nothing about the target.
-    pub(crate) is_refused: bool,
+    pub is_refused: bool,
     started: Timestamp,
     timeout: Duration,
     peer: Option<SocketAddr>,
@@ -57,7 +56,7 @@ pub(crate) struct Report {
 }
 
 impl Exporter {
-    pub(crate) fn new(egress: Policy) -> Self {
+    pub fn new(egress: Policy) -> Self {
         let mut gate = Gate { egress, ..Gate::default() };
         // A name that cannot be resolved is what many targets are probed for.
         gate.names.is_forgetful = true;
@@ -65,7 +64,7 @@ impl Exporter {
     }
 
     /// Probes a target, within the timeout. An error means that the request contradicts its module.
-    pub(crate) async fn probe(&self, request: Request<'_>) -> Result<Report, String> {
+    pub async fn probe(&self, request: Request<'_>) -> Result<Report, String> {
         let Request { module, target, hostname, timeout } = request;
         if let (Some(Prepared::Http(http)), Some(hostname)) = (module.prepared.get(), hostname) {
             http.admit(hostname)?;
@@ -143,7 +142,7 @@ fn describe(fault: &Fault, target: &str) -> String {
 
 impl Report {
     /// What happened, the metrics and the module, for people.
-    pub(crate) fn debug(&self) -> String {
+    pub fn debug(&self) -> String {
         let Self { module, target, started, timeout, .. } = self;
         let head = format!("time={started} module={} target={target:?}", module.name);
         let mut lines = vec![format!(

@@ -2,16 +2,15 @@
 
 use tonic::Code;
 
+use rollcall_model::{Answer, Phase, Serving};
+
 use super::{
     Findings, ModuleTarget, Unusable,
     address::{self, Choice},
     client, file, invalid,
     series::{Series, gauge},
 };
-use crate::{
-    model::{Answer, Phase, Serving},
-    probe::{Endpoint, fault::Fault, grpc, http::HeaderValue, tls, trace::Trace},
-};
+use crate::{Endpoint, fault::Fault, grpc, http::HeaderValue, tls, trace::Trace};
 
 pub(super) struct Module {
     choice: Choice,

@@ -10,6 +10,9 @@ use std::{
 
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder};
 
+use rollcall_model::{Phase, Reason};
+use rollcall_net::watched::Watched;
+
 use self::request::Contents;
 use super::{
     ModuleTarget, Unusable,
@@ -21,16 +24,12 @@ use super::{
     unsupported,
 };
 use crate::{
-    model::{Phase, Reason},
-    net::watched::Watched,
-    probe::{
-        Close, Dialect, HttpUrl,
-        fault::{Fault, printable},
-        http::{self, Authority, Download, Response, Summary, User, Version},
-        oauth2::Tokens,
-        secrets,
-        trace::Trace,
-    },
+    Close, Dialect, HttpUrl,
+    fault::{Fault, printable},
+    http::{self, Authority, Download, Response, Summary, User, Version},
+    oauth2::Tokens,
+    secrets,
+    trace::Trace,
 };
 
 /// Maximum number of redirects to follow.

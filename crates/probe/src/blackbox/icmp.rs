@@ -2,16 +2,15 @@
 
 use std::num::NonZeroU8;
 
+use rollcall_model::Phase;
+
 use super::{
     Findings, ModuleTarget, Unusable,
     address::{Choice, malformed},
     file,
     series::{Series, gauge},
 };
-use crate::{
-    model::Phase,
-    probe::{Endpoint, fault::Fault, icmp, trace::Trace},
-};
+use crate::{Endpoint, fault::Fault, icmp, trace::Trace};
 
 /// The size of the exporter's default payload, in bytes.
 const PAYLOAD: u16 = 28;

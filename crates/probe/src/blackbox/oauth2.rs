@@ -5,7 +5,7 @@ use super::{
     file::{OAuth2, given, path},
     invalid, lack, proxy, refused,
 };
-use crate::probe::{
+use crate::{
     HttpUrl,
     http::HeaderValue,
     oauth2::{Spec, Tokens},

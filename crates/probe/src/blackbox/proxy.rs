@@ -9,7 +9,7 @@ use super::{
     invalid, lack, refused,
     value::Secret,
 };
-use crate::probe::http::Proxy;
+use crate::http::Proxy;
 
 /// The variables that `proxy_from_environment` is about.
 const VARIABLES: [&str; 4] = ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"];

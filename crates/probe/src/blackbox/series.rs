@@ -2,11 +2,10 @@
 
 use std::{fmt::Write as _, net::IpAddr, time::Duration};
 
+use rollcall_model::{Answer, Phase, Phases, clock::Timestamp};
+
 use super::address::Lookup;
-use crate::{
-    model::{Answer, Phase, Phases, clock::Timestamp},
-    probe::tls::Handshake,
-};
+use crate::tls::Handshake;
 
 /// A metric's name, and the lines that introduce it.
 #[derive(Debug, Clone, Copy)]
@@ -15,7 +14,7 @@ pub(super) struct Gauge(pub(super) &'static str, pub(super) &'static str);
 /// The [`Gauge`] with a name and a help text.
 macro_rules! gauge {
     ($name:literal, $help:literal) => {
-        $crate::probe::blackbox::series::Gauge(
+        $crate::blackbox::series::Gauge(
             $name,
             concat!("# HELP ", $name, " ", $help, "\n# TYPE ", $name, " gauge\n"),
         )

@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, net::Ipv4Addr, path::Path};
 use tokio::{io::AsyncWriteExt as _, net::TcpStream};
 use tokio_util::either::Either;
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     ModuleTarget, Unusable,
     address::{self, Choice, malformed},
@@ -15,15 +17,12 @@ use super::{
     series::{FAILED_DUE_TO_REGEX, Series, gauge},
 };
 use crate::{
-    model::{Phase, Reason},
-    probe::{
-        Close, Host,
-        fault::Fault,
-        http::connect_unix,
-        resolve::{self, Acknowledge},
-        tls,
-        trace::Trace,
-    },
+    Close, Host,
+    fault::Fault,
+    http::connect_unix,
+    resolve::{self, Acknowledge},
+    tls,
+    trace::Trace,
 };
 
 /// Maximum length of a line, in bytes.

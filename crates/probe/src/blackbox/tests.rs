@@ -8,14 +8,13 @@ use tokio::{
     net::UnixListener,
 };
 
+use rollcall_model::{Outcome, Reason};
+
 use super::{Exporter, Modules, Report, Request};
 use crate::{
-    model::{Outcome, Reason},
-    probe::{
-        Network, Probe, Prober as _, Target,
-        egress::{self, Policy},
-        testing::{PATIENCE, Server, hold, read_request, spawn},
-    },
+    Network, Probe, Prober as _, Target,
+    egress::{self, Policy},
+    testing::{PATIENCE, Server, hold, read_request, spawn},
 };
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";

@@ -8,7 +8,9 @@ use serde::{
     de::{Error as _, IgnoredAny},
 };
 
-use crate::{model::duration::Period, probe::secrets::is_public_header};
+use rollcall_model::duration::Period;
+
+use crate::secrets::is_public_header;
 
 /// What is shown instead of a secret.
 const HIDDEN: &str = "<secret>";

@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use rollcall_model::{Answer, Phase, Reason};
+use rollcall_net::watched::Watched;
+
 use super::{
     ModuleTarget, Unusable,
     address::{Choice, malformed},
@@ -12,17 +15,13 @@ use super::{
     series::{Series, gauge},
 };
 use crate::{
-    model::{Answer, Phase, Reason},
-    net::watched::Watched,
-    probe::{
-        HttpUrl,
-        fault::Fault,
-        http::Authority,
-        oauth2::Tokens,
-        tls,
-        trace::Trace,
-        websocket::{self, Request, Socket, WsUrl},
-    },
+    HttpUrl,
+    fault::Fault,
+    http::Authority,
+    oauth2::Tokens,
+    tls,
+    trace::Trace,
+    websocket::{self, Request, Socket, WsUrl},
 };
 
 pub(super) struct Module {

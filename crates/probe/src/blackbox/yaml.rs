@@ -18,7 +18,7 @@ const MAX_SEARCHED: usize = 64 << 20;
 const INDENT: usize = 32;
 
 /// The text of a file. Blocks.
-pub(crate) fn read(path: &Path) -> Result<String, String> {
+pub fn read(path: &Path) -> Result<String, String> {
     let mut text = String::new();
     match File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text)) {
         Ok(size) if size as u64 <= MAX_FILE => Ok(text),
@@ -28,7 +28,7 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
 }
 
 /// Reads the first document of a text; `None` if it has none.
-pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
     // Many modules often share one anchor. Lines are not quoted, because they may hold secrets.
     let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
     let options = serde_saphyr::options! {
@@ -92,14 +92,14 @@ fn first_flaw(text: &str) -> Option<Flaw> {
 }
 
 /// Reads a setting whose key may be left without a value.
-pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+pub fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 /// Reads a list without its empty items.
-pub(crate) fn items<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub fn items<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
     let all: Vec<Option<T>> = or_default(deserializer)?;
@@ -107,7 +107,7 @@ pub(crate) fn items<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 }
 
 /// Reads a mapping whose keys may be left without a value.
-pub(crate) fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+pub fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<BTreeMap<String, T>, D::Error> {
     let all: BTreeMap<String, Option<T>> = or_default(deserializer)?;

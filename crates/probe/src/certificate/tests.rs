@@ -6,14 +6,13 @@ use rcgen::{CertificateParams, date_time_ymd};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use rollcall_model::Certificate;
+
 use super::*;
 use crate::{
-    model::Certificate,
-    probe::{
-        ProbeSpec as AnySpec, Target,
-        testing::{self, Server, ask, target, verdict},
-        tls::testing::Authority,
-    },
+    ProbeSpec as AnySpec, Target,
+    testing::{self, Server, ask, target, verdict},
+    tls::testing::Authority,
 };
 
 fn certificate(json: Value, endpoint: Endpoint) -> Target {
@@ -111,7 +110,7 @@ fn a_fresh_short_lived_issuer_does_not_hide_an_overdue_certificate() {
 #[test]
 fn only_the_expiry_of_a_valid_certificate_is_a_forecast() {
     let spec = AnySpec::Certificate(testing::spec(json!({ "critical_before": "7d" })));
-    let probe = crate::probe::Probe::new(&spec).unwrap();
+    let probe = crate::Probe::new(&spec).unwrap();
     let failure = Outcome::Failure(Reason::TlsExpired);
     for (outcome, certificate, expected) in [
         (Outcome::Warning(Reason::TlsExpired), expiring(10), true),

@@ -13,13 +13,12 @@ use tokio::{
     task::JoinHandle,
 };
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
-        testing::{self, PATIENCE, ask, ask_within, spawn, target, verdict},
-    },
+    Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
+    testing::{self, PATIENCE, ask, ask_within, spawn, target, verdict},
 };
 
 const SHORT: Duration = Duration::from_millis(200);

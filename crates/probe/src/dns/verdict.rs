@@ -7,13 +7,12 @@ use hickory_proto::{
     rr::{RData, RecordType},
 };
 
+use rollcall_model::Reason;
+
 use super::{QueryType, Rcode, Spec};
 use crate::{
-    model::Reason,
-    probe::{
-        fault::{Fault, printable},
-        pattern::Pattern,
-    },
+    fault::{Fault, printable},
+    pattern::Pattern,
 };
 
 /// Maximum number of bytes of the records to show.
@@ -111,7 +110,7 @@ impl Data {
 }
 
 /// A string as in a zone file (RFC 1035, 5.1).
-pub(in crate::probe) fn quoted(string: &[u8]) -> String {
+pub(crate) fn quoted(string: &[u8]) -> String {
     let mut text = String::from("\"");
     for byte in string {
         match byte {

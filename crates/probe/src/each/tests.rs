@@ -5,18 +5,17 @@ use std::{collections::HashSet, net::SocketAddr, time::Duration};
 use serde_json::{Value, json};
 use tokio::{io::AsyncWriteExt as _, net::TcpListener};
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Endpoint, ProbeSpec, Prober as _, grpc as grpc_probe, http, tcp,
-        testing::{
-            self, PATIENCE, SLACK, Server,
-            dns::{Arrival, Resolver},
-            hold, read_request, say_and_close, spawn, spec, target_dialing, verdict,
-        },
-        udp,
+    Endpoint, ProbeSpec, Prober as _, grpc as grpc_probe, http, tcp,
+    testing::{
+        self, PATIENCE, SLACK, Server,
+        dns::{Arrival, Resolver},
+        hold, read_request, say_and_close, spawn, spec, target_dialing, verdict,
     },
+    udp,
 };
 
 /// What addresses say, one letter each: well, struggling, unknown, failing.
@@ -133,7 +132,7 @@ async fn ask_each(statuses: &[u16], require: &Value, within: Duration) -> Observ
 
 #[tokio::test]
 async fn every_address_of_a_name_is_asked() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let seen = ask_each(&[200, 200, 200], &json!("all"), PATIENCE).await;
     assert_eq!(verdict(&seen), "success 200", "{seen:?}");
     let sum: Duration = Phase::ALL.iter().map(|phase| seen.phases.get(*phase)).sum();
@@ -186,10 +185,10 @@ async fn ask_many(count: usize) -> (Observation, usize) {
 
 #[tokio::test]
 async fn all_addresses_are_asked_or_none() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (seen, taken) = ask_many(MAX_ASKED).await;
     assert_eq!((verdict(&seen).as_str(), taken), ("success 200", MAX_ASKED), "{seen:?}");
     let (seen, taken) = ask_many(MAX_ASKED + 1).await;
@@ -204,7 +203,7 @@ async fn all_addresses_are_asked_or_none() {
 /// A connection that is kept leads to one address, and says nothing of the others.
 #[tokio::test]
 async fn a_kept_connection_answers_for_no_other_address() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let one = Server::start(|mut stream| async move {
         while read_request(&mut stream).await.ends_with("\r\n\r\n") {
             let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
@@ -229,7 +228,7 @@ async fn a_kept_connection_answers_for_no_other_address() {
 
 #[tokio::test]
 async fn an_address_that_is_silent_does_not_take_the_time_of_the_others() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let within = Duration::from_millis(700);
     let seen = ask_each(&[0, 200, 0], &json!("all"), within).await;
     assert_eq!(verdict(&seen), "failure timeout_response", "{seen:?}");
@@ -243,10 +242,10 @@ async fn an_address_that_is_silent_does_not_take_the_time_of_the_others() {
 
 #[tokio::test]
 async fn every_probe_type_asks_every_address() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let silent = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let all = [
         ProbeSpec::Http(http::HttpSpec::default()),
@@ -269,7 +268,7 @@ async fn every_probe_type_asks_every_address() {
 
 #[tokio::test]
 async fn an_address_as_such_is_asked_as_ever() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let dial = json!({ "addresses": "each", "require": 1 });
     let target =

@@ -8,7 +8,7 @@
 use url::Host;
 
 use super::Policy;
-use crate::probe::{Probe, http::Method};
+use crate::{Probe, http::Method};
 
 /// Prefixes, in lower case, of the headers that open metadata services: those of Azure and Google
 /// (`Metadata`, `Metadata-Flavor`, `X-Google-Metadata-Request`), and of AWS.
@@ -108,14 +108,14 @@ impl Policy {
     }
 
     /// Whether a proxy may be asked for a name whose addresses are not known here.
-    pub(in crate::probe) fn allows_unresolved(&self, name: &str) -> bool {
+    pub(crate) fn allows_unresolved(&self, name: &str) -> bool {
         let mut layers = std::iter::once(&self.layer).chain(self.further.as_deref());
         layers.all(|layer| layer.only.is_none()) && !self.denies_name(name)
     }
 
     /// Whether `host`, with or without a port, names a metadata service or is a literal, in any
     /// spelling, of an address that probes may not connect to.
-    pub(in crate::probe) fn denies_name(&self, host: &str) -> bool {
+    pub(crate) fn denies_name(&self, host: &str) -> bool {
         let authority = host.parse::<::http::uri::Authority>();
         let name = authority.as_ref().map_or(host, |authority| authority.host());
         match Host::parse(name) {

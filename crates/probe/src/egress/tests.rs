@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::probe::testing::spec;
+use crate::testing::spec;
 
 mod naive;
 mod spelling;

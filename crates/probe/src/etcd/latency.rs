@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// A reading is used for comparisons until it is twice this old.
 const STEP: Duration = Duration::from_secs(30);

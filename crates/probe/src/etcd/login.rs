@@ -9,21 +9,20 @@ use std::{collections::HashMap, fmt, fs::File, io::Read as _, path::Path, sync::
 use serde::Deserialize;
 use serde_json::json;
 
+use rollcall_model::{Answer, Reason, sync::Mutex};
+use rollcall_net::watched::Watched;
+
 use super::{
     Probe, Requests,
     member::{read, within},
     roster::MAX_CLUSTERS,
 };
 use crate::{
-    model::{Answer, Reason, sync::Mutex},
-    net::watched::Watched,
-    probe::{
-        PrepareError,
-        endpoint::Endpoint,
-        fault::Fault,
-        http::{self, AuthError},
-        trace::Trace,
-    },
+    PrepareError,
+    endpoint::Endpoint,
+    fault::Fault,
+    http::{self, AuthError},
+    trace::Trace,
 };
 
 /// Maximum size of the password's file, in bytes.

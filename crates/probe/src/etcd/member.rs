@@ -3,15 +3,14 @@
 use serde::{Deserialize, de::DeserializeOwned};
 use tokio::time::{Instant, timeout_at};
 
+use rollcall_model::{Answer, Reason};
+
 use super::{Probe, latency, login::Cluster};
 use crate::{
-    model::{Answer, Reason},
-    probe::{
-        endpoint::Endpoint,
-        fault::{Fault, printable},
-        http,
-        trace::Trace,
-    },
+    endpoint::Endpoint,
+    fault::{Fault, printable},
+    http,
+    trace::Trace,
 };
 
 /// Maximum number of bytes to show of a member's name, an alarm or an error.

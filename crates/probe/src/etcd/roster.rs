@@ -4,19 +4,18 @@ use std::collections::HashMap;
 
 use serde::Deserialize;
 
+use rollcall_model::{Outcome, Reason, sync::Mutex};
+
 use super::{
     PORT,
     login::Cluster,
     member::{Member, Number, Role, read},
 };
 use crate::{
-    model::{Outcome, Reason, sync::Mutex},
-    probe::{
-        endpoint::{Endpoint, Host},
-        fault::Fault,
-        trace::Trace,
-        url,
-    },
+    endpoint::{Endpoint, Host},
+    fault::Fault,
+    trace::Trace,
+    url,
 };
 
 /// Maximum number of clusters to remember for one check; beyond it, all are forgotten.

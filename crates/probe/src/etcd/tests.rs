@@ -11,15 +11,13 @@ use std::{
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
-        testing::{
-            self, PATIENCE, Server, ask, ask_within, closed_port, dns::Resolver, hold, target,
-            verdict,
-        },
+    Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
+    testing::{
+        self, PATIENCE, Server, ask, ask_within, closed_port, dns::Resolver, hold, target, verdict,
     },
 };
 
@@ -190,7 +188,7 @@ async fn the_others_are_asked_also_when_the_one_that_lists_them_is_down() {
 
 #[tokio::test]
 async fn a_member_that_advertises_its_own_machine_is_asked_where_it_is() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let members = cluster().await;
@@ -432,7 +430,7 @@ async fn a_cluster_that_demands_it_is_logged_in_to_once() {
 fn settings_that_cannot_be_are_refused() {
     let refused = |spec: Value| {
         let spec = AnySpec::Etcd(testing::spec(spec));
-        crate::probe::Probe::new(&spec).unwrap_err().to_string()
+        crate::Probe::new(&spec).unwrap_err().to_string()
     };
     assert_eq!(
         refused(json!({ "db_warning": 80 })),

@@ -8,14 +8,13 @@ use std::{
     time::Duration,
 };
 
+use rollcall_model::{Outcome, Reason};
+
 use super::{
     SickMember, Spec,
     member::{Report, Role, Status},
 };
-use crate::{
-    model::{Outcome, Reason},
-    probe::fault::Fault,
-};
+use crate::fault::Fault;
 
 /// A verdict, and whether asking again may change it.
 #[derive(Debug)]
@@ -312,8 +311,8 @@ fn float(size: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::duration::Period;
-    use crate::probe::etcd::latency::Latency;
+    use crate::etcd::latency::Latency;
+    use rollcall_model::duration::Period;
 
     const MIB: u64 = 1 << 20;
 

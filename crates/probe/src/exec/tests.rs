@@ -5,13 +5,12 @@ use std::{fs, path::Path, time::Duration};
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
+use rollcall_model::{Answer, Observation, Outcome};
+
 use super::*;
 use crate::{
-    model::{Answer, Observation, Outcome},
-    probe::{
-        self, Endpoint, Network, ProbeSpec as AnySpec, Prober as _, Target,
-        testing::{self, PATIENCE, SLACK},
-    },
+    self as probe, Endpoint, Network, ProbeSpec as AnySpec, Prober as _, Target,
+    testing::{self, PATIENCE, SLACK},
 };
 
 /// A timeout that passes only when a test says so.
@@ -39,7 +38,7 @@ async fn ask_until_ready(target: impl Fn(&[&str]) -> Target, script: &str) -> Ob
     let target = target(&["/bin/sh", "-c", script, ready.to_str().unwrap()]);
     let expire = async {
         becomes(|| ready.exists()).await;
-        let clock = crate::testing::stepped_clock();
+        let clock = rollcall_testing::stepped_clock();
         // What it has written is read meanwhile.
         sleep(Duration::from_millis(20)).await;
         clock
@@ -211,7 +210,7 @@ async fn what_is_left_behind_in_the_group_is_killed_at_the_exit() {
 
 #[tokio::test]
 async fn who_holds_the_pipe_besides_is_not_waited_for() {
-    if !crate::testing::is_installed(&["setsid"]) {
+    if !rollcall_testing::is_installed(&["setsid"]) {
         return;
     }
     // It tells when it is out of the group, so that it is not killed with it, and holds the pipe

@@ -10,7 +10,7 @@ use prost::Message as _;
 use tonic::Code;
 use tonic_health::pb::HealthCheckResponse;
 
-use crate::probe::{
+use crate::{
     fault::Fault,
     http2::{
         CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, Head, RST_STREAM, WINDOW_UPDATE,

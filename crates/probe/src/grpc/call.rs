@@ -20,25 +20,24 @@ use tokio::{
 };
 use tokio_util::either::Either;
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     Probe,
     answer::{Answer, MAX_HEADERS, Reply},
     request::{Fields, Request},
 };
 use crate::{
-    model::{Phase, Reason},
-    probe::{
-        endpoint::Endpoint,
-        fault::{Fault, NO_HTTP2, expect_http2},
-        http::CredentialSource,
-        http2::{
-            self, ACK, HEAD_LEN, HEADER_TABLE_SIZE, Head, INITIAL_WINDOW_SIZE, Meaning, PING,
-            SETTINGS, WINDOW_UPDATE, hpack::Decoder, protocol,
-        },
-        resolve::{self, Acknowledge, Close},
-        tls,
-        trace::Trace,
+    endpoint::Endpoint,
+    fault::{Fault, NO_HTTP2, expect_http2},
+    http::CredentialSource,
+    http2::{
+        self, ACK, HEAD_LEN, HEADER_TABLE_SIZE, Head, INITIAL_WINDOW_SIZE, Meaning, PING, SETTINGS,
+        WINDOW_UPDATE, hpack::Decoder, protocol,
     },
+    resolve::{self, Acknowledge, Close},
+    tls,
+    trace::Trace,
 };
 
 /// Maximum number of frames and bytes to read for one response. Servers send three to eight frames
@@ -62,7 +61,7 @@ type Stream = Either<TcpStream, Box<tls::Stream>>;
 
 /// An open connection.
 #[derive(Debug)]
-pub(in crate::probe) struct Connection {
+pub(crate) struct Connection {
     stream: Stream,
     peer: Option<SocketAddr>,
     certificate: Option<Arc<tls::Chain>>,
@@ -194,7 +193,7 @@ impl Connection {
     /// Drives the idle connection: acknowledges the target's pings and settings. Ready once it can no
     /// longer be used, which includes `GOAWAY`: a server that stops gracefully waits for its clients
     /// to close.
-    pub(in crate::probe) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let is_open = self.catch_up(context).is_ok();
         if is_open && self.reply(context).is_ok() && !self.state.is_ending {
             Poll::Pending
@@ -281,14 +280,14 @@ impl Pending {
 
 /// An unencrypted call on a fresh connection that is driven by the caller.
 #[derive(Debug)]
-pub(in crate::probe) struct OneShot {
+pub(crate) struct OneShot {
     state: State,
     pending: Pending,
 }
 
 impl OneShot {
     /// Writes the call, with what opens a connection, into the trace's buffer.
-    pub(in crate::probe) fn begin(probe: &Probe, endpoint: &Endpoint, trace: &mut Trace) -> Self {
+    pub(crate) fn begin(probe: &Probe, endpoint: &Endpoint, trace: &mut Trace) -> Self {
         let mut state = State::default();
         trace.buffer.clear();
         let answer = state.begin(probe, endpoint, &mut trace.buffer);
@@ -297,7 +296,7 @@ impl OneShot {
 
     /// Processes what has arrived in the trace's buffer. Returns `true` once the call has
     /// succeeded, and `false` if there is no response yet.
-    pub(in crate::probe) fn take_in(&mut self, trace: &mut Trace) -> Result<bool, Fault> {
+    pub(crate) fn take_in(&mut self, trace: &mut Trace) -> Result<bool, Fault> {
         match self.pending.take_in(&mut self.state, &mut trace.buffer)? {
             Some(reply) => super::judge(reply, trace).map(|()| true),
             None => Ok(false),
@@ -305,12 +304,12 @@ impl OneShot {
     }
 
     /// What to send to the target if there is no response yet. The caller removes what it has sent.
-    pub(in crate::probe) const fn owed(&mut self) -> &mut Vec<u8> {
+    pub(crate) const fn owed(&mut self) -> &mut Vec<u8> {
         &mut self.state.owed
     }
 
     /// The fault if the target closes the connection now.
-    pub(in crate::probe) fn closed(trace: &Trace) -> Fault {
+    pub(crate) fn closed(trace: &Trace) -> Fault {
         closed(&trace.buffer)
     }
 }
@@ -353,8 +352,7 @@ impl State {
         let authorization = credentials.as_ref().map(|credentials| credentials.header());
         let authority = &*probe.authority(endpoint);
         let is_given = || probe.spec.metadata.keys().any(|name| name.as_str() == "traceparent");
-        let ids =
-            crate::probe::http::Ids::current().filter(|_| !is_given()).map(|ids| ids.header());
+        let ids = crate::http::Ids::current().filter(|_| !is_given()).map(|ids| ids.header());
         let fields = Fields { authority, authorization, traceparent: ids.as_deref() };
         request.write(stream, fields, self.forgets, out);
         self.credit -= i64::try_from(request.size()).unwrap_or(i64::MAX);

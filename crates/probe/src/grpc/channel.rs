@@ -29,21 +29,20 @@ use tonic::{
 };
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 
+use rollcall_model::{Outcome, Phase, Reason, error::with_distinct_causes};
+
 use super::{
     Probe,
     answer::{Contents, MAX_HEADERS, MAX_MESSAGE, Reply},
     watch::{Stream, Watch},
 };
 use crate::{
-    model::{Outcome, Phase, Reason, error::with_distinct_causes},
-    probe::{
-        endpoint::Endpoint,
-        fault::{self, Fault},
-        http::{Allowance, Guarded},
-        resolve::{self, Acknowledge, Close},
-        tls,
-        trace::Trace,
-    },
+    endpoint::Endpoint,
+    fault::{self, Fault},
+    http::{Allowance, Guarded},
+    resolve::{self, Acknowledge, Close},
+    tls,
+    trace::Trace,
 };
 
 /// How long a connection may take to close gracefully. A target that reads lets it close at once;

@@ -17,8 +17,10 @@ use std::{
 
 use tokio::{task::AbortHandle, time::Instant};
 
+use rollcall_model::sync::Mutex;
+
 use super::{call::Connection, channel::Channel, watch::Watch};
-use crate::{model::sync::Mutex, probe::permits::Permit};
+use crate::permits::Permit;
 
 /// A connection with its slot.
 #[derive(Debug)]
@@ -30,7 +32,7 @@ pub(super) enum Transport {
 
 /// The kept connection of one target.
 #[derive(Debug)]
-pub(in crate::probe) struct IdleConnection {
+pub(crate) struct IdleConnection {
     slot: Arc<Mutex<Slot>>,
     /// What the target reports by itself, if it is watched.
     watch: Option<Arc<Watch>>,
@@ -51,7 +53,7 @@ struct Slot {
 
 impl IdleConnection {
     /// No connection yet, for a target that may be watched between probes.
-    pub(in crate::probe) fn of(watches: bool) -> Self {
+    pub(crate) fn of(watches: bool) -> Self {
         Self { slot: Arc::default(), watch: watches.then(Arc::default) }
     }
 
@@ -60,18 +62,18 @@ impl IdleConnection {
     }
 
     /// Whether the check asks the target to report changes.
-    pub(in crate::probe) const fn is_watched(&self) -> bool {
+    pub(crate) const fn is_watched(&self) -> bool {
         self.watch.is_some()
     }
 
     /// Whether the target is watched and, as far as is known, reports changes.
-    pub(in crate::probe) fn tells(&self) -> bool {
+    pub(crate) fn tells(&self) -> bool {
         self.watch.as_ref().is_some_and(|watch| watch.tells())
     }
 
     /// Waits until the target does (`tells`) or does not report changes; forever if it is not
     /// watched.
-    pub(in crate::probe) async fn until_it_tells(&self, tells: bool) {
+    pub(crate) async fn until_it_tells(&self, tells: bool) {
         match &self.watch {
             Some(watch) => watch.until(tells).await,
             None => std::future::pending().await,
@@ -79,7 +81,7 @@ impl IdleConnection {
     }
 
     /// Waits until the target reports a change by itself; forever if it is not watched.
-    pub(in crate::probe) async fn woken(&self) {
+    pub(crate) async fn woken(&self) {
         match &self.watch {
             Some(watch) => watch.news().await,
             None => std::future::pending().await,
@@ -87,7 +89,7 @@ impl IdleConnection {
     }
 
     /// Whether there is an idle connection.
-    pub(in crate::probe) fn is_there(&self) -> bool {
+    pub(crate) fn is_there(&self) -> bool {
         self.slot.lock().held.is_some()
     }
 
@@ -98,7 +100,7 @@ impl IdleConnection {
 
     /// Waits until the target ends an idle connection; returns for how long that was idle. Not for
     /// targets that are watched. Cancel safe.
-    pub(in crate::probe) async fn until_its_end(&self) -> Duration {
+    pub(crate) async fn until_its_end(&self) -> Duration {
         poll_fn(|context| {
             let mut slot = self.slot.lock();
             slot.watcher = Some(context.waker().clone());

@@ -5,7 +5,7 @@ use prost::Message as _;
 use tonic_health::pb::HealthCheckRequest;
 
 use super::GrpcSpec;
-use crate::probe::http2::{
+use crate::http2::{
     self, DATA, ENABLE_PUSH, END_STREAM, MAX_HEADER_LIST_SIZE, MAX_PAYLOAD, PREFACE, SETTINGS,
     hpack::{self, Secrecy},
 };

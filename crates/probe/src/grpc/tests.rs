@@ -31,15 +31,14 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Network, ProbeSpec as AnySpec, Prober, Target, egress,
-        testing::{
-            self, Deaf, PATIENCE, Server, ask, ask_within, closed_port, hold, say_and_close,
-            target, verdict,
-        },
+    Network, ProbeSpec as AnySpec, Prober, Target, egress,
+    testing::{
+        self, Deaf, PATIENCE, Server, ask, ask_within, closed_port, hold, say_and_close, target,
+        verdict,
     },
 };
 
@@ -185,7 +184,7 @@ async fn in_consuls_form_a_detail_is_consuls() {
     let contents = async |service: &str| {
         let form = Dialect::Consul { shown: 4096 };
         let asked = GrpcSpec { service: service.to_owned(), form, ..GrpcSpec::default() };
-        let target = target(&crate::probe::ProbeSpec::Grpc(asked), running.server.endpoint());
+        let target = target(&crate::ProbeSpec::Grpc(asked), running.server.endpoint());
         ask(&target).await.detail.unwrap()
     };
     let expected = format!("gRPC {at}/down serving status: NOT_SERVING");
@@ -289,7 +288,7 @@ async fn a_restart_between_probes_is_no_failure() {
 
 #[tokio::test]
 async fn a_target_that_is_gone_is_noticed_on_a_kept_connection() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let running = start().await;
     let target = grpc(json!({ "keep_alive": true }), running.server.endpoint());
     assert_eq!(verdict(&ask(&target).await), "success SERVING");

@@ -3,7 +3,7 @@
 //! The stream never decides the result: it only says when to probe. What it reports may be late, it
 //! may be silent because it is broken, and it is only the server's word, whereas an answered call
 //! is proof. So a reported change, as well as the end of the stream, wakes whoever waits in
-//! [`Target::woken`](crate::probe::Target::woken), and `Check` decides. Without a stream,
+//! [`Target::woken`](crate::Target::woken), and `Check` decides. Without a stream,
 //! everything works as without `watch`, which is the fallback for servers that do not support
 //! `Watch`.
 //!
@@ -28,11 +28,13 @@ use tonic_health::pb::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus,
 };
 
+use rollcall_model::sync::Mutex;
+
 use super::{
     answer::{Contents, Reply},
     channel::Client,
 };
-use crate::{model::sync::Mutex, probe::http::Allowance};
+use crate::http::Allowance;
 
 /// Minimum time between opening two streams. Servers end streams gracefully after minutes, to
 /// spread their clients; one that ends them at once must not make us reopen them without pause.

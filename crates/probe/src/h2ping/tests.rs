@@ -12,18 +12,15 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio_rustls::TlsAcceptor;
 
+use rollcall_model::Observation;
+
 use super::{
     super::http2::{MAX_PAYLOAD, PRIORITY, WINDOW_UPDATE},
     *,
 };
 use crate::{
-    model::Observation,
-    probe::{
-        Probe as AnyProbe, ProbeSpec as AnySpec, Target,
-        testing::{
-            self, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict,
-        },
-    },
+    Probe as AnyProbe, ProbeSpec as AnySpec, Target,
+    testing::{self, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict},
 };
 
 const SHORT: Duration = Duration::from_millis(150);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::{io::AsyncWriteExt as _, sync::Semaphore};
 
 use super::*;
-use crate::probe::{
+use crate::{
     Endpoint, ProbeSpec, Prober as _, tcp,
     testing::{self, PATIENCE, Server, read_request, target},
 };
@@ -49,7 +49,7 @@ async fn web(
 
 #[tokio::test]
 async fn a_connection_to_a_web_server_has_completed_the_request_of_the_check() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (server, requests) = web(OK, 2, SHORT).await;
     let target = http(json!({ "path": "/health", "headers": { "X-Key": "1" } }), server.endpoint());
     let held = Network::default().hold(&target, PATIENCE, PATIENCE).await;
@@ -61,7 +61,7 @@ async fn a_connection_to_a_web_server_has_completed_the_request_of_the_check() {
 
 #[tokio::test]
 async fn nothing_is_held_unless_the_server_keeps_the_connection_after_a_good_response() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for answer in [
         "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
         "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n",
@@ -77,7 +77,7 @@ async fn nothing_is_held_unless_the_server_keeps_the_connection_after_a_good_res
 
 #[tokio::test]
 async fn a_server_that_serves_nobody_else_is_released_at_once() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (server, _) = web(OK, 1, PATIENCE).await;
     let (network, target) = (Network::default(), http(json!({}), server.endpoint()));
     assert_eq!(network.hold_on_trial(&target, PATIENCE, PATIENCE).await, Held::Useless);
@@ -86,7 +86,7 @@ async fn a_server_that_serves_nobody_else_is_released_at_once() {
 
 #[tokio::test]
 async fn a_server_that_serves_a_second_client_is_held() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (server, requests) = web(OK, 2, TRIAL * 3).await;
     let target = http(json!({}), server.endpoint());
     let held = Network::default().hold_on_trial(&target, PATIENCE, PATIENCE).await;
@@ -96,7 +96,7 @@ async fn a_server_that_serves_a_second_client_is_held() {
 
 #[tokio::test]
 async fn a_web_server_that_is_gone_cuts_at_once() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let target = http(json!({}), testing::endpoint(testing::closed_port()));
     let held = Network::default().hold(&target, PATIENCE, PATIENCE).await;
     assert_eq!(held, Held::Cut(Duration::ZERO));
@@ -104,7 +104,7 @@ async fn a_web_server_that_is_gone_cuts_at_once() {
 
 #[tokio::test]
 async fn the_end_of_the_other_side_is_heard() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let closing = Server::start(|stream| async move {
         // The prober shares this thread, and has to see the connection before its time counts.
         sleep(Duration::from_millis(1)).await;
@@ -119,7 +119,7 @@ async fn the_end_of_the_other_side_is_heard() {
 
 #[tokio::test]
 async fn a_banner_is_no_end_and_a_flood_is_of_no_use() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let greeting = Server::start(|mut stream| async move {
         stream.write_all(b"220 ready\r\n").await.unwrap();
         std::future::pending::<()>().await;
@@ -133,7 +133,7 @@ async fn a_banner_is_no_end_and_a_flood_is_of_no_use() {
 
 #[tokio::test]
 async fn where_nobody_listens_it_is_cut_at_once() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::start(|stream| async move { drop(stream) }).await;
     let endpoint = server.endpoint();
     drop(server);

@@ -16,14 +16,13 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
+use rollcall_model::sync::Mutex;
+use rollcall_net::watched::Watched;
+
 use crate::{
-    model::sync::Mutex,
-    net::watched::Watched,
-    probe::{
-        PrepareError,
-        oauth2::{self, Tokens},
-        secrets::Secrets,
-    },
+    PrepareError,
+    oauth2::{self, Tokens},
+    secrets::Secrets,
 };
 
 /// Maximum size of a file, in bytes; servers accept heads of at least 8 KiB.
@@ -34,20 +33,20 @@ const MAX_FILE: u64 = 8 * 1024;
 #[derive(Debug, Clone, PartialEq, Default, serde::Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Auth")]
-pub(crate) struct AuthSpec {
+pub struct AuthSpec {
     /// User name and password (RFC 7617). Default: none.
-    pub(crate) basic: Option<Basic>,
+    pub basic: Option<Basic>,
     /// File with a token to send as `Authorization: Bearer …` (RFC 6750). Default: none.
     #[schemars(with = "Option<String>")]
-    pub(crate) bearer_file: Option<PathBuf>,
+    pub bearer_file: Option<PathBuf>,
     /// The credentials from a URL in Consul's form.
     #[serde(skip)]
-    pub(crate) user: Option<User>,
+    pub user: Option<User>,
 }
 
 impl AuthSpec {
     /// Reads the file, and returns the value of `Authorization` for a client that is not a probe.
-    pub(crate) fn header(&self) -> Result<String, AuthError> {
+    pub fn header(&self) -> Result<String, AuthError> {
         Ok(Credentials::read(self)?.header().to_owned())
     }
 }
@@ -85,7 +84,7 @@ impl User {
     }
 
     /// The value of `Authorization`; `None` if these credentials cannot be sent.
-    pub(in crate::probe) fn header(&self) -> Option<super::HeaderValue> {
+    pub(crate) fn header(&self) -> Option<super::HeaderValue> {
         AuthSpec { user: Some(self.clone()), ..AuthSpec::default() }.header().ok()?.parse().ok()
     }
 }
@@ -139,7 +138,7 @@ pub enum AuthError {
 
 /// Credentials that follow their file, or come from a token server.
 #[derive(Debug)]
-pub(in crate::probe) struct CredentialSource(Box<Source>);
+pub(crate) struct CredentialSource(Box<Source>);
 
 #[derive(Debug)]
 enum Source {
@@ -149,7 +148,7 @@ enum Source {
 
 impl CredentialSource {
     /// The source that a check names, if any.
-    pub(in crate::probe) fn of(
+    pub(crate) fn of(
         auth: Option<&AuthSpec>,
         oauth2: Option<&oauth2::Spec>,
     ) -> Result<Option<Self>, PrepareError> {
@@ -166,7 +165,7 @@ impl CredentialSource {
     }
 
     /// Reads the file.
-    pub(in crate::probe) fn new(auth: &AuthSpec) -> Result<Self, AuthError> {
+    pub(crate) fn new(auth: &AuthSpec) -> Result<Self, AuthError> {
         let password = auth.basic.as_ref().map(|basic| &basic.password_file);
         let paths = password.into_iter().chain(&auth.bearer_file).cloned().collect();
         // The latest header, and the one before it.
@@ -183,7 +182,7 @@ impl CredentialSource {
     }
 
     /// The token server, which a probe must turn to before it sends [`Self::current`].
-    pub(in crate::probe) fn tokens(&self) -> Option<&Tokens> {
+    pub(crate) fn tokens(&self) -> Option<&Tokens> {
         match &*self.0 {
             Source::File(_) => None,
             Source::Server(tokens) => Some(tokens),
@@ -191,7 +190,7 @@ impl CredentialSource {
     }
 
     /// The credentials to send now.
-    pub(in crate::probe) fn current(&self) -> Arc<Credentials> {
+    pub(crate) fn current(&self) -> Arc<Credentials> {
         match &*self.0 {
             Source::File(file) => file.get(),
             Source::Server(tokens) => tokens.current(),
@@ -199,7 +198,7 @@ impl CredentialSource {
     }
 
     /// Adds what must not be shown.
-    pub(in crate::probe) fn add_secrets(&self, secrets: &mut Secrets) {
+    pub(crate) fn add_secrets(&self, secrets: &mut Secrets) {
         match &*self.0 {
             Source::File(file) => file.get().add_secrets(secrets),
             Source::Server(tokens) => tokens.add_secrets(secrets),
@@ -218,7 +217,7 @@ impl PartialEq for CredentialSource {
 
 /// An `Authorization` header.
 #[derive(Default)]
-pub(in crate::probe) struct Credentials {
+pub(crate) struct Credentials {
     header: Box<str>,
     /// The one before it, which a probe in flight may have sent; else empty.
     previous: Box<str>,
@@ -259,17 +258,17 @@ impl Credentials {
     }
 
     /// The credentials that follow these: a bearer token.
-    pub(in crate::probe) fn replaced_by(&self, token: &str) -> Self {
+    pub(crate) fn replaced_by(&self, token: &str) -> Self {
         Self { header: format!("Bearer {token}").into(), previous: self.header.clone() }
     }
 
-    pub(in crate::probe) fn add_secrets(&self, secrets: &mut Secrets) {
+    pub(crate) fn add_secrets(&self, secrets: &mut Secrets) {
         secrets.add_header("authorization", &self.header);
         secrets.add_header("authorization", &self.previous);
     }
 
     /// The header's value.
-    pub(in crate::probe) fn header(&self) -> &str {
+    pub(crate) fn header(&self) -> &str {
         &self.header
     }
 }
@@ -281,7 +280,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// The contents of a file, without the line breaks at its end.
-pub(crate) fn read_secret(path: &Path) -> Result<String, AuthError> {
+pub fn read_secret(path: &Path) -> Result<String, AuthError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
     read.map_err(|source| AuthError::Read { path: path.to_owned(), source })?;

@@ -21,7 +21,7 @@ pub(super) mod tests;
 use serde_json::value::RawValue;
 
 use self::object::{Object, parse};
-use crate::probe::fault::printable;
+use crate::fault::printable;
 
 /// Maximum number of names in the path of a component. Deeper ones are shown by their ancestor.
 const MAX_DEPTH: usize = 5;

@@ -5,18 +5,18 @@ use std::cmp::Reverse;
 use cookie_store::CookieStore;
 use url::Url;
 
-use crate::probe::secrets::Secrets;
+use crate::secrets::Secrets;
 
 /// Maximum number of bytes of `Set-Cookie` headers that one probe heeds.
 const MAX_COOKIES: usize = 64 * 1024;
 
 /// The cookies so far.
 #[derive(Default)]
-pub(in crate::probe) struct Jar {
+pub(crate) struct Jar {
     store: CookieStore,
     taken: usize,
     /// Their values, including those that have been replaced.
-    pub(in crate::probe) secrets: Secrets,
+    pub(crate) secrets: Secrets,
 }
 
 impl Jar {

@@ -5,22 +5,21 @@ use tokio::{
     net::TcpStream,
 };
 
+use rollcall_model::{Answer, Phase, Reason};
+
 use super::{
     Probe,
     body::{After, Decoder, Progress},
     head::{self, Body, Head, Scan, Terms},
 };
 use crate::{
-    model::{Answer, Phase, Reason},
-    probe::{
-        bodies::Length,
-        endpoint::Endpoint,
-        fault::Fault,
-        resolve::{self, Acknowledge},
-        tls::Opening,
-        trace::Trace,
-        url::Scheme,
-    },
+    bodies::Length,
+    endpoint::Endpoint,
+    fault::Fault,
+    resolve::{self, Acknowledge},
+    tls::Opening,
+    trace::Trace,
+    url::Scheme,
 };
 
 /// Maximum number of interim responses (1xx) before the final one.
@@ -46,7 +45,7 @@ pub(super) enum Origin {
 
 /// A response; its body is in the trace's buffer.
 #[derive(Debug)]
-pub(in crate::probe) struct Received {
+pub(crate) struct Received {
     pub(super) head: Head,
     /// Whether the body is longer than what was read.
     pub(super) cut: bool,
@@ -56,18 +55,18 @@ pub(in crate::probe) struct Received {
 
 impl Received {
     /// Whether the connection can carry another request.
-    pub(in crate::probe) fn is_reusable(&self) -> bool {
+    pub(crate) fn is_reusable(&self) -> bool {
         self.is_reusable
     }
 
     /// The same response, on a connection that cannot carry another request.
-    pub(in crate::probe) fn last_of_its_connection(self) -> Self {
+    pub(crate) fn last_of_its_connection(self) -> Self {
         Self { is_reusable: false, ..self }
     }
 
     /// Whether the target has only said that the connection was idle for too long, possibly before
     /// the request arrived (RFC 9110, 15.5.9).
-    pub(in crate::probe) fn is_farewell(&self) -> bool {
+    pub(crate) fn is_farewell(&self) -> bool {
         self.head.status == 408 && !self.is_reusable
     }
 }
@@ -136,7 +135,7 @@ where
 
 /// Assembles a response from what is read, piece by piece as it arrives. Does no I/O itself.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Reader {
+pub(crate) struct Reader {
     part: Part,
     interim: u8,
 }
@@ -212,7 +211,7 @@ impl Reader {
     }
 
     /// The result if the connection has ended.
-    pub(in crate::probe) fn end(&mut self, trace: &Trace) -> Result<Received, Fault> {
+    pub(crate) fn end(&mut self, trace: &Trace) -> Result<Received, Fault> {
         let read = match &self.part {
             Part::Body(_, decoder) if decoder.ends_with_connection() => None,
             Part::Body(_, decoder) => Some(format!("{} bytes into the body", decoder.decoded())),

@@ -12,11 +12,10 @@ use std::{fmt, str::FromStr};
 use memchr::memmem;
 use serde::de;
 
+use rollcall_model::inline_schema;
+
 use super::BodyLimit;
-use crate::{
-    model::schema::inline_schema,
-    probe::{fault::printable, pattern::Pattern},
-};
+use crate::{fault::printable, pattern::Pattern};
 
 /// Maximum number of exclusions of a request: searching for them holds up other probes.
 const MAX_EXCLUDED: usize = 16;
@@ -26,7 +25,7 @@ const SHOWN: usize = 60;
 
 /// All that a body must not contain. Requests keep it in a box, since few have any.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Excluded(Vec<Exclusion>);
+pub struct Excluded(Vec<Exclusion>);
 
 #[derive(Debug, Clone, PartialEq)]
 struct Exclusion {

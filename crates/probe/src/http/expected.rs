@@ -4,13 +4,12 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::de;
 
+use rollcall_model::inline_schema;
+
 use super::FieldError;
 use crate::{
-    model::schema::inline_schema,
-    probe::{
-        fault::printable,
-        pattern::{Pattern, contains},
-    },
+    fault::printable,
+    pattern::{Pattern, contains},
 };
 
 /// Maximum number of bytes to show of a header's value, or of what was expected.
@@ -90,7 +89,7 @@ fn first_unmet(expected: &ExpectedHeaders, headers: &[httparse::Header<'_>]) -> 
 }
 
 impl AnswerHeader {
-    pub(in crate::probe) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 }

@@ -5,10 +5,9 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
-use crate::{
-    model::schema::{inline_schema, try_from_string},
-    probe::Host,
-};
+use rollcall_model::{inline_schema, try_from_string};
+
+use crate::Host;
 
 /// Headers that `rollcall` sets itself, or that would change how a connection is read.
 const RESERVED: &[&str] = &[
@@ -98,7 +97,7 @@ impl Method {
     }
 
     /// Whether it is read-only (RFC 9110, 9.2.1).
-    pub(in crate::probe) fn is_safe(&self) -> bool {
+    pub(crate) fn is_safe(&self) -> bool {
         self.0.is_safe()
     }
 

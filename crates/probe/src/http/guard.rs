@@ -25,22 +25,22 @@ const TURN: usize = 8 * 1024;
 
 /// How many more bytes a connection may read; shared by all clones.
 #[derive(Debug, Clone)]
-pub(in crate::probe) struct Allowance(Arc<AtomicUsize>);
+pub(crate) struct Allowance(Arc<AtomicUsize>);
 
 impl Allowance {
-    pub(in crate::probe) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Arc::new(AtomicUsize::new(MOST)))
     }
 
     /// Starts anew, for the next exchange.
-    pub(in crate::probe) fn renew(&self) {
+    pub(crate) fn renew(&self) {
         // Relaxed, because no other memory depends on the count.
         self.0.store(MOST, Ordering::Relaxed);
     }
 
     /// Accounts for received bytes of a body: as many more may follow, and as many for their
     /// frames.
-    pub(in crate::probe) fn credit(&self, body: usize) {
+    pub(crate) fn credit(&self, body: usize) {
         self.0.store(self.left().saturating_add(2 * body), Ordering::Relaxed);
     }
 
@@ -55,7 +55,7 @@ impl Allowance {
 
 /// A stream with an [`Allowance`]. Once it is used up, reading fails with `QuotaExceeded`.
 #[derive(Debug)]
-pub(in crate::probe) struct Guarded<S> {
+pub(crate) struct Guarded<S> {
     stream: S,
     allowance: Allowance,
     /// Bytes read since other tasks had their turn.
@@ -63,7 +63,7 @@ pub(in crate::probe) struct Guarded<S> {
 }
 
 impl<S> Guarded<S> {
-    pub(in crate::probe) fn new(stream: S, allowance: Allowance) -> Self {
+    pub(crate) fn new(stream: S, allowance: Allowance) -> Self {
         Self { stream, allowance, run: 0 }
     }
 }

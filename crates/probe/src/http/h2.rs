@@ -21,6 +21,8 @@ use ::h2::{
 use bytes::Bytes;
 use futures_util::{FutureExt, future::Either, future::select};
 
+use rollcall_model::{Answer, Phase, Reason};
+
 use super::{
     exchange::{MAX_INTERIM, Received},
     guard::{Allowance, Guarded},
@@ -29,10 +31,7 @@ use super::{
     sniff::Sniffed,
     whole::{Sink, Summary},
 };
-use crate::{
-    model::{Answer, Phase, Reason},
-    probe::{bodies::Length, fault::Fault, trace::Trace},
-};
+use crate::{bodies::Length, fault::Fault, trace::Trace};
 
 /// Maximum size of a head, in bytes: as much as a [`Guarded`] stream reads.
 const MAX_HEAD: usize = 64 * 1024;

@@ -15,6 +15,8 @@ use encoding_rs::Encoding;
 use memchr::{memchr, memchr_iter, memmem::Finder};
 use percent_encoding::{CONTROLS, percent_encode};
 
+use rollcall_model::Reason;
+
 use super::{
     BodyLimit,
     body::After,
@@ -23,10 +25,7 @@ use super::{
     repair::repair,
     sniff,
 };
-use crate::{
-    model::Reason,
-    probe::fault::{Fault, printable},
-};
+use crate::fault::{Fault, printable};
 
 /// Maximum size of a head, in bytes, and that for a strict check.
 const MAX_HEAD: usize = 128 * 1024;

@@ -12,13 +12,12 @@ use std::fmt;
 use serde::Deserializer;
 use serde_json::{Number, Value};
 
-pub(in crate::probe) use self::footprint::reserve as reserve_for_json;
+use rollcall_model::verbatim;
+
+pub(crate) use self::footprint::reserve as reserve_for_json;
 pub use self::path::{JsonPath, JsonPathError};
 use self::{number::Range, path::Document};
-use crate::{
-    model::verbatim,
-    probe::{fault::printable, pattern::Pattern},
-};
+use crate::{fault::printable, pattern::Pattern};
 
 /// Maximum number of bytes to show of a value, of a path or of what was expected.
 const SHOWN: usize = 60;
@@ -117,15 +116,15 @@ pub(super) fn unmet(expected: &[JsonExpectation], body: &[u8]) -> Option<String>
 }
 
 /// A body from which values are taken. All paths share one limit for their cost.
-pub(in crate::probe) struct JsonValues(Document);
+pub(crate) struct JsonValues(Document);
 
 impl JsonValues {
-    pub(in crate::probe) fn read(body: &[u8]) -> Result<Self, String> {
+    pub(crate) fn read(body: &[u8]) -> Result<Self, String> {
         Document::read(body).map(Self).map_err(|error| format!("the body is not JSON: {error}"))
     }
 
     /// The first value that a path selects, as text, or why there is none.
-    pub(in crate::probe) fn first(&self, path: &JsonPath) -> Result<String, String> {
+    pub(crate) fn first(&self, path: &JsonPath) -> Result<String, String> {
         let shown = printable(path.as_str().as_bytes(), SHOWN);
         let selected = path.select(&self.0, false).map_err(|why| format!("{shown} {why}"))?;
         let value = selected.into_iter().next().filter(|value| !value.is_null());

@@ -12,15 +12,14 @@ use std::{
 
 use tokio::time::Instant;
 
+use rollcall_model::sync::Mutex;
+
 use super::session::Connection;
-use crate::{
-    model::sync::Mutex,
-    probe::{Held, permits::Permit, poller::pool::Pooled},
-};
+use crate::{Held, permits::Permit, poller::pool::Pooled};
 
 /// The kept connection of one target. It has one of the slots that all targets share.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct IdleConnection(Mutex<Slot>);
+pub(crate) struct IdleConnection(Mutex<Slot>);
 
 #[derive(Debug, Default)]
 struct Slot {
@@ -31,7 +30,7 @@ struct Slot {
 
 /// A connection between two probes.
 #[derive(Debug)]
-pub(in crate::probe) enum Idle {
+pub(crate) enum Idle {
     /// Used by probes that are tasks.
     Session(Box<Connection>),
     /// Used by plain probes.
@@ -50,7 +49,7 @@ enum State {
 }
 
 impl IdleConnection {
-    pub(in crate::probe) fn take(&self) -> Option<(Idle, Permit)> {
+    pub(crate) fn take(&self) -> Option<(Idle, Permit)> {
         let mut slot = self.0.lock();
         match std::mem::take(&mut slot.state) {
             State::Idle(idle, permit, _) => {
@@ -64,23 +63,23 @@ impl IdleConnection {
         }
     }
 
-    pub(in crate::probe) fn put(&self, idle: Idle, permit: Permit) {
+    pub(crate) fn put(&self, idle: Idle, permit: Permit) {
         self.0.lock().turn(State::Idle(idle, permit, Instant::now()));
     }
 
     /// Records that no connection is kept until the next one is put here.
-    pub(in crate::probe) fn let_go(&self) {
+    pub(crate) fn let_go(&self) {
         self.0.lock().turn(State::None);
     }
 
     /// Whether there is a connection, including one that a probe is using.
-    pub(in crate::probe) fn is_there(&self) -> bool {
+    pub(crate) fn is_there(&self) -> bool {
         !matches!(self.0.lock().state, State::None)
     }
 
     /// Waits until the target closes the idle connection, or until none is kept any more. Cancel
     /// safe.
-    pub(in crate::probe) async fn until_its_end(&self) -> Held {
+    pub(crate) async fn until_its_end(&self) -> Held {
         poll_fn(|context| self.0.lock().poll_end(context)).await
     }
 }

@@ -13,6 +13,8 @@ use tokio::{
     time::timeout_at,
 };
 
+use rollcall_model::{Phase, Reason, inline_schema};
+
 use super::{
     AuthSpec, CredentialSource, HeaderValues, Probe, User, Version,
     body::After,
@@ -23,16 +25,13 @@ use super::{
     verdict,
 };
 use crate::{
-    model::{Phase, Reason, schema::inline_schema},
-    probe::{
-        PrepareError,
-        endpoint::{Endpoint, Host},
-        fault::Fault,
-        resolve,
-        secrets::Secrets,
-        trace::Trace,
-        url::{self, Scheme},
-    },
+    PrepareError,
+    endpoint::{Endpoint, Host},
+    fault::Fault,
+    resolve,
+    secrets::Secrets,
+    trace::Trace,
+    url::{self, Scheme},
 };
 
 /// An HTTP proxy: its URL, or a mapping with more settings.
@@ -101,7 +100,7 @@ impl TryFrom<String> for Address {
 
 impl Proxy {
     /// The proxy at a URL that may hold credentials. `headers` are sent with `CONNECT`.
-    pub(in crate::probe) fn at(
+    pub(crate) fn at(
         text: &str,
         headers: Headers,
         resolves: bool,
@@ -114,7 +113,7 @@ impl Proxy {
     }
 
     /// Where the proxy listens.
-    pub(in crate::probe) fn endpoint(&self) -> &Endpoint {
+    pub(crate) fn endpoint(&self) -> &Endpoint {
         &self.0.url.0
     }
 

@@ -13,6 +13,8 @@ use std::borrow::Cow;
 
 use url::Url;
 
+use rollcall_model::Reason;
+
 use super::{
     Authority, CredentialSource, HttpSpec, Probe, User,
     body::After,
@@ -24,19 +26,16 @@ use super::{
     verdict,
 };
 use crate::{
-    model::Reason,
-    probe::{
-        endpoint::{Endpoint, Host},
-        fault::Fault,
-        secrets,
-        trace::{Clue, Trace},
-        url::{HttpUrl, Scheme, UrlError},
-    },
+    endpoint::{Endpoint, Host},
+    fault::Fault,
+    secrets,
+    trace::{Clue, Trace},
+    url::{HttpUrl, Scheme, UrlError},
 };
 
 /// Where redirects may lead. One that is not followed is judged by its own status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Redirects {
+pub enum Redirects {
     #[default]
     Anywhere,
     /// Only to the same scheme, host and port.

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, mem};
 
 use super::components::{Component, Failing, MAX_MESSAGE};
-use crate::probe::fault::printable;
+use crate::fault::printable;
 
 /// What stands before the components in a detail.
 const MARK: &str = "; reports: ";
@@ -55,7 +55,7 @@ fn split(detail: &str) -> Option<(&str, &str)> {
 }
 
 /// The URL to show before a detail, if the two have `room` bytes: it gives way to components.
-pub(in crate::probe) fn url_before(detail: &str, url: String, room: usize) -> String {
+pub(crate) fn url_before(detail: &str, url: String, room: usize) -> String {
     if split(detail).is_none() {
         return url;
     }
@@ -64,7 +64,7 @@ pub(in crate::probe) fn url_before(detail: &str, url: String, room: usize) -> St
 
 /// The detail of a check of this protocol, for a column that shows only its beginning: with the
 /// components first, if it names any.
-pub(crate) fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, str> {
+pub fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, str> {
     match split(detail).filter(|_| protocol == "http") {
         Some((before, components)) => format!("{components}; {before}").into(),
         None => detail.into(),
@@ -72,7 +72,7 @@ pub(crate) fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, s
 }
 
 /// The components that the detail of a check of this protocol names: each name, and its whole report.
-pub(crate) fn reported_components(protocol: &str, detail: &str) -> Vec<(String, String)> {
+pub fn reported_components(protocol: &str, detail: &str) -> Vec<(String, String)> {
     let Some((_, list)) = split(detail).filter(|_| protocol == "http") else { return Vec::new() };
     let (mut reports, mut start, mut depth) = (Vec::new(), 0, 0_usize);
     let mut end = list.len();

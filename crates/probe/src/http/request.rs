@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, io::Write, net::IpAddr};
 use super::{
     Authority, HeaderName, HeaderValues, auth::Credentials, body::After, traceparent::Ids,
 };
-use crate::probe::{
+use crate::{
     dialect::Dialect,
     endpoint::{Endpoint, Host},
     url::Scheme,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::{civil::DateTime, tz::TimeZone};
 
-use crate::model::clock::Timestamp;
+use rollcall_model::clock::Timestamp;
 
 /// The three formats of a date (RFC 9110, section 5.6.7): the current one, and two that are
 /// obsolete but must be accepted.

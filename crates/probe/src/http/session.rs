@@ -26,6 +26,8 @@ use tokio::{
 };
 use tokio_util::either::Either;
 
+use rollcall_model::{Phase, Reason};
+
 use super::{
     CredentialSource, HttpSpec, Probe, Version,
     body::After,
@@ -37,20 +39,17 @@ use super::{
     unix, verdict,
 };
 use crate::{
-    model::{Phase, Reason},
-    probe::{
-        endpoint::{Endpoint, Host},
-        fault::Fault,
-        permits::Permits,
-        resolve::{self, Acknowledge, Close},
-        tls::Chain,
-        trace::Trace,
-        url::Scheme,
-    },
+    endpoint::{Endpoint, Host},
+    fault::Fault,
+    permits::Permits,
+    resolve::{self, Acknowledge, Close},
+    tls::Chain,
+    trace::Trace,
+    url::Scheme,
 };
 
 /// A TCP connection, with or without TLS.
-pub(super) type Stream = Either<TcpStream, Box<crate::probe::tls::Stream>>;
+pub(super) type Stream = Either<TcpStream, Box<crate::tls::Stream>>;
 
 pub(super) fn socket(stream: &Stream) -> &TcpStream {
     match stream {
@@ -96,7 +95,7 @@ pub(super) enum Rendering {
 
 /// An open connection.
 #[derive(Debug)]
-pub(in crate::probe) struct Connection {
+pub(crate) struct Connection {
     http: HttpConnection,
     peer: Option<SocketAddr>,
     certificate: Option<Arc<Chain>>,
@@ -164,7 +163,7 @@ pub(super) async fn ask_kept(
 /// Makes the check's request on a new connection, without asking the target to close it. Returns the
 /// connection if the target keeps it open, after the expected response or a redirect that probes
 /// follow.
-pub(in crate::probe) async fn open_idle(
+pub(crate) async fn open_idle(
     probe: &Probe,
     instance: &Endpoint,
     trace: &mut Trace,
@@ -250,7 +249,7 @@ impl Connection {
 
     /// Ready once the idle connection can no longer be used, usually because it has ended;
     /// registers the waker otherwise.
-    pub(in crate::probe) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_end(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match &mut self.http {
             HttpConnection::Http1(stream) => {
                 let mut byte = [0];

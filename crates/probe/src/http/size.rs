@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Deserialize;
 
 use super::body::MAX_BODY;
-use crate::probe::blackbox::Size;
+use crate::blackbox::Size;
 
 /// The most that a check may ask for. Judging a body holds up other probes.
 const MAX_RAISED: usize = 4 << 20;
@@ -14,10 +14,10 @@ const MAX_RAISED: usize = 4 << 20;
 /// In bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Size")]
-pub(crate) struct BodyLimit(usize);
+pub struct BodyLimit(usize);
 
 impl BodyLimit {
-    pub(in crate::probe) const fn bytes(self) -> usize {
+    pub(crate) const fn bytes(self) -> usize {
         self.0
     }
 
@@ -26,7 +26,7 @@ impl BodyLimit {
     }
 
     /// Says that a longer body is no JSON that can be judged.
-    pub(in crate::probe) fn exceeded_by_json(self) -> String {
+    pub(crate) fn exceeded_by_json(self) -> String {
         format!("the body is longer than {self}, too long to be parsed as JSON")
     }
 }

@@ -8,7 +8,7 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::probe::{
+use crate::{
     fault::{NO_HTTP2, printable},
     tls,
 };

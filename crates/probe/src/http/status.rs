@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
-use crate::model::schema::inline_schema;
+use rollcall_model::inline_schema;
 
 /// A set of HTTP status codes: `200`, `200-299`, `2xx`, several separated by commas, or a list of
 /// these.

@@ -15,30 +15,30 @@ use super::{
     verdict,
     whole::{self, Download, Response},
 };
-use crate::probe::{
+use crate::{
     HttpUrl,
     fault::Fault,
     trace::{Clue, Trace},
 };
 
 /// What a step sends instead of the URL, headers and body of its probe.
-pub(in crate::probe) struct StepRequest {
-    pub(in crate::probe) url: HttpUrl,
-    pub(in crate::probe) headers: Headers,
-    pub(in crate::probe) body: String,
+pub(crate) struct StepRequest {
+    pub(crate) url: HttpUrl,
+    pub(crate) headers: Headers,
+    pub(crate) body: String,
 }
 
 /// The last response of a step.
-pub(in crate::probe) struct StepResponse {
+pub(crate) struct StepResponse {
     /// Whether it is as expected. A fault may quote it.
-    pub(in crate::probe) verdict: Result<(), Fault>,
-    pub(in crate::probe) fields: HeaderMap,
+    pub(crate) verdict: Result<(), Fault>,
+    pub(crate) fields: HeaderMap,
     /// The beginning of the body as text, with the limit if there is more; or why it cannot be read.
-    pub(in crate::probe) body: Result<(Vec<u8>, Option<BodyLimit>), String>,
+    pub(crate) body: Result<(Vec<u8>, Option<BodyLimit>), String>,
 }
 
 /// Sends the request, and follows redirects if configured.
-pub(in crate::probe) async fn ask_step(
+pub(crate) async fn ask_step(
     probe: &Probe,
     StepRequest { url, headers, body }: &StepRequest,
     jar: &mut Jar,

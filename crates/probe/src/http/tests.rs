@@ -6,15 +6,14 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
+use rollcall_model::{Observation, Outcome, Phase};
+
 use super::*;
 use crate::{
-    model::{Observation, Outcome, Phase},
-    probe::{
-        ProbeSpec as AnySpec, Target,
-        testing::{
-            self, Deaf, Server, ask, ask_within, closed_port, hold, read_request, say_and_close,
-            target, verdict,
-        },
+    ProbeSpec as AnySpec, Target,
+    testing::{
+        self, Deaf, Server, ask, ask_within, closed_port, hold, read_request, say_and_close,
+        target, verdict,
     },
 };
 

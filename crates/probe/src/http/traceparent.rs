@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de;
 use uuid::Uuid;
 
-use crate::model::schema::inline_schema;
+use rollcall_model::inline_schema;
 
 /// Whether a probe sends a `traceparent` header: `false`, `true` or `sampled`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,7 +22,7 @@ pub enum Traceparent {
 
 /// The trace IDs of one probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Ids {
+pub struct Ids {
     trace: u128,
     parent: u64,
     sampled: bool,
@@ -53,36 +53,36 @@ impl Ids {
     }
 
     /// The IDs of a new span that is recorded, in this trace or in a new one.
-    pub(crate) fn sampled(trace: Option<u128>) -> Self {
+    pub fn sampled(trace: Option<u128>) -> Self {
         let ids = Self::new(true);
         Self { trace: trace.unwrap_or(ids.trace), ..ids }
     }
 
     /// Has a probe send these IDs, whatever its own setting.
-    pub(crate) fn scope<F: Future>(self, probe: F) -> impl Future<Output = F::Output> {
+    pub fn scope<F: Future>(self, probe: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, probe)
     }
 
     /// The IDs of the enclosing [`Ids::scope`].
-    pub(in crate::probe) fn current() -> Option<Self> {
+    pub(crate) fn current() -> Option<Self> {
         CURRENT.try_get().ok()
     }
 
-    pub(crate) const fn trace_id(&self) -> u128 {
+    pub const fn trace_id(&self) -> u128 {
         self.trace
     }
 
-    pub(crate) const fn span_id(&self) -> u64 {
+    pub const fn span_id(&self) -> u64 {
         self.parent
     }
 
     /// The trace ID, as shown in logs.
-    pub(crate) fn trace(&self) -> String {
+    pub fn trace(&self) -> String {
         format!("{:032x}", self.trace)
     }
 
     /// The header's value.
-    pub(in crate::probe) fn header(&self) -> String {
+    pub(crate) fn header(&self) -> String {
         let flags = if self.sampled { "01" } else { "00" };
         format!("00-{:032x}-{:016x}-{flags}", self.trace, self.parent)
     }

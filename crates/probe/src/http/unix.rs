@@ -7,14 +7,13 @@ use std::{io::ErrorKind, os::fd::OwnedFd, path::Path};
 
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::{
-    model::{Phase, Reason},
-    probe::{fault::Fault, trace::Trace},
-};
+use rollcall_model::{Phase, Reason};
+
+use crate::{fault::Fault, trace::Trace};
 
 /// Connects. The stream has the type of all others, which TLS and HTTP/2 are built on: reading and
 /// writing are the same system calls, but it has no IP addresses and no TCP options.
-pub(in crate::probe) async fn connect(path: &Path, trace: &mut Trace) -> Result<TcpStream, Fault> {
+pub(crate) async fn connect(path: &Path, trace: &mut Trace) -> Result<TcpStream, Fault> {
     const REASONS: [(ErrorKind, Reason, &str); 5] = [
         (ErrorKind::NotFound, Reason::ConnectionRefused, "it does not exist"),
         (ErrorKind::NotADirectory, Reason::ConnectionRefused, "it does not exist"),

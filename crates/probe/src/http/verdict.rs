@@ -1,19 +1,18 @@
 //! Judges a response.
 
+use rollcall_model::{Answer, Phase, Reason, clock};
+
 use super::{
     HttpSpec, Probe, body::MAX_BODY, components, content, exchange::Received, head::is_redirect,
     json, page, reported, request, retry_after,
 };
 use crate::{
-    model::{Answer, Phase, Reason, clock},
-    probe::{
-        bodies::Budget,
-        dialect::Dialect,
-        fault::{DETAIL_LEN, Fault, printable},
-        pattern::contains,
-        secrets::Secrets,
-        trace::{Clue, Trace},
-    },
+    bodies::Budget,
+    dialect::Dialect,
+    fault::{DETAIL_LEN, Fault, printable},
+    pattern::contains,
+    secrets::Secrets,
+    trace::{Clue, Trace},
 };
 
 /// Maximum number of bytes of a body to show.
@@ -25,7 +24,7 @@ const SHOWN_EXPECTATION: usize = 60;
 impl Probe {
     /// The body of a complete response as it is shown, without credentials; `None` in rollcall's
     /// own form.
-    pub(in crate::probe) fn excerpt(&self, trace: &Trace) -> Option<String> {
+    pub(crate) fn excerpt(&self, trace: &Trace) -> Option<String> {
         let Dialect::Consul { shown } = self.spec.form else { return None };
         // With the beginning of a character that is cut.
         let start = trace.buffer.len().saturating_sub(usize::from(shown) + 3);
@@ -33,7 +32,7 @@ impl Probe {
     }
 
     /// What the check sends and must not show.
-    pub(in crate::probe) fn secrets(&self) -> Secrets {
+    pub(crate) fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
         secrets.add_query(self.spec.path().as_str());
         for (name, value) in request::each(&self.spec.headers) {
@@ -49,12 +48,7 @@ impl Probe {
     }
 
     /// Describes a complete response that is not as expected; `None` in rollcall's own form.
-    pub(in crate::probe) fn answered(
-        &self,
-        url: &str,
-        fault: &Fault,
-        trace: &Trace,
-    ) -> Option<String> {
+    pub(crate) fn answered(&self, url: &str, fault: &Fault, trace: &Trace) -> Option<String> {
         let is_answer = fault.outcome.reason() == Some(Reason::Status);
         let text = self.excerpt(trace).filter(|_| is_answer)?;
         let detail = printable(self.secrets().hide(&fault.detail).as_bytes(), DETAIL_LEN);
@@ -63,7 +57,7 @@ impl Probe {
 
     /// The result of a probe with this fault. In Consul's form, the status decides once it has
     /// arrived: a body that breaks off, or does not end in time, is shown as far as it came.
-    pub(in crate::probe) fn despite_body(&self, fault: Fault, trace: &Trace) -> Result<(), Fault> {
+    pub(crate) fn despite_body(&self, fault: Fault, trace: &Trace) -> Result<(), Fault> {
         match trace.answer {
             Answer::Http(status)
                 if self.spec.form.is_consuls()
@@ -192,7 +186,7 @@ fn append_body(detail: &mut String, text: &[u8]) {
 }
 
 /// `500 Internal Server Error`; only the code if it has no name.
-pub(in crate::probe) fn name(status: u16) -> String {
+pub(crate) fn name(status: u16) -> String {
     let known = http::StatusCode::from_u16(status).ok();
     match known.and_then(|status| status.canonical_reason()) {
         Some(reason) => format!("{status} {reason}"),

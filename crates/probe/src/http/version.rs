@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use serde::de;
 
-use crate::model::schema::inline_schema;
+use rollcall_model::inline_schema;
 
 /// The HTTP version of a check: `1.1`, `2` or `auto`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

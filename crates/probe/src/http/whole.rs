@@ -10,6 +10,8 @@ use http::{HeaderMap, header};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::either::Either;
 
+use rollcall_model::{Answer, Phase, Reason, clock};
+
 use super::{
     Authority, Probe, User,
     body::{After, Decoder, MAX_BODY, Progress},
@@ -21,15 +23,12 @@ use super::{
     session::{self, HttpConnection, Outgoing, Stream},
 };
 use crate::{
-    model::{Answer, Phase, Reason, clock},
-    probe::{
-        Host, HttpUrl,
-        bodies::{Length, Reservation},
-        fault::Fault,
-        resolve, tls,
-        trace::{Clue, Trace},
-        url::Scheme,
-    },
+    Host, HttpUrl,
+    bodies::{Length, Reservation},
+    fault::Fault,
+    resolve, tls,
+    trace::{Clue, Trace},
+    url::Scheme,
 };
 
 /// How much is read at once, in bytes. Less than [`MAX_BODY`], so that the decoder cuts off nothing.
@@ -37,47 +36,47 @@ const PIECE: usize = MAX_BODY / 2;
 
 /// What to request. The method, proxy, version and TLS are those of the probe.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::probe) struct Download<'a> {
-    pub(in crate::probe) url: &'a HttpUrl,
+pub(crate) struct Download<'a> {
+    pub(crate) url: &'a HttpUrl,
     /// The host to name in the request and in the handshake, if not that of the URL.
-    pub(in crate::probe) host: Option<&'a Authority>,
-    pub(in crate::probe) headers: &'a Headers,
+    pub(crate) host: Option<&'a Authority>,
+    pub(crate) headers: &'a Headers,
     /// The credentials that the URL had. They are sent unless `headers` has others.
-    pub(in crate::probe) user: Option<&'a User>,
-    pub(in crate::probe) body: &'a str,
-    pub(in crate::probe) most_redirects: u8,
+    pub(crate) user: Option<&'a User>,
+    pub(crate) body: &'a str,
+    pub(crate) most_redirects: u8,
     /// A longer body is a fault.
-    pub(in crate::probe) most_bytes: u64,
-    pub(in crate::probe) keeps_body: bool,
+    pub(crate) most_bytes: u64,
+    pub(crate) keeps_body: bool,
 }
 
 /// What has arrived of the last response.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Response {
+pub(crate) struct Response {
     /// The number of redirects, including one that was not followed.
-    pub(in crate::probe) redirects: u8,
-    pub(in crate::probe) handshake: Option<tls::Handshake>,
-    pub(in crate::probe) summary: Option<Summary>,
+    pub(crate) redirects: u8,
+    pub(crate) handshake: Option<tls::Handshake>,
+    pub(crate) summary: Option<Summary>,
     /// The number of bytes of the body.
-    pub(in crate::probe) read: u64,
-    pub(in crate::probe) body: Vec<u8>,
+    pub(crate) read: u64,
+    pub(crate) body: Vec<u8>,
     reservation: Reservation,
 }
 
 /// The head of a response.
 #[derive(Debug)]
-pub(in crate::probe) struct Summary {
-    pub(in crate::probe) status: u16,
+pub(crate) struct Summary {
+    pub(crate) status: u16,
     /// `1.0`, `1.1` or `2.0`.
-    pub(in crate::probe) version: &'static str,
+    pub(crate) version: &'static str,
     /// The length of the body, if it is announced.
-    pub(in crate::probe) length: Option<u64>,
-    pub(in crate::probe) fields: HeaderMap,
+    pub(crate) length: Option<u64>,
+    pub(crate) fields: HeaderMap,
 }
 
 impl Summary {
     /// How long a busy server wants to be left alone.
-    pub(in crate::probe) fn retry_after(&self) -> Option<Duration> {
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
         let wish = self.fields.get(header::RETRY_AFTER).filter(|_| head::is_busy(self.status))?;
         retry_after::wait(wish.to_str().ok()?, clock::now())
     }
@@ -121,7 +120,7 @@ impl Sink<'_> {
 
 /// Requests the URL and follows redirects. `response` shows how far that has come, even if the future
 /// is dropped.
-pub(in crate::probe) async fn download(
+pub(crate) async fn download(
     probe: &Probe,
     download: Download<'_>,
     response: &mut Response,

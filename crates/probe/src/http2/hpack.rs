@@ -16,7 +16,7 @@ const OVERHEAD: usize = 32;
 
 /// A header list that cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(in crate::probe) enum Error {
+pub(crate) enum Error {
     /// It ends in the middle of a header.
     #[error("truncated headers")]
     Short,
@@ -39,7 +39,7 @@ pub(in crate::probe) enum Error {
 
 /// Decodes headers, and remembers those that the target may refer to later on the same connection.
 #[derive(Debug)]
-pub(in crate::probe) struct Decoder {
+pub(crate) struct Decoder {
     entries: VecDeque<Entry>,
     size: usize,
     most: usize,
@@ -67,7 +67,7 @@ impl Default for Decoder {
 impl Decoder {
     /// Decodes a list of headers, and passes on each name and value. The list may have at most
     /// `limit` bytes, counting 32 more for each header.
-    pub(in crate::probe) fn decode(
+    pub(crate) fn decode(
         &mut self,
         mut block: &[u8],
         limit: usize,
@@ -211,13 +211,13 @@ fn write_string(out: &mut Vec<u8>, text: &[u8]) {
 /// Whether a header may enter a compression table on its way; the table's size would reveal its
 /// contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::probe) enum Secrecy {
+pub(crate) enum Secrecy {
     Open,
     Secret,
 }
 
 /// Writes a header whose name and value have an entry in the static table.
-pub(in crate::probe) fn write_known(out: &mut Vec<u8>, name: &str, value: &str) {
+pub(crate) fn write_known(out: &mut Vec<u8>, name: &str, value: &str) {
     match STATIC.iter().position(|known| *known == (name, value)) {
         Some(place) => write_number(out, 0x80, 7, place + 1),
         None => write_header(out, name, value, Secrecy::Open),
@@ -225,7 +225,7 @@ pub(in crate::probe) fn write_known(out: &mut Vec<u8>, name: &str, value: &str) 
 }
 
 /// Writes a header that is not to be added to the target's table.
-pub(in crate::probe) fn write_header(out: &mut Vec<u8>, name: &str, value: &str, secrecy: Secrecy) {
+pub(crate) fn write_header(out: &mut Vec<u8>, name: &str, value: &str, secrecy: Secrecy) {
     let before = match secrecy {
         Secrecy::Open => 0x00,
         Secrecy::Secret => 0x10,

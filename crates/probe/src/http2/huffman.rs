@@ -120,7 +120,7 @@ pub(super) mod tests {
         unreachable!("every symbol has a code")
     }
 
-    pub(in crate::probe) fn encode(text: &[u8]) -> Vec<u8> {
+    pub(crate) fn encode(text: &[u8]) -> Vec<u8> {
         let mut bits = String::new();
         for byte in text {
             let (code, length) = code(*byte);

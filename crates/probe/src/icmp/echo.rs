@@ -9,15 +9,14 @@ use std::{
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt};
 use tokio::io::Interest;
 
+use rollcall_model::Phase;
+
 use super::{Family, Pinger, Probe, told_by_others};
-use crate::{
-    model::Phase,
-    probe::{fault::Fault, resolve, trace::Trace},
-};
+use crate::{fault::Fault, resolve, trace::Trace};
 
 /// Sends one request and waits for its reply, whose TTL or hop limit it returns. Opening the socket
 /// counts as connecting.
-pub(in crate::probe) async fn echo(
+pub(crate) async fn echo(
     Probe { spec }: &Probe,
     ip: IpAddr,
     trace: &mut Trace,

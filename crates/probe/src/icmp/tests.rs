@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
-        testing::{self, PATIENCE, SLACK, ask, target, verdict},
-    },
+    Network, ProbeSpec as AnySpec, Prober, Target, egress, parse_short,
+    testing::{self, PATIENCE, SLACK, ask, target, verdict},
 };
 
 fn icmp(spec: Value, host: &str) -> Target {
@@ -72,10 +71,10 @@ async fn what_is_too_large_for_the_path_is_told() {
 
 #[tokio::test]
 async fn silence_is_a_failure_before_the_time_is_up() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // This setting belongs to the namespace.
     std::fs::write("/proc/sys/net/ipv4/icmp_echo_ignore_all", "1").unwrap();
     let target = icmp(json!({ "count": 2, "interval": "1ms" }), "127.0.0.1");
@@ -176,7 +175,7 @@ fn settings_that_cannot_be_are_refused() {
         (json!({ "interval": "2m" }), "`interval` must be at most 1m"),
     ] {
         let spec = AnySpec::Icmp(testing::spec(spec));
-        assert_eq!(crate::probe::Probe::new(&spec).unwrap_err().to_string(), text);
+        assert_eq!(crate::Probe::new(&spec).unwrap_err().to_string(), text);
     }
     let (spec, endpoint) = parse_short("icmp://[::1]").unwrap();
     assert_eq!(target(&spec, endpoint).url(), "[::1]");

@@ -5,8 +5,10 @@
 
 use std::sync::{Arc, Weak};
 
+use rollcall_model::sync::Mutex;
+
 use super::{grant::Client, supply::Supply};
-use crate::{model::sync::Mutex, probe::trace::Trace};
+use crate::trace::Trace;
 
 /// The tokens of one client.
 pub(super) struct Account {

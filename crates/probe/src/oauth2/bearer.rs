@@ -4,25 +4,24 @@ use std::{hash::Hash, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
+use rollcall_model::Phase;
+
 use super::{
     Tokens,
     refusal::{self, Evidence},
     supply::{Supply, Token},
 };
 use crate::{
-    model::Phase,
-    probe::{
-        fault::Fault,
-        http::Credentials,
-        trace::{Clue, Trace},
-    },
+    fault::Fault,
+    http::Credentials,
+    trace::{Clue, Trace},
 };
 
 /// From this wait for the next token on, a fault mentions it: the target may have been repaired since.
 const LONG_WAIT: Duration = Duration::from_secs(60);
 
 /// The token of one probe, or of one of its steps.
-pub(in crate::probe) struct Bearer<'a> {
+pub(crate) struct Bearer<'a> {
     tokens: &'a Tokens,
     supply: Arc<Supply>,
     token: Token,
@@ -33,7 +32,7 @@ pub(in crate::probe) struct Bearer<'a> {
 
 impl<'a> Bearer<'a> {
     /// Gets a valid token. `target` tells the check's targets apart. A fault names the server.
-    pub(in crate::probe) async fn new(
+    pub(crate) async fn new(
         tokens: &'a Tokens,
         target: impl Hash,
         trace: &mut Trace,
@@ -45,13 +44,13 @@ impl<'a> Bearer<'a> {
         Ok(Self { tokens, supply, token, target, has_repeated: false })
     }
 
-    pub(in crate::probe) fn credentials(&self) -> &Credentials {
+    pub(crate) fn credentials(&self) -> &Credentials {
         &self.token.credentials
     }
 
     /// Takes in the result of a request. Returns whether to make it again, because the token was
     /// refused and there is a new one now. If the server gives none, the fault says that too.
-    pub(in crate::probe) async fn repeats(
+    pub(crate) async fn repeats(
         &mut self,
         result: &mut Result<(), Fault>,
         trace: &mut Trace,

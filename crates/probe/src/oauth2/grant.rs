@@ -6,19 +6,18 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 use url::form_urlencoded;
 
+use rollcall_model::{Reason, verbatim};
+use rollcall_net::watched::Watched;
+
 use super::Spec;
 use crate::{
-    model::{Reason, verbatim},
-    net::watched::Watched,
-    probe::{
-        Close, PrepareError,
-        fault::{Fault, printable},
-        http::{self, Download, HeaderValue, Headers, HttpSpec, Response, Summary},
-        secrets::{self, Secrets},
-        tls,
-        trace::Trace,
-        url::Scheme,
-    },
+    Close, PrepareError,
+    fault::{Fault, printable},
+    http::{self, Download, HeaderValue, Headers, HttpSpec, Response, Summary},
+    secrets::{self, Secrets},
+    tls,
+    trace::Trace,
+    url::Scheme,
 };
 
 /// Maximum size of the body of a response, in bytes.

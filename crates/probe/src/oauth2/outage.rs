@@ -4,10 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::{
-    model::{Answer, Outcome},
-    probe::{fault::Fault, trace::Trace},
-};
+use rollcall_model::{Answer, Outcome};
+
+use crate::{fault::Fault, trace::Trace};
 
 /// The pause after the first failure; each further one doubles it. Confirming probes are further
 /// apart by default, so one failure of the server does not decide a status.
@@ -82,7 +81,7 @@ impl Outage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Reason;
+    use rollcall_model::Reason;
 
     fn request(secret: &str, patience: u64) -> Request {
         Request { secret: Arc::new(secret.to_owned()), patience: Duration::from_secs(patience) }

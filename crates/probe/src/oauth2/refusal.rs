@@ -14,14 +14,13 @@ use std::{
 
 use tokio::time::Instant;
 
+use rollcall_model::Answer;
+
 use super::supply::{Occasion, Token};
 use crate::{
-    model::Answer,
-    probe::{
-        fault::Fault,
-        grpc, http,
-        trace::{Clue, Trace},
-    },
+    fault::Fault,
+    grpc, http,
+    trace::{Clue, Trace},
 };
 
 /// The shortest time for which the replacement of a refused token is kept, in seconds.

@@ -8,14 +8,13 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, timeout, timeout_at};
 
+use rollcall_model::{Reason, sync::Mutex};
+
 use super::{
     grant::{Authentication, Client},
     outage::{Outage, Request},
 };
-use crate::{
-    model::{Reason, sync::Mutex},
-    probe::{dial, fault::Fault, http::Credentials, resolve::Gate, secrets::Secrets, trace::Trace},
-};
+use crate::{dial, fault::Fault, http::Credentials, resolve::Gate, secrets::Secrets, trace::Trace};
 
 /// A token is replaced a tenth of its life before it expires, within these bounds: it must not expire
 /// on the way, and a short failure of the server should do no harm.

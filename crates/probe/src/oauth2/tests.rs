@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::{supply::usable_for, *};
-use crate::probe::{
+use crate::{
     ProbeSpec, Prober,
     testing::{self, PATIENCE, Server, ask, denied_listener, hold, replying, response, verdict},
 };
@@ -183,7 +183,7 @@ async fn a_server_that_gives_no_token_is_named_and_the_target_is_left_alone() {
 
 #[tokio::test]
 async fn a_silent_server_is_named_by_every_probe_that_waits_for_it() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let (api, network) = (healthy().await, Network::default());
     let target = check(&settings(server.address), &api);

@@ -25,10 +25,10 @@ thread_local! {
 
 /// While it exists, the expressions that its thread deserializes count towards one limit.
 #[derive(Debug)]
-pub(crate) struct PatternBudget(PhantomData<*const ()>);
+pub struct PatternBudget(PhantomData<*const ()>);
 
 impl PatternBudget {
-    pub(crate) fn begin() -> Self {
+    pub fn begin() -> Self {
         Self::of(TOTAL)
     }
 

@@ -8,11 +8,10 @@ use std::panic::AssertUnwindSafe;
 use futures_util::FutureExt as _;
 use tokio::time::timeout_at;
 
+use rollcall_model::{Observation, clock::Timestamp};
+
 use super::{Ticket, observed};
-use crate::{
-    model::{Observation, clock::Timestamp},
-    probe::{http, trace::Trace},
-};
+use crate::{http, trace::Trace};
 
 /// A probe that has a redirect to follow.
 #[derive(Debug)]

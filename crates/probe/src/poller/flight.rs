@@ -10,13 +10,12 @@ use rustix::{
 };
 use socket2::SockRef;
 
+use rollcall_model::{Phase, clock::Timestamp};
+
 use super::{Ticket, spare::Own};
 use crate::{
-    model::{Phase, clock::Timestamp},
-    probe::{
-        Host, Kind, Target, fault::Fault, grpc, http, permits::Permit, poller::pool::Pooled,
-        resolve, tls, trace::Trace,
-    },
+    Host, Kind, Target, fault::Fault, grpc, http, permits::Permit, poller::pool::Pooled, resolve,
+    tls, trace::Trace,
 };
 
 /// One probe in flight.
@@ -104,7 +103,7 @@ impl Wire {
 }
 
 impl Target {
-    pub(in crate::probe) fn over_http(&self) -> Option<&http::Probe> {
+    pub(crate) fn over_http(&self) -> Option<&http::Probe> {
         if let Kind::Http(probe) = &self.probe.0 { Some(probe) } else { None }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::probe::{Close, Host, Kind, Target, http, trace::Trace};
+use crate::{Close, Host, Kind, Target, http, trace::Trace};
 
 /// Where and how a probe connects.
 #[derive(Debug, Clone, Copy)]

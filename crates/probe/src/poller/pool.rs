@@ -15,15 +15,15 @@ use futures_util::task::AtomicWaker;
 use mio::{Token, net::TcpStream};
 use tokio::time::Instant;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// An open connection to one target. Closed when dropped, on any thread.
 #[derive(Debug)]
-pub(in crate::probe) struct Pooled {
-    pub(in crate::probe) socket: TcpStream,
-    pub(in crate::probe) peer: SocketAddr,
+pub(crate) struct Pooled {
+    pub(crate) socket: TcpStream,
+    pub(crate) peer: SocketAddr,
     /// Its name in the poller.
-    pub(in crate::probe) token: Token,
+    pub(crate) token: Token,
     row: usize,
     fit_until: Instant,
     end: Arc<End>,
@@ -43,7 +43,7 @@ struct Home(Mutex<Vec<usize>>);
 
 /// The kept connections of one thread, whether in use or idle.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Pool {
+pub(crate) struct Pool {
     rows: Vec<Option<Row>>,
     free: Vec<usize>,
     home: Arc<Home>,
@@ -60,13 +60,13 @@ struct Row {
 impl Pooled {
     /// Whether another request may be sent on it: the target has not closed it or sent unsolicited
     /// data, and it is not too old.
-    pub(in crate::probe) fn is_fit(&self) -> bool {
+    pub(crate) fn is_fit(&self) -> bool {
         // Relaxed, because no other memory depends on the flag.
         !self.end.has_come.load(Ordering::Relaxed) && Instant::now() < self.fit_until
     }
 
     /// Ready once the idle connection can no longer be used; registers the waker otherwise.
-    pub(in crate::probe) fn poll_end(&self, context: &Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_end(&self, context: &Context<'_>) -> Poll<()> {
         self.end.waiter.register(context.waker());
         if self.end.has_come.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -80,12 +80,12 @@ impl Drop for Pooled {
 
 impl Pool {
     /// The largest number of connections at any one time.
-    pub(in crate::probe) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }
 
     /// A free row for another connection.
-    pub(in crate::probe) fn room(&mut self) -> usize {
+    pub(crate) fn room(&mut self) -> usize {
         if self.free.is_empty() {
             std::mem::swap(&mut self.free, &mut self.home.0.lock());
         }
@@ -97,7 +97,7 @@ impl Pool {
 
     /// Adds a connection that is used by `user` and may serve until `fit_until`, in a row from
     /// [`Pool::room`].
-    pub(in crate::probe) fn open(
+    pub(crate) fn open(
         &mut self,
         (row, token): (usize, Token),
         (socket, peer): (TcpStream, SocketAddr),
@@ -111,7 +111,7 @@ impl Pool {
     }
 
     /// Marks a connection as used by `user`. Returns `false` if it belongs to another thread.
-    pub(in crate::probe) fn lend(&mut self, line: &Pooled, user: usize) -> bool {
+    pub(crate) fn lend(&mut self, line: &Pooled, user: usize) -> bool {
         let is_ours = Arc::ptr_eq(&line.home, &self.home);
         if is_ours && let Some(row) = &mut self.rows[line.row] {
             row.user = Some(user);
@@ -120,19 +120,19 @@ impl Pool {
     }
 
     /// Marks a connection as idle.
-    pub(in crate::probe) fn rest(&mut self, line: &Pooled) {
+    pub(crate) fn rest(&mut self, line: &Pooled) {
         if let Some(row) = &mut self.rows[line.row] {
             row.user = None;
         }
     }
 
     /// The probe that uses the connection in this row, if it still has this token.
-    pub(in crate::probe) fn user(&self, row: usize, token: Token) -> Option<usize> {
+    pub(crate) fn user(&self, row: usize, token: Token) -> Option<usize> {
         self.row(row, token)?.user
     }
 
     /// Records that the target closed a connection or sent unsolicited data.
-    pub(in crate::probe) fn ended(&self, row: usize, token: Token) {
+    pub(crate) fn ended(&self, row: usize, token: Token) {
         if let Some(row) = self.row(row, token) {
             row.end.has_come.store(true, Ordering::Release);
             row.end.waiter.wake();

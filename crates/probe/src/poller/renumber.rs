@@ -36,7 +36,7 @@ mod system {
     const SEND_QUEUE: u32 = 2;
 
     /// Prepares an unconnected socket for [`renumber`].
-    pub(in crate::probe) fn prepare(socket: &impl AsFd) -> io::Result<()> {
+    pub(crate) fn prepare(socket: &impl AsFd) -> io::Result<()> {
         setsockopt(socket, TcpRepair, &1)?;
         let selected = setsockopt(socket, RepairQueue, &SEND_QUEUE);
         setsockopt(socket, TcpRepair, &0)?;
@@ -44,13 +44,13 @@ mod system {
     }
 
     /// Lets the next connection of an unconnected socket start with a new number.
-    pub(in crate::probe) fn renumber(socket: &impl AsFd) -> io::Result<()> {
+    pub(crate) fn renumber(socket: &impl AsFd) -> io::Result<()> {
         Ok(setsockopt(socket, QueueSeq, &0)?)
     }
 
     /// The number of the next byte that a prepared socket sends.
     #[cfg(test)]
-    pub(in crate::probe) fn number(socket: &impl AsFd) -> io::Result<u32> {
+    pub(crate) fn number(socket: &impl AsFd) -> io::Result<u32> {
         Ok(nix::sys::socket::getsockopt(socket, QueueSeq)?)
     }
 }
@@ -59,11 +59,11 @@ mod system {
 mod system {
     use std::io;
 
-    pub(in crate::probe) fn prepare<T>(_: &T) -> io::Result<()> {
+    pub(crate) fn prepare<T>(_: &T) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    pub(in crate::probe) fn renumber<T>(_: &T) -> io::Result<()> {
+    pub(crate) fn renumber<T>(_: &T) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }

@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use tokio::time::Instant;
 
-use crate::probe::permits::Permit;
+use crate::permits::Permit;
 
 /// A waiting socket takes some 4 KiB of the kernel's memory, and saves some 10 µs. At this interval
 /// that is 6 GiB for a core, about the ratio in which servers have them.
@@ -88,7 +88,7 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
-    use crate::probe::permits::Permits;
+    use crate::permits::Permits;
 
     #[tokio::test(start_paused = true)]
     async fn those_that_wait_in_vain_are_swept_a_few_at_a_time_and_free_their_slots() {

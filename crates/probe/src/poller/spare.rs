@@ -18,14 +18,14 @@ use super::{
     acknowledge, renumber,
     reserved::{self, Reserved},
 };
-use crate::probe::permits::{Permit, Permits};
+use crate::permits::{Permit, Permits};
 
 /// Maximum number of sockets of a thread and an address family that wait for any probe. More
 /// probes than this rarely start at once, even if the thread is behind.
 const MOST_SHARED: usize = 1024;
 
 /// Maximum number of sockets of the process that wait: 16 MiB of the kernel's memory.
-pub(in crate::probe) const MOST_SPARES: usize = 4096;
+pub(crate) const MOST_SPARES: usize = 4096;
 
 /// When plain probes use their sockets again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize, JsonSchema)]
@@ -43,7 +43,7 @@ pub enum ReuseSockets {
 
 /// Who gets a socket after its probe.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::probe) enum Heir {
+pub(crate) enum Heir {
     /// It is closed.
     Nobody,
     /// The next probe of the same address and port.
@@ -57,7 +57,7 @@ pub(in crate::probe) enum Heir {
 
 impl Heir {
     /// What a setting means for this process.
-    pub(in crate::probe) fn of(reuse: ReuseSockets) -> Self {
+    pub(crate) fn of(reuse: ReuseSockets) -> Self {
         if reuse == ReuseSockets::Never || !cfg!(target_os = "linux") {
             return Self::Nobody;
         }

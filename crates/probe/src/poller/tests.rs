@@ -7,15 +7,14 @@ use serde_json::json;
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use rollcall_model::Outcome;
+
 use super::*;
 use crate::{
-    model::Outcome,
-    probe::{
-        Endpoint, Held, ProbeSpec, Prober as _, egress,
-        testing::{
-            Deaf, PATIENCE, Server, ask, closed_port, endpoint, landed, read_request, spec, target,
-            target_dialing, turn, verdict,
-        },
+    Endpoint, Held, ProbeSpec, Prober as _, egress,
+    testing::{
+        Deaf, PATIENCE, Server, ask, closed_port, endpoint, landed, read_request, spec, target,
+        target_dialing, turn, verdict,
     },
 };
 
@@ -53,7 +52,7 @@ const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 #[tokio::test]
 async fn each_of_many_has_its_own_result() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let well = Server::answering(OK).await;
     let sick = Server::answering("HTTP/1.1 503 x\r\nContent-Length: 0\r\n\r\n").await;
     let silent = Server::start(|mut stream| async move {
@@ -188,7 +187,7 @@ async fn rows_and_buffers_are_used_again() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_response_in_two_writes_does_not_wait_for_a_late_acknowledgement() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::start(|mut stream| async move {
         stream.set_nodelay(false).unwrap();
         read_request(&mut stream).await;
@@ -239,7 +238,7 @@ async fn what_is_not_plain_is_given_back() {
 
 #[tokio::test]
 async fn what_cannot_begin_has_ended_at_once() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let mut plain = plain();
@@ -290,7 +289,7 @@ async fn a_panic_ends_its_own_probe_alone() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn what_is_not_there_at_once_is_waited_for() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let policy = egress::Policy::new(&spec(json!({ "allow": ["0.0.0.0/8"] })));

@@ -7,7 +7,7 @@ use std::{collections::HashSet, hash::Hash, sync::Arc};
 
 use tokio::runtime::Handle;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// Maximum number of lookups that continue without a probe. Further ones are dropped.
 const MAX_LATE: usize = 128;

@@ -26,6 +26,8 @@ use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
+use rollcall_model::{Reason, sync::Mutex};
+
 use super::{
     late::Late,
     outage::{Failing, ResolverOutage},
@@ -35,11 +37,8 @@ use super::{
     witnesses::Witnesses,
 };
 use crate::{
-    model::{Reason, sync::Mutex},
-    probe::{
-        dial::{self, Addresses, Family},
-        fault::Fault,
-    },
+    dial::{self, Addresses, Family},
+    fault::Fault,
 };
 
 /// How long the last known addresses of a name are used while it cannot be resolved. Long enough
@@ -115,13 +114,13 @@ pub(super) enum Miss {
 
 /// Resolves names, and remembers their addresses in case resolving fails later.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Names {
+pub(crate) struct Names {
     system: System,
     good: Arc<Mutex<Good>>,
     late: Late<Question>,
     witnesses: Witnesses,
     /// Whether each lookup stands alone: neither known addresses nor other names are used.
-    pub(in crate::probe) is_forgetful: bool,
+    pub(crate) is_forgetful: bool,
 }
 
 /// The last known addresses of names.
@@ -171,13 +170,13 @@ impl Drop for Lookup<'_> {
 }
 
 impl Names {
-    pub(in crate::probe) fn new(zone: TestZone) -> Self {
+    pub(crate) fn new(zone: TestZone) -> Self {
         Self { witnesses: Witnesses::new(zone), ..Self::default() }
     }
 
     /// The counterpart for checks registered through the API: shares the known addresses, but does
     /// its own lookups.
-    pub(in crate::probe) fn for_api(&self) -> Self {
+    pub(crate) fn for_api(&self) -> Self {
         let (good, witnesses) = (Arc::clone(&self.good), self.witnesses.clone());
         Self { system: self.system.for_api(), good, witnesses, ..Self::default() }
     }
@@ -203,7 +202,7 @@ impl Names {
     }
 
     /// `None` while the resolvers answer.
-    pub(in crate::probe) fn outage(&self) -> Option<ResolverOutage> {
+    pub(crate) fn outage(&self) -> Option<ResolverOutage> {
         let good = self.good.lock();
         good.failing.outage(|question| {
             let kept = good.kept.get(question).filter(|it| it.answer.is_ok())?;

@@ -17,13 +17,13 @@ const MAX_NAMES: usize = 256;
 
 /// What is known while lookups fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ResolverOutage {
+pub struct ResolverOutage {
     /// The present moment as long as it is unconfirmed, or concerns only names that have never resolved.
-    pub(crate) since: Instant,
+    pub since: Instant,
     /// Since when a name has been left without its last known addresses.
-    pub(crate) unbridged_since: Option<Instant>,
+    pub unbridged_since: Option<Instant>,
     /// What a lookup has said.
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 /// The names whose last lookup has failed, without the fault being theirs.
@@ -97,7 +97,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::probe::dial;
+    use crate::dial;
 
     fn question(name: &str) -> Question {
         Question::of(&name.into(), &dial::Spec::default())

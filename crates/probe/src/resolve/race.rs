@@ -11,11 +11,10 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use rollcall_model::{Outcome, Reason};
+
 use super::{Options, finish, send_for, validate};
-use crate::{
-    model::{Outcome, Reason},
-    probe::{fault::Fault, trace::Trace},
-};
+use crate::{fault::Fault, trace::Trace};
 
 /// How long an attempt runs before the next one begins; what RFC 8305 recommends.
 const HEAD_START: Duration = Duration::from_millis(250);

@@ -29,7 +29,7 @@ use tokio::{
 };
 
 use super::names::{Extent, Found, Miss};
-use crate::probe::{
+use crate::{
     dial::{Family, alternate},
     fault,
 };
@@ -295,7 +295,7 @@ fn addresses(query: &Query, answer: &Message) -> Result<Vec<IpAddr>, Wrong> {
 
 /// Reads a response to a query with the ID 0 for the IPv4 addresses of `shop.example`.
 #[cfg(any(test, fuzzing))]
-pub(in crate::probe) fn read_response(bytes: &[u8]) {
+pub(crate) fn read_response(bytes: &[u8]) {
     let query = Query::query(Name::from_ascii("shop.example.").expect("a name"), RecordType::A);
     let mut question = Message::query();
     question.metadata.id = 0;

@@ -21,8 +21,10 @@ use tokio::{
     task,
 };
 
+use rollcall_model::sync::Mutex;
+
 use super::names::Miss;
-use crate::{model::sync::Mutex, probe::fault};
+use crate::fault;
 
 /// Maximum number of concurrent lookups, over all probes. Lower than the number of blocking threads
 /// of a prober thread, so that a dead resolver leaves some for other work.

@@ -4,13 +4,13 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::probe::Host;
+use crate::Host;
 
 /// A zone in which a random name is asked for, or `off`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(with = "String", inline)]
-pub(crate) struct TestZone(Option<ArcStr>);
+pub struct TestZone(Option<ArcStr>);
 
 impl TestZone {
     /// Without a final dot. `None` if no zone is asked.

@@ -8,13 +8,12 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+use rollcall_model::Outcome;
+
 use super::{race::connect_any, *};
 use crate::{
-    model::Outcome,
-    probe::{
-        egress::{self, Policy},
-        testing::{Deaf, closed_port},
-    },
+    egress::{self, Policy},
+    testing::{Deaf, closed_port},
 };
 
 mod dns;
@@ -27,7 +26,7 @@ async fn localhost_is_found_on_either_family() {
         let listener = TcpListener::bind((ip, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let endpoint = Endpoint::new("localhost".parse().unwrap(), port);
-        let mut trace = Trace::new(crate::probe::testing::PATIENCE, Arc::default());
+        let mut trace = Trace::new(crate::testing::PATIENCE, Arc::default());
         connect(&endpoint, OPTIONS, &mut trace).await.unwrap();
         assert_eq!(trace.peer.map(|peer| peer.ip().to_string()).as_deref(), Some(ip));
     }
@@ -35,7 +34,7 @@ async fn localhost_is_found_on_either_family() {
 
 #[tokio::test]
 async fn a_dead_first_address_leaves_time_for_the_second() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let deaf = Deaf::new();
     let addresses = [deaf.address, listener.local_addr().unwrap()];
@@ -52,7 +51,7 @@ async fn addresses_that_are_denied_are_left_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let deny = egress::Config { deny: vec!["127.0.0.2".parse().unwrap()], ..Default::default() };
     let gate = Arc::new(Gate { egress: Policy::new(&deny), ..Gate::default() });
-    let new_trace = || Trace::new(crate::probe::testing::PATIENCE, Arc::clone(&gate));
+    let new_trace = || Trace::new(crate::testing::PATIENCE, Arc::clone(&gate));
     let mut trace = new_trace();
     let addresses = [denied, listener.local_addr().unwrap()];
     let stream = connect_any(&addresses, OPTIONS, &mut trace).await.unwrap();
@@ -73,28 +72,25 @@ async fn addresses_that_are_denied_are_left_out() {
 #[tokio::test]
 async fn a_name_that_does_not_exist_is_a_dns_failure() {
     let endpoint = Endpoint::new("does-not-exist.invalid".parse().unwrap(), 80);
-    let fault = connect(
-        &endpoint,
-        OPTIONS,
-        &mut Trace::new(crate::probe::testing::PATIENCE, Arc::default()),
-    )
-    .await
-    .unwrap_err();
+    let fault =
+        connect(&endpoint, OPTIONS, &mut Trace::new(crate::testing::PATIENCE, Arc::default()))
+            .await
+            .unwrap_err();
     assert_eq!(fault.outcome, Outcome::Failure(Reason::Dns));
     assert!(fault.detail.contains("does-not-exist.invalid"), "{}", fault.detail);
 }
 
 #[tokio::test]
 async fn a_connection_comes_from_the_address_that_is_asked_for() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint =
         Endpoint::new("127.0.0.1".parse().unwrap(), listener.local_addr().unwrap().port());
     let from = |source: &str| {
-        let mut trace = Trace::new(crate::probe::testing::PATIENCE, Arc::default());
-        let dial = crate::probe::testing::spec(json!({ "source_address": source }));
+        let mut trace = Trace::new(crate::testing::PATIENCE, Arc::default());
+        let dial = crate::testing::spec(json!({ "source_address": source }));
         trace.dial = Some(Arc::new(dial));
         trace
     };
@@ -118,8 +114,8 @@ async fn what_says_something_of_the_target_goes_before_what_does_not() {
     // A socket of the other family cannot have this address.
     let other = SocketAddr::new(IpAddr::V6(std::net::Ipv6Addr::LOCALHOST), closed.port());
     for addresses in [[closed, other], [other, closed]] {
-        let mut trace = Trace::new(crate::probe::testing::PATIENCE, Arc::default());
-        let dial = crate::probe::testing::spec(json!({ "source_address": "127.0.0.1" }));
+        let mut trace = Trace::new(crate::testing::PATIENCE, Arc::default());
+        let dial = crate::testing::spec(json!({ "source_address": "127.0.0.1" }));
         trace.dial = Some(Arc::new(dial));
         let fault = connect_any(&addresses, OPTIONS, &mut trace).await.unwrap_err();
         assert_eq!(fault.outcome, Outcome::Failure(Reason::ConnectionRefused));

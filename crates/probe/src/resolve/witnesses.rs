@@ -25,11 +25,13 @@ use std::{
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::Instant;
 
+use rollcall_model::sync::Mutex;
+use rollcall_net::watched::Watched;
+
 use super::{
     names::{Found, Miss, Question},
     test_zone::TestZone,
 };
-use crate::{model::sync::Mutex, net::watched::Watched};
 
 /// Maximum number of witnesses that are asked at once.
 const PANEL: usize = 3;

@@ -6,15 +6,14 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use percent_encoding::percent_decode_str;
 
+use rollcall_model::Reason;
+
 use super::values::{Name, Values};
 use crate::{
-    model::Reason,
-    probe::{
-        bodies::Budget,
-        fault::{Fault, printable},
-        http::{AnswerHeader, JsonPath, JsonValues, StepResponse, reserve_for_json},
-        pattern::Pattern,
-    },
+    bodies::Budget,
+    fault::{Fault, printable},
+    http::{AnswerHeader, JsonPath, JsonValues, StepResponse, reserve_for_json},
+    pattern::Pattern,
 };
 
 /// Maximum length of a value, in bytes.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::probe::{
+use crate::{
     Network, ProbeSpec, Prober, Target,
     testing::{self, PATIENCE, Server, ask, denied_listener, hold, replying, response, verdict},
 };
@@ -206,7 +206,7 @@ fn guarded_site(request: &str) -> String {
 
 #[tokio::test]
 async fn the_recipe_for_csrf_tokens_passes_because_it_decodes() {
-    let recipes = include_str!("../../../docs/recipes.md");
+    let recipes = include_str!("../../../../docs/recipes.md");
     let section = recipes.split_once("## [CSRF tokens]").unwrap().1;
     let recipe = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
     let (server, _) = replying(|request, _| guarded_site(request)).await;
@@ -274,7 +274,7 @@ async fn a_redirect_takes_no_value_to_another_origin() {
 
 #[tokio::test]
 async fn a_timeout_names_its_step() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::start(|mut stream| async move { hold(&mut stream).await }).await;
     let target = check(json!([{ "name": "slow", "http": {} }, { "http": {} }]), &server);
     let observation = Network::default().probe(&target, Duration::from_millis(200)).await;

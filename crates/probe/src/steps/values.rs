@@ -9,14 +9,13 @@ use std::{borrow::Cow, collections::BTreeMap, sync::LazyLock};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use regex::{Captures, Regex};
 
+use rollcall_model::Reason;
+
 use crate::{
-    model::Reason,
-    probe::{
-        Endpoint, HttpUrl,
-        fault::Fault,
-        http::{HeaderValue, Headers, HttpSpec, StepRequest},
-        secrets::Secrets,
-    },
+    Endpoint, HttpUrl,
+    fault::Fault,
+    http::{HeaderValue, Headers, HttpSpec, StepRequest},
+    secrets::Secrets,
 };
 
 const NAME: &str = "[A-Za-z_][A-Za-z0-9_]*";

@@ -5,15 +5,14 @@
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
+use rollcall_model::Reason;
+
 use super::Bytes;
 use crate::{
-    model::Reason,
-    probe::{
-        PrepareError,
-        fault::{Fault, printable},
-        pattern::{Expectation, Pattern},
-        trace::Trace,
-    },
+    PrepareError,
+    fault::{Fault, printable},
+    pattern::{Expectation, Pattern},
+    trace::Trace,
 };
 
 /// Maximum number of bytes to read for the response to a step.

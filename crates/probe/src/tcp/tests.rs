@@ -5,14 +5,13 @@ use std::{sync::Arc, time::Duration};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        ProbeSpec as AnySpec, Target,
-        testing::{
-            self, Deaf, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict,
-        },
+    ProbeSpec as AnySpec, Target,
+    testing::{
+        self, Deaf, Server, ask, ask_within, closed_port, hold, say_and_close, target, verdict,
     },
 };
 

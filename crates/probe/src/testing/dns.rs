@@ -25,14 +25,14 @@ use super::spawn;
 
 /// How a query arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::probe) enum Arrival {
+pub(crate) enum Arrival {
     Udp,
     Tcp,
 }
 
 /// A server on its own port, over UDP and TCP; stops with the test.
-pub(in crate::probe) struct Resolver {
-    pub(in crate::probe) address: SocketAddr,
+pub(crate) struct Resolver {
+    pub(crate) address: SocketAddr,
     asked: Arc<AtomicUsize>,
     tasks: [JoinHandle<()>; 2],
 }
@@ -46,7 +46,7 @@ impl Drop for Resolver {
 impl Resolver {
     /// Answers each query with the messages that `script` returns for it. The number counts the
     /// queries from zero.
-    pub(in crate::probe) async fn start<S>(script: S) -> Self
+    pub(crate) async fn start<S>(script: S) -> Self
     where
         S: Fn(&Message, Arrival, usize) -> Vec<Vec<u8>> + Send + Sync + 'static,
     {
@@ -78,7 +78,7 @@ impl Resolver {
     }
 
     /// Returns these addresses for every name.
-    pub(in crate::probe) async fn knowing(ips: &[&str]) -> Self {
+    pub(crate) async fn knowing(ips: &[&str]) -> Self {
         let ips: Vec<String> = ips.iter().map(ToString::to_string).collect();
         Self::start(move |question, _, _| {
             vec![addresses(question, ips.iter().map(String::as_str)).to_vec().unwrap()]
@@ -87,7 +87,7 @@ impl Resolver {
     }
 
     /// The number of queries received.
-    pub(in crate::probe) fn asked(&self) -> usize {
+    pub(crate) fn asked(&self) -> usize {
         self.asked.load(Relaxed)
     }
 }
@@ -113,7 +113,7 @@ async fn serve(mut stream: TcpStream, answer: &impl Fn(&[u8]) -> Vec<Vec<u8>>) {
 }
 
 /// A response with a code and nothing else.
-pub(in crate::probe) fn code(question: &Message, code: ResponseCode) -> Message {
+pub(crate) fn code(question: &Message, code: ResponseCode) -> Message {
     let mut answer = Message::response(question.metadata.id, question.metadata.op_code);
     answer.metadata.response_code = code;
     answer.metadata.recursion_available = true;
@@ -122,19 +122,13 @@ pub(in crate::probe) fn code(question: &Message, code: ResponseCode) -> Message 
 }
 
 /// A response with those of the addresses that are of the queried type.
-pub(in crate::probe) fn addresses<'a>(
-    question: &Message,
-    ips: impl Iterator<Item = &'a str>,
-) -> Message {
+pub(crate) fn addresses<'a>(question: &Message, ips: impl Iterator<Item = &'a str>) -> Message {
     let name = question.queries[0].name().clone();
     with(question, ips.map(|ip| (name.clone(), data(ip))))
 }
 
 /// A response with those of the records that are of the queried type, and with aliases.
-pub(in crate::probe) fn with(
-    question: &Message,
-    records: impl Iterator<Item = (Name, RData)>,
-) -> Message {
+pub(crate) fn with(question: &Message, records: impl Iterator<Item = (Name, RData)>) -> Message {
     let mut answer = code(question, ResponseCode::NoError);
     let kind = question.queries[0].query_type();
     let wanted =
@@ -144,7 +138,7 @@ pub(in crate::probe) fn with(
 }
 
 /// The record of an address.
-pub(in crate::probe) fn data(ip: &str) -> RData {
+pub(crate) fn data(ip: &str) -> RData {
     match ip.parse().unwrap() {
         std::net::IpAddr::V4(ip) => RData::A(A(ip)),
         std::net::IpAddr::V6(ip) => RData::AAAA(AAAA(ip)),
@@ -152,10 +146,10 @@ pub(in crate::probe) fn data(ip: &str) -> RData {
 }
 
 /// The record of an alias.
-pub(in crate::probe) fn alias(name: &str) -> RData {
+pub(crate) fn alias(name: &str) -> RData {
     RData::CNAME(CNAME(self::name(name)))
 }
 
-pub(in crate::probe) fn name(text: &str) -> Name {
+pub(crate) fn name(text: &str) -> Name {
     Name::from_ascii(text).unwrap()
 }

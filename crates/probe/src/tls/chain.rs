@@ -13,7 +13,7 @@ use std::{
     },
 };
 
-use crate::model::{
+use rollcall_model::{
     Certificate, Validity,
     clock::{self, Timestamp},
     sync::Mutex,
@@ -35,12 +35,12 @@ static AUTHORITY_STARTS: Mutex<BTreeMap<(Box<str>, Timestamp), Timestamp>> =
 
 /// The certificates of a handshake.
 #[derive(Debug)]
-pub(in crate::probe) struct Chain {
-    pub(in crate::probe) certificate: Arc<Certificate>,
+pub(crate) struct Chain {
+    pub(crate) certificate: Arc<Certificate>,
     /// Of the certificate on the path that expires first.
     first: Validity,
     /// Of the one that expires first among all that were presented, on the path or not.
-    pub(in crate::probe) presented: Validity,
+    pub(crate) presented: Validity,
     /// Where the presented certificates end, unless that is a self-signed one.
     pub(super) open_end: Option<OpenEnd>,
     reuses: AtomicU8,
@@ -56,7 +56,7 @@ pub(super) struct OpenEnd {
 
 impl Chain {
     /// `first_start` is when the certificate that `chain_expiry` is about became valid.
-    pub(in crate::probe) fn new(certificate: Certificate, first_start: Timestamp) -> Self {
+    pub(crate) fn new(certificate: Certificate, first_start: Timestamp) -> Self {
         let first = Validity { start: first_start, expiry: certificate.chain_expiry };
         let certificate = Arc::new(certificate);
         let reuses = AtomicU8::new(0);
@@ -64,21 +64,19 @@ impl Chain {
     }
 
     /// The validity of the target's own certificate, and of the first on its path to expire.
-    pub(in crate::probe) fn validities(&self) -> [Validity; 2] {
+    pub(crate) fn validities(&self) -> [Validity; 2] {
         [self.certificate.validity(), self.first]
     }
 
     /// Counts one more probe that relies on this handshake. Returns whether it may.
-    pub(in crate::probe) fn reuse(&self) -> bool {
+    pub(crate) fn reuse(&self) -> bool {
         let one_more = |reuses| (reuses < MAX_REUSES).then_some(reuses + 1);
         self.reuses.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
     /// Of several chains, the one whose renewal is most urgent. For equal lifetimes, that is the one
     /// that expires first.
-    pub(in crate::probe) fn most_urgent(
-        chains: impl IntoIterator<Item = Arc<Self>>,
-    ) -> Option<Arc<Self>> {
+    pub(crate) fn most_urgent(chains: impl IntoIterator<Item = Arc<Self>>) -> Option<Arc<Self>> {
         let now = clock::now();
         let slack = |chain: &Self| {
             let [own, first] = chain.validities();
@@ -90,7 +88,7 @@ impl Chain {
     }
 
     /// What an observation reports. [`chain_validity`] completes it.
-    pub(in crate::probe) fn report(&self) -> Arc<Certificate> {
+    pub(crate) fn report(&self) -> Arc<Certificate> {
         let Certificate { issuer, expiry, .. } = &*self.certificate;
         if self.first.expiry < *expiry {
             let mut starts = AUTHORITY_STARTS.lock();
@@ -104,7 +102,7 @@ impl Chain {
 }
 
 /// The validity of the certificate that `chain_expiry` is about, for what a probe has just reported.
-pub(crate) fn chain_validity(certificate: &Certificate) -> Option<Validity> {
+pub fn chain_validity(certificate: &Certificate) -> Option<Validity> {
     let expiry = certificate.chain_expiry;
     if expiry >= certificate.expiry {
         return Some(certificate.validity());

@@ -8,15 +8,14 @@ use std::{
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
+use rollcall_model::Reason;
+
 use super::{
     chain::OpenEnd,
     legacy::NotNeeded,
     verify::{Verifier, cause_of, is_ca_as_leaf, timestamp},
 };
-use crate::{
-    model::Reason,
-    probe::fault::{Fault, NO_HTTP2, printable},
-};
+use crate::fault::{Fault, NO_HTTP2, printable};
 
 const NOTHING_IN_COMMON: &str = "the target accepts none of the TLS algorithms offered; not \
     supported are TLS 1.1 and older, key exchange by RSA or DHE, 3DES and RC4";
@@ -45,7 +44,7 @@ pub(super) fn reworded(error: io::Error) -> io::Error {
 
 /// The fault for a TLS error inside an I/O error, if there is one. In TLS 1.3 a server may reject
 /// us (for lack of a client certificate) only after the handshake.
-pub(in crate::probe) fn alert(error: &io::Error) -> Option<Fault> {
+pub(crate) fn alert(error: &io::Error) -> Option<Fault> {
     if let Some(error) = inner::<Error>(error) {
         return Some(of_rustls(error));
     }

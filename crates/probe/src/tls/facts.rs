@@ -16,11 +16,10 @@ use x509_parser::{
     x509::X509Name,
 };
 
+use rollcall_model::{Certificate, Validity, clock::Timestamp};
+
 use super::chain::{Chain, OpenEnd};
-use crate::{
-    model::{Certificate, Validity, clock::Timestamp},
-    probe::fault::printable,
-};
+use crate::fault::printable;
 
 /// Maximum number of bytes of a name to keep.
 const NAME_LEN: usize = 128;

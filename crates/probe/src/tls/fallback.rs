@@ -14,11 +14,10 @@ use std::{
 use rustls::{AlertDescription, Error};
 use tokio::time::Instant;
 
+use rollcall_model::{Outcome, sync::Mutex};
+
 use super::{FULL_EVERY, explain, legacy::NotNeeded};
-use crate::{
-    model::{Outcome, sync::Mutex},
-    probe::{endpoint::Host, fault::Fault, trace::Trace},
-};
+use crate::{endpoint::Host, fault::Fault, trace::Trace};
 
 /// Maximum number of targets to remember for one check; others take two connections each time.
 const MAX_TARGETS: usize = 16_384;
@@ -40,7 +39,7 @@ pub(super) struct Peer {
 
 /// A handshake of this probe that was refused.
 #[derive(Debug)]
-pub(in crate::probe) struct Refusal {
+pub(crate) struct Refusal {
     peer: Peer,
     library: Library,
     fault: (Outcome, String),
@@ -49,7 +48,7 @@ pub(in crate::probe) struct Refusal {
 
 impl Refusal {
     /// Whether the probe is to begin again; true once.
-    pub(in crate::probe) const fn take_retry(&mut self) -> bool {
+    pub(crate) const fn take_retry(&mut self) -> bool {
         !std::mem::replace(&mut self.is_retried, true)
     }
 

@@ -7,8 +7,10 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use rollcall_model::sync::Mutex;
+use rollcall_net::watched::Watched;
+
 use super::PrepareError;
-use crate::{model::sync::Mutex, net::watched::Watched};
 
 /// The contents of some files.
 #[derive(Debug)]

@@ -9,8 +9,9 @@ use x509_parser::{
     x509::X509Name,
 };
 
+use rollcall_model::clock::Timestamp;
+
 use super::{Client, Stream, facts, roots::Roots};
-use crate::model::clock::Timestamp;
 
 /// Maximum number of presented certificates that a path to an authority is looked for in.
 const MAX_CHAIN: usize = 10;
@@ -31,15 +32,15 @@ const ATTRIBUTES: [(u8, &str); 9] = [
 
 /// A completed handshake.
 #[derive(Debug, Clone)]
-pub(in crate::probe) struct Handshake {
+pub(crate) struct Handshake {
     /// As in `TLS 1.3`.
-    pub(in crate::probe) version: &'static str,
+    pub(crate) version: &'static str,
     /// IANA's name.
-    pub(in crate::probe) cipher: String,
+    pub(crate) cipher: String,
     /// Of the target's own certificate, as labels.
-    pub(in crate::probe) leaf: Option<[(&'static str, String); 5]>,
+    pub(crate) leaf: Option<[(&'static str, String); 5]>,
     /// When the last path from that to a trusted authority expires; `None` if none was verified.
-    pub(in crate::probe) path_expiry: Option<Timestamp>,
+    pub(crate) path_expiry: Option<Timestamp>,
 }
 
 /// What a library says about a handshake.
@@ -76,7 +77,7 @@ impl Agreed {
 
 impl Client {
     /// Describes the handshake of a connection that this client has made.
-    pub(in crate::probe) fn describe(&self, stream: &Stream) -> Handshake {
+    pub(crate) fn describe(&self, stream: &Stream) -> Handshake {
         let Agreed { version, cipher, chain } = stream.agreed();
         let parsed =
             chain.iter().take(MAX_CHAIN).map_while(|it| X509Certificate::from_der(it).ok());

@@ -8,13 +8,14 @@ use rustls::{
     sign::CertifiedKey,
 };
 
+use rollcall_net::pem::parse_certificates;
+
 use super::{
     PrepareError, Spec,
     defaults::default_provider,
     facts,
     files::{Files, FilesInUse},
 };
-use crate::net::pem::parse_certificates;
 
 /// A certificate and its key.
 pub(super) struct Identity {

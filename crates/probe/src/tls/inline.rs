@@ -2,27 +2,24 @@
 
 use std::{path::Path, sync::Arc};
 
+use rollcall_net::watched::Watched;
+
 use super::{
     Client, PrepareError,
     files::Files,
     identity::{self, Identity},
     roots::Roots,
 };
-use crate::net::watched::Watched;
 
 impl Client {
     /// Trusts the authorities in this PEM text instead.
-    pub(in crate::probe) fn trusting(self, pem: String) -> Result<Self, PrepareError> {
+    pub(crate) fn trusting(self, pem: String) -> Result<Self, PrepareError> {
         let roots = fixed(move || Roots::of_pem(Path::new("`ca`"), pem.as_bytes()))?;
         Ok(Self { roots, ..self })
     }
 
     /// Presents the certificate in this PEM text.
-    pub(in crate::probe) fn presenting(
-        self,
-        cert: String,
-        key: String,
-    ) -> Result<Self, PrepareError> {
+    pub(crate) fn presenting(self, cert: String, key: String) -> Result<Self, PrepareError> {
         let identity = fixed(move || {
             let path = Path::new("`cert`");
             let chain = identity::certificates(path, cert.as_bytes())?;

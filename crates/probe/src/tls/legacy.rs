@@ -7,7 +7,7 @@
 //!
 //! Sessions are not resumed.
 
-pub(in crate::probe) mod flight;
+pub(crate) mod flight;
 
 use std::{
     io,
@@ -37,9 +37,10 @@ use tokio::{
     net::TcpStream,
 };
 
+use rollcall_model::sync::Mutex;
+
 use self::flight::Flight;
 use super::{Opening, explain, facts, identity::Identity, verify::Verifier};
-use crate::model::sync::Mutex;
 
 /// The library's names for two sets of algorithms. Both have only ECDHE and AES, in TLS 1.2 or
 /// later. The second also allows signatures with SHA-1.

@@ -4,11 +4,10 @@ use std::io::{self, BufRead as _, ErrorKind, Read, Write};
 
 use rustls::ClientConnection;
 
+use rollcall_model::{Phase, Reason};
+
 use super::{Client, Host, Library, Pending, Role, explain, queue};
-use crate::{
-    model::{Phase, Reason},
-    probe::{fault::Fault, trace::Trace},
-};
+use crate::{fault::Fault, trace::Trace};
 
 /// Most bytes that a target may send besides its response: four times the longest handshake message,
 /// or the framing of ten thousand records. Others wait while they are read, so there must be an end.
@@ -16,7 +15,7 @@ const MOST_OVERHEAD: usize = 256 << 10;
 
 /// A connection, from the first message of its handshake to the end of the response.
 #[derive(Debug)]
-pub(in crate::probe) struct OneShot {
+pub(crate) struct OneShot {
     connection: ClientConnection,
     /// `None` once the handshake has succeeded.
     pending: Option<Pending>,
@@ -27,7 +26,7 @@ pub(in crate::probe) struct OneShot {
 impl OneShot {
     /// Begins a handshake like that of [`Client::connect`], which the request in the trace's buffer
     /// is to follow.
-    pub(in crate::probe) fn begin(
+    pub(crate) fn begin(
         client: &Client,
         host: &Host,
         socket: impl Write,
@@ -53,7 +52,7 @@ impl OneShot {
 
     /// Goes on until more of the response is in the trace's buffer. Returns how many bytes, which is
     /// zero at its end; `None` if the socket has to be waited for.
-    pub(in crate::probe) fn receive(
+    pub(crate) fn receive(
         &mut self,
         mut socket: impl Read + Write,
         trace: &mut Trace,

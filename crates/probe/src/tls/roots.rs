@@ -14,17 +14,16 @@ use rustls::{
     pki_types::{CertificateDer, TrustAnchor},
 };
 
+use rollcall_model::{Validity, clock::Timestamp};
+use rollcall_net::{
+    roots::{of_mozilla, system_certificates, system_paths},
+    watched::Watched,
+};
+
 use super::{
     PrepareError, facts,
     files::{Files, FilesInUse},
     identity,
-};
-use crate::{
-    model::{Validity, clock::Timestamp},
-    net::{
-        roots::{of_mozilla, system_certificates, system_paths},
-        watched::Watched,
-    },
 };
 
 /// Trusted authorities, and when each of them is valid. That is not known of Mozilla's.
@@ -118,7 +117,7 @@ mod tests {
     use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
     use super::*;
-    use crate::probe::tls::testing::Authority;
+    use crate::tls::testing::Authority;
 
     #[tokio::test(start_paused = true)]
     async fn the_systems_authorities_are_followed_and_never_given_up_for_mozillas() {

@@ -26,22 +26,21 @@ use rustls::{
 };
 use tokio::time::Instant;
 
+use rollcall_model::{clock, sync::Mutex};
+
 use super::{
     chain::Chain,
     verify::{Material, Presented, Verifier},
 };
-use crate::{
-    model::{clock, sync::Mutex},
-    probe::permits::{Permit, Permits},
-};
+use crate::permits::{Permit, Permits};
 
 /// Maximum time between two full handshakes, however few probes there were. A certificate that has
 /// been replaced in the meantime is noticed only by the next one.
-pub(in crate::probe) const FULL_EVERY: Duration = Duration::from_secs(3600);
+pub(crate) const FULL_EVERY: Duration = Duration::from_secs(3600);
 
 /// The session of one target. Ignores the server name, because a check has only one.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Session {
+pub(crate) struct Session {
     state: Mutex<State>,
 }
 
@@ -84,7 +83,7 @@ impl Full {
 
 impl Session {
     /// Whether there is a slot for it; takes one if necessary.
-    pub(in crate::probe) fn has_place(&self, permits: &Permits) -> bool {
+    pub(crate) fn has_place(&self, permits: &Permits) -> bool {
         let state = &mut *self.state.lock();
         if state.place.is_none() {
             state.place = permits.take();
@@ -134,7 +133,7 @@ impl Session {
     }
 
     /// Forces the next handshake to be a full one, because something failed.
-    pub(in crate::probe) fn distrust(&self) {
+    pub(crate) fn distrust(&self) {
         let state = &mut *self.state.lock();
         (state.ticket, state.full) = (None, None);
         if state.has_offered {
@@ -145,7 +144,7 @@ impl Session {
 
     /// When the certificate was last checked; `None` if it was not, or if something has failed
     /// since.
-    pub(in crate::probe) fn checked(&self) -> Option<Instant> {
+    pub(crate) fn checked(&self) -> Option<Instant> {
         self.state.lock().full.as_ref().map(|full| full.at)
     }
 

@@ -24,12 +24,11 @@ mod tests;
 
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 
+use rollcall_model::{Phase, Reason};
+
 use crate::{
-    model::{Phase, Reason},
-    probe::{
-        fault::{Fault, printable},
-        trace::Trace,
-    },
+    fault::{Fault, printable},
+    trace::Trace,
 };
 
 /// Maximum size of a preamble, in bytes. Greetings and lists of capabilities are below 2 KiB.
@@ -61,7 +60,7 @@ pub enum Starttls {
 
 impl Starttls {
     /// Whether the target speaks first.
-    pub(in crate::probe) const fn is_greeted(self) -> bool {
+    pub(crate) const fn is_greeted(self) -> bool {
         match self {
             Self::Smtp | Self::Imap | Self::Pop3 | Self::Ftp | Self::Mysql => true,
             Self::Postgres | Self::Ldap => false,
@@ -69,7 +68,7 @@ impl Starttls {
     }
 
     /// Exchanges the preamble, after which the handshake can begin.
-    pub(in crate::probe) async fn prepare(
+    pub(crate) async fn prepare(
         self,
         stream: &mut TcpStream,
         trace: &mut Trace,

@@ -17,7 +17,7 @@ use super::{explain, handshake::Agreed, legacy};
 /// An encrypted connection. Its errors are in plain words, because the HTTP/2 library preserves only
 /// their text.
 #[derive(Debug)]
-pub(in crate::probe) struct Stream(Inner);
+pub(crate) struct Stream(Inner);
 
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are of the large kind")]
@@ -28,10 +28,10 @@ enum Inner {
 
 /// What a handshake has agreed on.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::probe) struct Negotiated<'a>(Option<&'a [u8]>);
+pub(crate) struct Negotiated<'a>(Option<&'a [u8]>);
 
 impl<'a> Negotiated<'a> {
-    pub(in crate::probe) const fn alpn_protocol(self) -> Option<&'a [u8]> {
+    pub(crate) const fn alpn_protocol(self) -> Option<&'a [u8]> {
         self.0
     }
 }
@@ -50,7 +50,7 @@ impl Stream {
     }
 
     /// The socket, and what was agreed on it.
-    pub(in crate::probe) fn get_ref(&self) -> (&TcpStream, Negotiated<'_>) {
+    pub(crate) fn get_ref(&self) -> (&TcpStream, Negotiated<'_>) {
         match &self.0 {
             Inner::Modern(stream) => {
                 let (socket, connection) = stream.get_ref();

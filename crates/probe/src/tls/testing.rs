@@ -15,16 +15,16 @@ use rustls::{
 use serde_json::{Value, json};
 use tokio_rustls::TlsAcceptor;
 
-use crate::probe::testing::{Server, hold, read_request, say_and_close};
+use crate::testing::{Server, hold, read_request, say_and_close};
 
 /// A certificate authority, and a file with its certificate.
-pub(in crate::probe) struct Authority {
-    pub(in crate::probe) issuer: CertifiedIssuer<'static, KeyPair>,
-    pub(in crate::probe) file: tempfile::NamedTempFile,
+pub(crate) struct Authority {
+    pub(crate) issuer: CertifiedIssuer<'static, KeyPair>,
+    pub(crate) file: tempfile::NamedTempFile,
 }
 
 impl Authority {
-    pub(in crate::probe) fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
@@ -35,22 +35,19 @@ impl Authority {
     }
 
     /// The `tls` settings to trust this authority, with additional fields.
-    pub(in crate::probe) fn trust(&self, more: &Value) -> Value {
+    pub(crate) fn trust(&self, more: &Value) -> Value {
         let mut tls = json!({ "ca_file": self.file.path() });
         tls.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         tls
     }
 
     /// A server with a certificate from this authority.
-    pub(in crate::probe) async fn serve(
-        &self,
-        change: impl FnOnce(&mut CertificateParams),
-    ) -> Server {
+    pub(crate) async fn serve(&self, change: impl FnOnce(&mut CertificateParams)) -> Server {
         self.serve_saying("HTTP/1.1 200 OK\r\n\r\nwell", change).await
     }
 
     /// A server with a certificate from this authority that gives this answer to every request.
-    pub(in crate::probe) async fn serve_saying(
+    pub(crate) async fn serve_saying(
         &self,
         answer: &str,
         change: impl FnOnce(&mut CertificateParams),
@@ -62,7 +59,7 @@ impl Authority {
 
     /// A server with a certificate from this authority that asks for a client certificate from
     /// `clients`.
-    pub(in crate::probe) async fn serve_asking(&self, answer: &str, clients: &Self) -> Server {
+    pub(crate) async fn serve_asking(&self, answer: &str, clients: &Self) -> Server {
         let mut roots = RootCertStore::empty();
         roots.add(clients.issuer.der().clone()).unwrap();
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
@@ -76,7 +73,7 @@ impl Authority {
     }
 
     /// Files with a certificate from this authority and its key.
-    pub(in crate::probe) fn identity(&self) -> (tempfile::TempDir, Value) {
+    pub(crate) fn identity(&self) -> (tempfile::TempDir, Value) {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(vec!["rollcall".to_owned()]).unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
@@ -87,7 +84,7 @@ impl Authority {
         (folder, json!({ "cert_file": cert_file, "key_file": key_file }))
     }
 
-    pub(in crate::probe) fn issue(
+    pub(crate) fn issue(
         &self,
         change: impl FnOnce(&mut CertificateParams),
     ) -> (CertificateDer<'static>, PrivateKeyDer<'static>) {
@@ -101,17 +98,16 @@ impl Authority {
     }
 }
 
-pub(in crate::probe) fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-pub(in crate::probe) fn server_config() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier>
-{
+pub(crate) fn server_config() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
     ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap()
 }
 
 /// A server that gives this answer to every request, over TLS.
-pub(in crate::probe) async fn serve(answer: &str, config: ServerConfig) -> Server {
+pub(crate) async fn serve(answer: &str, config: ServerConfig) -> Server {
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let answer: ArcStr = answer.into();
     Server::start(move |stream| {

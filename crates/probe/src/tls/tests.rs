@@ -15,16 +15,15 @@ use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
+use rollcall_model::{Observation, clock::Timestamp};
+
 use super::{
     testing::{Authority, serve, server_config},
     *,
 };
 use crate::{
-    model::{Observation, clock::Timestamp},
-    probe::{
-        Endpoint, Probe, ProbeSpec as AnySpec, Target,
-        testing::{self, Server, ask, ask_within, hold, say_and_close, target, verdict},
-    },
+    Endpoint, Probe, ProbeSpec as AnySpec, Target,
+    testing::{self, Server, ask, ask_within, hold, say_and_close, target, verdict},
 };
 
 /// 2040-01-01T00:00:00Z.

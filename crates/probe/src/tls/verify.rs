@@ -26,8 +26,9 @@ use rustls::{
 };
 use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, VerifiedPath};
 
+use rollcall_model::{Certificate, Validity, clock::Timestamp, sync::Mutex};
+
 use super::{algorithms::SIGNATURES, chain::Chain, facts, identity::Identity, roots::Roots};
-use crate::model::{Certificate, Validity, clock::Timestamp, sync::Mutex};
 
 /// Where the certificate presented in a handshake is stored.
 pub(super) type Presented = Arc<OnceLock<Arc<Chain>>>;

@@ -3,13 +3,12 @@
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, task::JoinHandle};
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        ProbeSpec as AnySpec, Target,
-        testing::{self, PATIENCE, ask, ask_within, spawn, target, verdict},
-    },
+    ProbeSpec as AnySpec, Target,
+    testing::{self, PATIENCE, ask, ask_within, spawn, target, verdict},
 };
 
 const SHORT: Duration = Duration::from_millis(200);
@@ -163,8 +162,8 @@ async fn a_name_is_resolved_to_its_first_address() {
 #[test]
 fn what_does_not_fit_into_a_datagram_is_refused() {
     let spec = |length: usize| AnySpec::Udp(testing::spec(json!({ "send": "x".repeat(length) })));
-    assert!(crate::probe::Probe::new(&spec(MAX_DATAGRAM)).is_ok());
-    let error = crate::probe::Probe::new(&spec(MAX_DATAGRAM + 1)).unwrap_err();
+    assert!(crate::Probe::new(&spec(MAX_DATAGRAM)).is_ok());
+    let error = crate::Probe::new(&spec(MAX_DATAGRAM + 1)).unwrap_err();
     assert_eq!(error.to_string(), "`send` does not fit into one datagram");
 }
 

@@ -20,17 +20,16 @@ use tokio_tungstenite::{
 };
 use tokio_util::either::Either;
 
+use rollcall_model::{Answer, Phase, Reason};
+
 use super::{WsUrl, handshake};
 use crate::{
-    model::{Answer, Phase, Reason},
-    probe::{
-        fault::{Fault, printable},
-        http::{Authority, Headers, lacks_scope, page, status_name},
-        resolve::{self, Acknowledge, Close},
-        tls,
-        trace::{Clue, Trace},
-        url::{HttpUrl, Scheme},
-    },
+    fault::{Fault, printable},
+    http::{Authority, Headers, lacks_scope, page, status_name},
+    resolve::{self, Acknowledge, Close},
+    tls,
+    trace::{Clue, Trace},
+    url::{HttpUrl, Scheme},
 };
 
 /// Maximum number of messages to read, including pings.
@@ -47,28 +46,25 @@ const SHOWN: usize = 80;
 
 /// The handshake to send.
 #[derive(Clone, Copy)]
-pub(in crate::probe) struct Request<'a> {
-    pub(in crate::probe) url: &'a HttpUrl,
+pub(crate) struct Request<'a> {
+    pub(crate) url: &'a HttpUrl,
     /// The host to name, if not that of the URL.
-    pub(in crate::probe) host: Option<&'a Authority>,
-    pub(in crate::probe) headers: &'a Headers,
-    pub(in crate::probe) authorization: Option<&'a str>,
+    pub(crate) host: Option<&'a Authority>,
+    pub(crate) headers: &'a Headers,
+    pub(crate) authorization: Option<&'a str>,
     /// Used if the URL needs it.
-    pub(in crate::probe) tls: Option<&'a tls::Client>,
+    pub(crate) tls: Option<&'a tls::Client>,
 }
 
 /// An open connection. Its faults may quote the target.
-pub(in crate::probe) struct Socket {
+pub(crate) struct Socket {
     stream: WebSocketStream<Either<TcpStream, Box<tls::Stream>>>,
     messages: usize,
     bytes: usize,
 }
 
 /// Connects and makes the handshake. Leaves the status of its response in the trace.
-pub(in crate::probe) async fn open(
-    request: Request<'_>,
-    trace: &mut Trace,
-) -> Result<Socket, Fault> {
+pub(crate) async fn open(request: Request<'_>, trace: &mut Trace) -> Result<Socket, Fault> {
     let rendered = request.render().ok_or_else(|| {
         Fault::new(Reason::Protocol, "the path or a header cannot be sent in a handshake")
     })?;
@@ -136,12 +132,12 @@ impl Request<'_> {
 
 impl Socket {
     /// Sends a text message.
-    pub(in crate::probe) async fn send(&mut self, text: &str) -> Result<(), Fault> {
+    pub(crate) async fn send(&mut self, text: &str) -> Result<(), Fault> {
         self.stream.send(Message::text(text)).await.map_err(|error| fault(&error))
     }
 
     /// The next message, text or binary. Answers pings until then. Cancel safe.
-    pub(in crate::probe) async fn receive(&mut self) -> Result<Bytes, Fault> {
+    pub(crate) async fn receive(&mut self) -> Result<Bytes, Fault> {
         while self.messages < MAX_MESSAGES {
             let message = self.stream.next().await.ok_or_else(|| closed(None))?;
             let message = message.map_err(|error| fault(&error))?;
@@ -161,7 +157,7 @@ impl Socket {
     }
 
     /// Makes the closing handshake, as far as that is possible well before the probe's deadline.
-    pub(in crate::probe) async fn close(mut self, deadline: Instant) {
+    pub(crate) async fn close(mut self, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
         let frame = CloseFrame { code: CloseCode::Normal, reason: "".into() };
         let closing = async {

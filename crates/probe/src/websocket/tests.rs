@@ -9,7 +9,7 @@ use tokio_tungstenite::{
     tungstenite::{Message, handshake::derive_accept_key},
 };
 
-use crate::probe::{
+use crate::{
     Network, ProbeSpec, Prober, Target, parse_short,
     testing::{self, PATIENCE, Server, ask, denied_listener, hold, replying, response, verdict},
 };
@@ -123,7 +123,7 @@ async fn the_handshake_has_what_is_configured() {
 
 #[tokio::test]
 async fn silence_is_a_timeout() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = sending(Vec::new()).await;
     let target = check(json!({ "send": "ping", "expect": "pong" }), &server);
     let observation = Network::default().probe(&target, Duration::from_millis(200)).await;

@@ -11,7 +11,7 @@ use tracing_subscriber::{
     },
 };
 
-use crate::runtime::printable::{self, Escaping, Keep};
+use crate::printable::{self, Escaping, Keep};
 
 /// The fields of a line of text, including its message.
 pub(super) struct Fields;
@@ -45,7 +45,7 @@ mod tests {
 
     use tracing_subscriber::layer::SubscriberExt as _;
 
-    use crate::runtime::log::{ALONE, Format, written};
+    use crate::log::{ALONE, Format, written};
 
     #[test]
     fn no_control_character_reaches_the_log() {

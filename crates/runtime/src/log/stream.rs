@@ -25,13 +25,13 @@ use tracing_subscriber::{
     reload,
 };
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// Number of lines that a listener may lag behind.
 const DEPTH: usize = 1024;
 
 /// Maximum number of listeners per format. Each line is formatted once and sent to all of them.
-pub(crate) const MOST: usize = 16;
+pub const MOST: usize = 16;
 
 /// The most verbose level streamed from libraries. At finer levels, sending a line would log
 /// further ones.
@@ -202,7 +202,9 @@ where
     ) -> fmt::Result {
         let about = event.metadata();
         SystemTime.format_time(&mut line)?;
-        write!(line, " {:7} {}: ", format!("[{}]", about.level()), about.target())?;
+        let name = super::names::name_of(about.target());
+        let module = name.as_deref().unwrap_or(about.target());
+        write!(line, " {:7} {module}: ", format!("[{}]", about.level()))?;
         context.field_format().format_fields(line.by_ref(), event)?;
         writeln!(line)
     }
@@ -242,8 +244,8 @@ impl io::Write for LineWriter<'_> {
 
 /// Held by tests that listen to the log. The maximum level is set for the whole process, and two
 /// tests that change it at once could undo each other's change.
-#[cfg(test)]
-pub(crate) static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+#[cfg(any(test, feature = "testing"))]
+pub static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[cfg(test)]
 mod tests {

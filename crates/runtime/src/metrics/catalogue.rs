@@ -3,7 +3,8 @@
 //! `docs/reference/metrics.md` is generated from it, and the exposition uses it. A test compares it with the
 //! metrics of a running daemon, and with those used by dashboards and alerts.
 
-use crate::model::closed_set;
+use rollcall_model::closed_set;
+
 use std::fmt::Write as _;
 
 closed_set! {
@@ -439,7 +440,7 @@ pub fn markdown() -> String {
     let mut out = String::from(
         "# Metrics\n\n\
          All metrics exposed at `/metrics`. The *Series* column shows what the number of series \
-         grows with. This file is generated from `src/runtime/metrics/catalogue.rs`.\n\n",
+         grows with. This file is generated from `crates/runtime/src/metrics/catalogue.rs`.\n\n",
     );
     table(&[ALL, OBJECTIVES].concat(), &mut out);
     out.push_str(

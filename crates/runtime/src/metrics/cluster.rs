@@ -6,19 +6,19 @@ use super::{Daemon, catalogue, set_count};
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
-pub(crate) struct Cluster {
-    pub(crate) joined: IntGauge,
-    pub(crate) joins: IntCounter,
-    pub(crate) stale: IntGauge,
-    pub(crate) etcd_full: IntGauge,
-    pub(crate) pending: IntGauge,
-    pub(crate) sync_errors: IntCounter,
+pub struct Cluster {
+    pub joined: IntGauge,
+    pub joins: IntCounter,
+    pub stale: IntGauge,
+    pub etcd_full: IntGauge,
+    pub pending: IntGauge,
+    pub sync_errors: IntCounter,
     members: IntGaugeVec,
 }
 
 impl Cluster {
     /// Adds the families to those of a daemon, which must not have them yet.
-    pub(crate) fn register(daemon: &Daemon) -> Self {
+    pub fn register(daemon: &Daemon) -> Self {
         let r = &daemon.registry;
         Self {
             joined: r.gauge(&catalogue::CLUSTER_JOINED),
@@ -31,7 +31,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn set_members(&self, alive: usize, failed: usize) {
+    pub fn set_members(&self, alive: usize, failed: usize) {
         for (state, count) in [("alive", alive), ("failed", failed)] {
             set_count(&self.members.with_label_values(&[state]), count);
         }

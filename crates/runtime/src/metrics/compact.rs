@@ -136,8 +136,9 @@ impl Merged {
 mod tests {
     use std::time::Duration;
 
+    use rollcall_model::clock::Timestamp;
+
     use super::*;
-    use crate::model::clock::Timestamp;
 
     #[test]
     fn merged_buckets_add_up_and_have_their_latest_exemplar() {

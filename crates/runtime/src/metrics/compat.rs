@@ -4,11 +4,10 @@
 
 use prometheus::IntGauge;
 
-use crate::{
-    model::front::front,
-    probe::Protocol,
-    runtime::metrics::{Daemon, PerTarget, Settings},
-};
+use rollcall_model::front;
+use rollcall_probe::Protocol;
+
+use crate::metrics::{Daemon, PerTarget, Settings};
 
 front! {
     /// What `/metrics` shows.

@@ -10,14 +10,12 @@ use prometheus::{
     Gauge, GaugeVec, Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec,
 };
 
-use crate::{
-    model::{
-        Extra, Status,
-        clock::{self, Timestamp},
-        closed_set,
-    },
-    probe::ProbeType,
+use rollcall_model::{
+    Extra, Status,
+    clock::{self, Timestamp},
+    closed_set,
 };
+use rollcall_probe::ProbeType;
 
 use super::{
     catalogue, incidents::IncidentMetrics, new_series::SeenSeries, process, registry::Registry,
@@ -63,7 +61,8 @@ pub struct Daemon {
     pub lag: Histogram,
     skipped: [IntCounter; Skip::COUNT],
     extra: [IntCounter; Extra::COUNT],
-    pub(crate) detection: HistogramVec,
+    #[doc(hidden)]
+    pub detection: HistogramVec,
     /// Idle connections held as tripwires.
     pub tripwires: IntGauge,
     tripwire_cuts: IntCounterVec,
@@ -110,8 +109,10 @@ pub struct Daemon {
     /// Connections closed at once because their client had too many.
     pub connections_refused: IntCounter,
     /// Requests beyond a limit of their client, by kind and limit.
-    pub(crate) requests_refused: IntCounterVec,
-    pub(crate) blind_spots: IntGaugeVec,
+    #[doc(hidden)]
+    pub requests_refused: IntCounterVec,
+    #[doc(hidden)]
+    pub blind_spots: IntGaugeVec,
     /// 1 if the last reload of the configuration succeeded, otherwise 0.
     pub reload_successful: IntGauge,
     /// When the configuration was last reloaded successfully, in seconds since the Unix epoch.
@@ -122,16 +123,20 @@ pub struct Daemon {
     pub http_requests: IntCounterVec,
     /// Time until the response headers are sent, by route, in seconds.
     pub http_duration: HistogramVec,
-    pub(crate) grpc_requests: IntCounterVec,
-    pub(crate) grpc_duration: HistogramVec,
+    #[doc(hidden)]
+    pub grpc_requests: IntCounterVec,
+    #[doc(hidden)]
+    pub grpc_duration: HistogramVec,
     dns_requests: IntCounterVec,
     dns_duration: HistogramVec,
     /// Metrics about the daemon's self-health.
     pub doubt: SelfHealthMetrics,
     /// Series that were dropped, by family.
     pub series_dropped: IntCounterVec,
-    pub(crate) incidents: IncidentMetrics,
-    pub(crate) seen_series: SeenSeries,
+    #[doc(hidden)]
+    pub incidents: IncidentMetrics,
+    #[doc(hidden)]
+    pub seen_series: SeenSeries,
 }
 
 impl Daemon {
@@ -154,7 +159,7 @@ impl Daemon {
             flying.remove_label_values(&[pushed.as_str()]).expect("every protocol has a series");
         }
         let limit = r.gauges(&catalogue::PROBES_IN_FLIGHT_LIMIT);
-        r.gauges(&catalogue::BUILD_INFO).with_label_values(&crate::runtime::build::LABELS).set(1);
+        r.gauges(&catalogue::BUILD_INFO).with_label_values(&crate::build::LABELS).set(1);
         let made = Self {
             lag: r.histogram(&catalogue::SCHEDULER_LAG, &LAG_BUCKETS),
             skipped: std::array::from_fn(|at| Skip::ALL[at])
@@ -279,7 +284,8 @@ impl Daemon {
     }
 
     /// The number of probes in flight for a protocol.
-    pub(crate) fn probes_in_flight(&self, protocol: ProbeType) -> &IntGauge {
+    #[doc(hidden)]
+    pub fn probes_in_flight(&self, protocol: ProbeType) -> &IntGauge {
         &self.in_flight[protocol.index()]
     }
 

@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use rollcall_model::clock::Timestamp;
+
 use super::text::Value;
-use crate::model::clock::Timestamp;
 
 /// The resolution of exponential buckets: 2^3 to each power of two, so each is 9 % wider than the
 /// one before.
@@ -11,34 +12,34 @@ pub(crate) const SCHEMA: i32 = 3;
 
 /// One series of a histogram.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Histogram<'a> {
-    pub(crate) bounds: &'a [f64],
+pub struct Histogram<'a> {
+    pub bounds: &'a [f64],
     /// Not cumulative; one more than `bounds`, for infinity.
-    pub(crate) counts: &'a [u64],
-    pub(crate) sum: Value,
+    pub counts: &'a [u64],
+    pub sum: Value,
     /// By bucket; there may be fewer than buckets.
-    pub(crate) exemplars: &'a [Option<Exemplar>],
-    pub(crate) native: Option<&'a Exponential>,
+    pub exemplars: &'a [Option<Exemplar>],
+    pub native: Option<&'a Exponential>,
 }
 
 /// A traced observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Exemplar {
-    pub(crate) trace_id: u128,
-    pub(crate) took: Duration,
-    pub(crate) at: Timestamp,
+pub struct Exemplar {
+    pub trace_id: u128,
+    pub took: Duration,
+    pub at: Timestamp,
 }
 
 /// The buckets of a native histogram. Only those in use take memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Exponential {
+pub struct Exponential {
     pub(super) zeros: u64,
     /// Bucket `i` counts values above `base^(i-1)` and up to `base^i`.
     pub(super) buckets: BTreeMap<i32, u64>,
 }
 
 impl Exponential {
-    pub(crate) fn observe(&mut self, took: Duration) {
+    pub fn observe(&mut self, took: Duration) {
         if took.is_zero() {
             self.zeros += 1;
         } else {

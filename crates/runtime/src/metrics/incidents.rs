@@ -5,11 +5,11 @@ use prometheus::{IntCounter, IntGauge};
 use super::{catalogue, registry::Registry};
 
 #[derive(Debug, Clone)]
-pub(crate) struct IncidentMetrics {
-    pub(crate) open: IntGauge,
-    pub(crate) opened: IntCounter,
-    pub(crate) cycles: IntGauge,
-    pub(crate) unknown: IntGauge,
+pub struct IncidentMetrics {
+    pub open: IntGauge,
+    pub opened: IntCounter,
+    pub cycles: IntGauge,
+    pub unknown: IntGauge,
 }
 
 impl IncidentMetrics {

@@ -5,48 +5,48 @@ use prometheus::{IntCounterVec, IntGauge, IntGaugeVec};
 use super::{Daemon, catalogue, registry::Registry};
 
 /// The resource by which agents report to a hub.
-pub(crate) const LEASES: &str = "leases";
+pub const LEASES: &str = "leases";
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
-pub(crate) struct Kubernetes {
-    pub(crate) daemon: Daemon,
-    pub(crate) discovery_up: IntGaugeVec,
-    pub(crate) forbidden: IntGaugeVec,
-    pub(crate) pods: IntGaugeVec,
-    pub(crate) invalid_annotations: IntGaugeVec,
-    pub(crate) gate_pods: IntGaugeVec,
-    pub(crate) gate_updates: IntCounterVec,
-    pub(crate) report_writes: IntCounterVec,
+pub struct Kubernetes {
+    pub daemon: Daemon,
+    pub discovery_up: IntGaugeVec,
+    pub forbidden: IntGaugeVec,
+    pub pods: IntGaugeVec,
+    pub invalid_annotations: IntGaugeVec,
+    pub gate_pods: IntGaugeVec,
+    pub gate_updates: IntCounterVec,
+    pub report_writes: IntCounterVec,
 }
 
 impl Kubernetes {
     /// Adds the families of an agent to those of a daemon, which must not have them yet.
-    pub(crate) fn register(daemon: &Daemon) -> Self {
+    pub fn register(daemon: &Daemon) -> Self {
         Self::new(daemon, &daemon.registry)
     }
 
     /// The same for a hub, which exports only those of its watches.
-    pub(crate) fn register_for_hub(daemon: &Daemon) -> Self {
+    pub fn register_for_hub(daemon: &Daemon) -> Self {
         Self::new(daemon, &Registry::default())
     }
 
     /// Says that a hub belongs to this agent.
-    pub(crate) fn expect_hub(&self) {
+    pub fn expect_hub(&self) {
         self.daemon.registry.gauge(&catalogue::HUB_EXPECTED).set(1);
     }
 
     /// Adds the family of a daemon that watches all agents.
-    pub(crate) fn register_agents(&self) -> IntGauge {
+    pub fn register_agents(&self) -> IntGauge {
         self.daemon.registry.gauge(&catalogue::KUBERNETES_AGENTS)
     }
 
     /// Adds the family of a hub that hears its agents.
-    pub(crate) fn register_rejected_reports(&self) -> IntCounterVec {
+    pub fn register_rejected_reports(&self) -> IntCounterVec {
         self.daemon.registry.counters(&catalogue::HUB_REPORTS_REJECTED)
     }
 
-    pub(crate) fn set_forbidden(&self, resource: &str, is_so: bool) {
+    pub fn set_forbidden(&self, resource: &str, is_so: bool) {
         if is_so {
             self.forbidden.with_label_values(&[resource]).set(1);
         } else {

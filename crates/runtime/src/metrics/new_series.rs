@@ -13,7 +13,7 @@ use std::{collections::HashMap, hash::BuildHasher as _, net::IpAddr, sync::Arc, 
 use foldhash::fast::RandomState;
 use tokio::time::Instant;
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// How long a scraper is waited for: a little more than the longest usual interval, two minutes.
 const MAX_INTERVAL: Duration = Duration::from_secs(150);
@@ -23,7 +23,7 @@ const MAX_SCRAPERS: usize = 64;
 
 /// Which series the scrapers have seen. Clones share the same state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SeenSeries(Arc<Mutex<State>>);
+pub struct SeenSeries(Arc<Mutex<State>>);
 
 /// Scrapes are numbered from 1, in the order in which they begin.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ struct Appearances {
 
 /// Tells one scrape which of its series are new.
 #[derive(Debug)]
-pub(crate) struct NewSeries {
+pub struct NewSeries {
     seen: SeenSeries,
     scraper: IpAddr,
     number: u64,
@@ -61,7 +61,7 @@ pub(crate) struct NewSeries {
 
 impl SeenSeries {
     /// Begins a scrape. To the very first scraper nothing is new: the events may be weeks old.
-    pub(crate) fn begin_scrape(&self, scraper: IpAddr) -> NewSeries {
+    pub fn begin_scrape(&self, scraper: IpAddr) -> NewSeries {
         let mut state = self.0.lock();
         state.latest += 1;
         state.scrapers.retain(|_, finished| finished.at.elapsed() < MAX_INTERVAL);

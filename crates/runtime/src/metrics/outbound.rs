@@ -4,14 +4,15 @@ use std::{collections::HashSet, sync::Arc};
 
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
+use rollcall_model::sync::Mutex;
+
 use super::{Daemon, catalogue};
-use crate::model::sync::Mutex;
 
 const LATENCY_BUCKETS: [f64; 7] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0];
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
-pub(crate) struct Outbound {
+pub struct Outbound {
     names: Arc<Mutex<HashSet<String>>>,
     requests: IntCounterVec,
     circuit_open: IntGaugeVec,
@@ -21,35 +22,35 @@ pub(crate) struct Outbound {
     latency: HistogramVec,
     queue_length: IntGaugeVec,
     queue_capacity: IntGaugeVec,
-    pub(crate) spans: IntCounterVec,
-    pub(crate) alerts: IntGaugeVec,
-    pub(crate) alerts_direct: IntGaugeVec,
-    pub(crate) alert_delivered: IntGaugeVec,
-    pub(crate) alert_start: IntGaugeVec,
+    pub spans: IntCounterVec,
+    pub alerts: IntGaugeVec,
+    pub alerts_direct: IntGaugeVec,
+    pub alert_delivered: IntGaugeVec,
+    pub alert_start: IntGaugeVec,
 }
 
 /// The series of one destination.
 #[derive(Debug, Clone)]
-pub(crate) struct Series {
-    pub(crate) successes: IntCounter,
-    pub(crate) failures: IntCounter,
-    pub(crate) circuit_open: IntGauge,
+pub struct Series {
+    pub successes: IntCounter,
+    pub failures: IntCounter,
+    pub circuit_open: IntGauge,
 }
 
 /// The series of one Alertmanager or webhook.
 #[derive(Debug, Clone)]
-pub(crate) struct Notifications {
-    pub(crate) sent: IntCounter,
-    pub(crate) errors: IntCounter,
-    pub(crate) dropped: IntCounter,
-    pub(crate) latency: Histogram,
-    pub(crate) queue_length: IntGauge,
-    pub(crate) queue_capacity: IntGauge,
+pub struct Notifications {
+    pub sent: IntCounter,
+    pub errors: IntCounter,
+    pub dropped: IntCounter,
+    pub latency: Histogram,
+    pub queue_length: IntGauge,
+    pub queue_capacity: IntGauge,
 }
 
 impl Outbound {
     /// Adds the families to those of a daemon, which must not have them yet.
-    pub(crate) fn register(daemon: &Daemon) -> Self {
+    pub fn register(daemon: &Daemon) -> Self {
         let r = &daemon.registry;
         Self {
             names: Arc::default(),
@@ -70,7 +71,7 @@ impl Outbound {
     }
 
     /// The name itself if it is free, otherwise with `#2`, `#3` and so on.
-    pub(crate) fn unique_name(&self, name: &str) -> String {
+    pub fn unique_name(&self, name: &str) -> String {
         let (mut names, mut unique, mut number) = (self.names.lock(), name.to_owned(), 1);
         while !names.insert(unique.clone()) {
             number += 1;
@@ -80,7 +81,7 @@ impl Outbound {
     }
 
     /// Frees a name, and removes its series.
-    pub(crate) fn release(&self, name: &str) {
+    pub fn release(&self, name: &str) {
         for result in ["success", "failure"] {
             drop(self.requests.remove_label_values(&[name, result]));
         }
@@ -94,7 +95,7 @@ impl Outbound {
         self.names.lock().remove(name);
     }
 
-    pub(crate) fn of(&self, destination: &str) -> Series {
+    pub fn of(&self, destination: &str) -> Series {
         Series {
             successes: self.requests.with_label_values(&[destination, "success"]),
             failures: self.requests.with_label_values(&[destination, "failure"]),
@@ -103,11 +104,11 @@ impl Outbound {
     }
 
     /// For a receiver that is gone, and has no other series.
-    pub(crate) fn count_dropped(&self, receiver: &str, count: usize) {
+    pub fn count_dropped(&self, receiver: &str, count: usize) {
         self.dropped.with_label_values(&[receiver]).inc_by(count as u64);
     }
 
-    pub(crate) fn notifications(&self, receiver: &str) -> Notifications {
+    pub fn notifications(&self, receiver: &str) -> Notifications {
         let labels = &[receiver];
         Notifications {
             sent: self.sent.with_label_values(labels),

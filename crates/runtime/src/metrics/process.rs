@@ -8,6 +8,8 @@
 
 use std::{fs, str::FromStr};
 
+use rollcall_model::clock::Timestamp;
+
 use super::{
     catalogue::{
         Family, PROCESS_CPU, PROCESS_FDS, PROCESS_MAX_FDS, PROCESS_RESIDENT, PROCESS_START,
@@ -15,14 +17,13 @@ use super::{
     },
     text::{Value, Writer},
 };
-use crate::model::clock::Timestamp;
 
 /// Kernel clock ticks per second in `/proc`: `USER_HZ`, which is 100 on every Linux architecture
 /// this crate builds for (proc(5)).
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Writes all metrics that can be read, and omits the others.
-pub(crate) fn write(writer: &mut Writer, started: Timestamp) {
+pub fn write(writer: &mut Writer, started: Timestamp) {
     gauge(writer, &PROCESS_START, started.seconds());
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // The process name in parentheses may contain spaces, so fields are counted after it (proc(5)).

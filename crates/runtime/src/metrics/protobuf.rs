@@ -226,7 +226,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::runtime::metrics::text::push_label;
+    use crate::metrics::text::push_label;
 
     proptest! {
         #[test]

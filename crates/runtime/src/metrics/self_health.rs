@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use prometheus::{Histogram, IntCounter, IntGauge};
 
-use crate::judge::self_health::{Reachability, Report, Symptom};
+use rollcall_judge::self_health::{Reachability, Report, Symptom};
+
+use rollcall_model::closed_set;
 
 use super::{catalogue, registry::Registry, set_count};
-use crate::model::closed_set;
 
 const CANARY_BUCKETS: [f64; 8] = [0.000_1, 0.000_5, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5];
 

@@ -5,29 +5,30 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
+use rollcall_model::sync::Mutex;
+
 use super::{Daemon, catalogue, set_count};
-use crate::model::sync::Mutex;
 
 /// Numbers of checks by the labels of [`catalogue::QUORUM_DISSENTING`].
 pub(crate) type Dissent = BTreeMap<[ArcStr; 5], usize>;
 
 #[derive(Debug)]
-pub(crate) struct SharedMetrics {
-    pub(crate) slots: IntGauge,
-    pub(crate) checks: IntGauge,
-    pub(crate) unwritten: IntGauge,
-    pub(crate) unprobed: IntGauge,
-    pub(crate) configurations: IntGauge,
-    pub(crate) adopted: IntCounter,
-    pub(crate) writes: IntCounterVec,
-    pub(crate) probes: IntCounter,
+pub struct SharedMetrics {
+    pub slots: IntGauge,
+    pub checks: IntGauge,
+    pub unwritten: IntGauge,
+    pub unprobed: IntGauge,
+    pub configurations: IntGauge,
+    pub adopted: IntCounter,
+    pub writes: IntCounterVec,
+    pub probes: IntCounter,
     dissenting: IntGaugeVec,
     shown: Mutex<Dissent>,
 }
 
 impl SharedMetrics {
     /// Adds the families to those of a daemon, which must not have them yet.
-    pub(crate) fn register(daemon: &Daemon) -> Self {
+    pub fn register(daemon: &Daemon) -> Self {
         let r = &daemon.registry;
         let writes = r.counters(&catalogue::SHARED_WRITES);
         for result in ["committed", "fenced", "failed"] {
@@ -48,7 +49,7 @@ impl SharedMetrics {
     }
 
     /// Replaces all series. Those that stay are never missing from a scrape.
-    pub(crate) fn set_dissent(&self, dissent: Dissent) {
+    pub fn set_dissent(&self, dissent: Dissent) {
         let mut shown = self.shown.lock();
         for labels in shown.keys().filter(|labels| !dissent.contains_key(*labels)) {
             self.dissenting.remove_label_values(&labels.each_ref().map(ArcStr::as_str)).ok();

@@ -12,6 +12,8 @@ use std::{
 
 use prometheus::proto::{MetricFamily, MetricType};
 
+use rollcall_model::clock::Timestamp;
+
 use super::{
     catalogue::{Family, Kind},
     compact::{Merged, Shape},
@@ -19,7 +21,6 @@ use super::{
     new_series::NewSeries,
     protobuf,
 };
-use crate::model::clock::Timestamp;
 
 /// Why results of writing to a [`String`] are not checked.
 const INFALLIBLE: &str = "a String takes all that is written to it";
@@ -29,7 +30,7 @@ pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// An exposition format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Format {
+pub enum Format {
     #[default]
     Text,
     OpenMetrics,
@@ -37,7 +38,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    pub(crate) const fn content_type(self) -> &'static str {
+    pub const fn content_type(self) -> &'static str {
         match self {
             Self::Text => CONTENT_TYPE,
             Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -81,34 +82,41 @@ pub struct Writer {
     out: String,
     format: Format,
     protobuf: protobuf::Encoder,
-    pub(crate) is_compact: bool,
+    #[doc(hidden)]
+    pub is_compact: bool,
     /// That of the current family.
     shape: Shape,
     /// Present if the reader is a Prometheus.
-    pub(crate) new_series: Option<NewSeries>,
+    #[doc(hidden)]
+    pub new_series: Option<NewSeries>,
 }
 
 impl Writer {
-    pub(crate) fn new(format: Format) -> Self {
+    #[doc(hidden)]
+    pub fn new(format: Format) -> Self {
         Self { format, ..Self::default() }
     }
 
     /// The same writer, which leaves out what `metrics.compact` does if `is_compact`.
-    pub(crate) fn compact(self, is_compact: bool) -> Self {
+    #[doc(hidden)]
+    pub fn compact(self, is_compact: bool) -> Self {
         Self { is_compact, ..self }
     }
 
-    pub(crate) const fn format(&self) -> Format {
+    #[doc(hidden)]
+    pub const fn format(&self) -> Format {
         self.format
     }
 
     /// Like [`Writer::text`], in any format.
-    pub(crate) fn bytes(&self) -> &[u8] {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> &[u8] {
         if self.format == Format::Protobuf { &self.protobuf.out } else { self.out.as_bytes() }
     }
 
     /// Like [`Writer::take`], in any format.
-    pub(crate) fn take_bytes(&mut self) -> Vec<u8> {
+    #[doc(hidden)]
+    pub fn take_bytes(&mut self) -> Vec<u8> {
         match self.format {
             Format::Protobuf => std::mem::take(&mut self.protobuf.out),
             Format::Text | Format::OpenMetrics => self.take().into(),
@@ -174,7 +182,8 @@ impl Writer {
 
     /// Writes a sample of a counter whose series may appear with its first event: as 0 while it is
     /// [new](super::new_series).
-    pub(crate) fn lazy_counter(&mut self, name: &str, labels: &[&str], value: Value) {
+    #[doc(hidden)]
+    pub fn lazy_counter(&mut self, name: &str, labels: &[&str], value: Value) {
         if !self.shape.hides(labels, value) {
             let value = if self.is_new(name, labels) { Value::Count(0) } else { value };
             self.write_sample(name, labels, value);
@@ -260,7 +269,8 @@ impl Writer {
     }
 
     /// Writes a histogram with as much of it as the format can carry.
-    pub(crate) fn series(&mut self, name: &str, labels: &str, histogram: &Histogram<'_>) {
+    #[doc(hidden)]
+    pub fn series(&mut self, name: &str, labels: &str, histogram: &Histogram<'_>) {
         match self.shape {
             Shape::LeftOut => {}
             Shape::Buckets(kept) => {
@@ -313,7 +323,8 @@ impl Writer {
     }
 
     /// Ends the exposition.
-    pub(crate) fn finish(&mut self) {
+    #[doc(hidden)]
+    pub fn finish(&mut self) {
         if let Some(new_series) = self.new_series.take() {
             new_series.finish();
         }

@@ -6,15 +6,15 @@ use super::{Daemon, catalogue};
 
 /// Clones share the same values.
 #[derive(Debug, Clone)]
-pub(crate) struct Tls {
-    pub(crate) expiry: IntGaugeVec,
-    pub(crate) lifetime: IntGaugeVec,
-    pub(crate) handshake_failures: IntCounter,
+pub struct Tls {
+    pub expiry: IntGaugeVec,
+    pub lifetime: IntGaugeVec,
+    pub handshake_failures: IntCounter,
 }
 
 impl Tls {
     /// Adds the families to those of a daemon, which must not have them yet.
-    pub(crate) fn register(daemon: &Daemon) -> Self {
+    pub fn register(daemon: &Daemon) -> Self {
         Self {
             expiry: daemon.registry.gauges(&catalogue::TLS_EXPIRY),
             lifetime: daemon.registry.gauges(&catalogue::TLS_LIFETIME),

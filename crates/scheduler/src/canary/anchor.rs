@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::probe::{self, Endpoint, PrepareError, Probe, Target, UrlError};
+use rollcall_probe::{self as probe, Endpoint, PrepareError, Probe, Target, UrlError};
 
 /// A target that should always answer while the network works.
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, schemars::JsonSchema)]

@@ -11,10 +11,8 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
-use crate::{
-    judge::self_health::{Headroom, Taken},
-    probe::ephemeral_ports,
-};
+use rollcall_judge::self_health::{Headroom, Taken};
+use rollcall_probe::ephemeral_ports;
 
 /// The kernel's socket statistics, for IPv4 and IPv6.
 const SOCKETS: [&str; 2] = ["/proc/self/net/sockstat", "/proc/self/net/sockstat6"];
@@ -66,8 +64,9 @@ fn sockets(text: &str) -> u64 {
 mod tests {
     use std::net::TcpListener;
 
+    use rollcall_testing::in_own_network;
+
     use super::*;
-    use crate::testing::in_own_network;
 
     #[test]
     fn sockets_of_both_versions_are_counted_and_those_that_wait() {

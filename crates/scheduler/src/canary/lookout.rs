@@ -11,15 +11,14 @@ use ipnet::IpNet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
-use super::Anchor;
-use crate::{
-    judge::{Verdict, self_health::SelfHealth},
-    monitor::{
-        checks::CheckTable,
-        uplink::{Sign, Witness, is_remote},
-    },
-    probe::{Prober, Target},
+use rollcall_judge::{Verdict, self_health::SelfHealth};
+use rollcall_monitor::{
+    checks::CheckTable,
+    uplink::{Sign, Witness, is_remote},
 };
+use rollcall_probe::{Prober, Target};
+
+use super::Anchor;
 
 /// How long the answer to a scheduled probe is waited for. With many targets, that is all it takes.
 const LISTEN: Duration = Duration::from_millis(100);
@@ -47,18 +46,18 @@ const MAX_HELD: Duration = Duration::from_secs(5 * 60);
 
 /// Gives the rulings of `monitor::uplink`.
 #[derive(Debug)]
-pub(crate) struct Lookout<P, R> {
+pub struct Lookout<P, R> {
     /// Connects to receivers, to which `egress` does not apply.
-    pub(crate) own: P,
+    pub own: P,
     /// Probes targets and anchors.
-    pub(crate) prober: P,
+    pub prober: P,
     /// Gives the known addresses of each receiver, or of its proxy.
-    pub(crate) receivers: R,
+    pub receivers: R,
     /// Gives the networks of this host.
-    pub(crate) networks: fn() -> Vec<IpNet>,
-    pub(crate) anchors: Vec<Anchor>,
-    pub(crate) check_table: Arc<CheckTable>,
-    pub(crate) self_health: SelfHealth,
+    pub networks: fn() -> Vec<IpNet>,
+    pub anchors: Vec<Anchor>,
+    pub check_table: Arc<CheckTable>,
+    pub self_health: SelfHealth,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +88,7 @@ fn count_hosts<'a>(all: impl Iterator<Item = &'a [SocketAddr]>) -> usize {
 
 impl<P: Prober, R: Fn() -> Vec<Vec<SocketAddr>>> Lookout<P, R> {
     /// Never returns.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let uplink = self.check_table.uplink();
         uplink.watch((self.networks)());
         loop {

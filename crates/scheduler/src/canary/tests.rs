@@ -5,12 +5,11 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+use rollcall_judge::self_health::Confidence;
+use rollcall_model::{Observation, Reason, clock::Timestamp};
+use rollcall_probe::{Held, Network, egress::Policy};
+
 use super::*;
-use crate::{
-    judge::self_health::Confidence,
-    model::{Observation, Reason, clock::Timestamp},
-    probe::{Held, Network, egress::Policy},
-};
 
 /// Plays the canary and the anchors; whoever is asked answers after 10 ms, or hangs.
 #[derive(Debug, Clone, Default)]
@@ -47,7 +46,7 @@ fn config(anchors: &[&str]) -> Config {
 fn start(
     played: &Played,
     config: Config,
-) -> (SelfHealth, metrics::Daemon, crate::runtime::tasks::Tasks) {
+) -> (SelfHealth, metrics::Daemon, rollcall_runtime::tasks::Tasks) {
     let (doubt, metrics) = (SelfHealth::new(config.abstain_at), metrics::Daemon::new());
     let canary = Canary {
         own: played.clone(),
@@ -55,7 +54,7 @@ fn start(
         doubt: doubt.clone(),
         metrics: metrics.clone(),
     };
-    let mut tasks = crate::runtime::tasks::Tasks::default();
+    let mut tasks = rollcall_runtime::tasks::Tasks::default();
     tasks.spawn("vantage", canary.run(config, CancellationToken::new()));
     (doubt, metrics, tasks)
 }

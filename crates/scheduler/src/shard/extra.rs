@@ -5,19 +5,18 @@ use std::cmp::Reverse;
 use arcstr::ArcStr;
 use tracing::debug;
 
+use rollcall_judge::Maintenance;
+use rollcall_model::{Extra, Observation, Outcome, Status, clock};
+use rollcall_probe::Prober;
+use rollcall_runtime::metrics::Skip;
+
 use super::Shard;
 use crate::{
-    judge::Maintenance,
-    model::{Extra, Observation, Outcome, Status, clock},
-    probe::Prober,
-    runtime::metrics::Skip,
-    scheduler::{
-        pacing::{Ended, Pacing},
-        plan::Micros,
-        rate_limit::LimitTest,
-        row::Row,
-        tripwire::{End, ProbeResult, Then},
-    },
+    pacing::{Ended, Pacing},
+    plan::Micros,
+    rate_limit::LimitTest,
+    row::Row,
+    tripwire::{End, ProbeResult, Then},
 };
 
 /// How soon an urgent probe for which there was no slot is tried again.

@@ -6,12 +6,10 @@ use futures_util::FutureExt as _;
 use tokio::{task::JoinSet, time::Instant};
 use tracing::error;
 
-use crate::{
-    model::Observation,
-    monitor::checks::Check,
-    outbound::traces::Tracer,
-    probe::{Poller, Prober, Target, Ticket, http::Ids},
-};
+use rollcall_model::Observation;
+use rollcall_monitor::checks::Check;
+use rollcall_outbound::traces::Tracer;
+use rollcall_probe::{Poller, Prober, Target, Ticket, http::Ids};
 
 use super::{
     super::{plan::Micros, row::FlightId},

@@ -1,14 +1,13 @@
 //! Applies the test for a rate limit (`rate_limit`) to the results of a prober thread.
 
+use rollcall_model::{Observation, Outcome, Status};
+use rollcall_monitor::checks::Check;
+use rollcall_probe::Prober;
+
 use super::{Shard, extra::SOON};
 use crate::{
-    model::{Observation, Outcome, Status},
-    monitor::checks::Check,
-    probe::Prober,
-    scheduler::{
-        plan::{self, Micros},
-        rate_limit::{self, Finding, LimitTest},
-    },
+    plan::{self, Micros},
+    rate_limit::{self, Finding, LimitTest},
 };
 
 impl<P: Prober> Shard<P> {

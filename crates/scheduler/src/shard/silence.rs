@@ -7,17 +7,16 @@ use std::{mem, ops::Range};
 
 use tokio::time::Instant;
 
+use rollcall_judge::Verdict;
+use rollcall_model::{Extra, Observation, Outcome};
+use rollcall_monitor::{checks::Definition, uplink::Ruling};
+use rollcall_probe::Prober;
+use rollcall_runtime::metrics::Void;
+
 use super::{Flight, Shard};
 use crate::{
-    judge::Verdict,
-    model::{Extra, Observation, Outcome},
-    monitor::{checks::Definition, uplink::Ruling},
-    probe::Prober,
-    runtime::metrics::Void,
-    scheduler::{
-        plan::{Micros, micros},
-        stall::annul,
-    },
+    plan::{Micros, micros},
+    stall::annul,
 };
 
 /// How often the failures that wait are looked at.

@@ -5,13 +5,11 @@ use std::time::Duration;
 use opentelemetry::{KeyValue, trace::SpanKind};
 use tracing::debug;
 
-use crate::{
-    model::{Answer, Observation, Outcome},
-    monitor::checks::Check,
-    outbound::traces::{Span, Tracer},
-    probe::{Prober, http::Ids},
-    runtime::metrics::histogram::Exemplar,
-};
+use rollcall_model::{Answer, Observation, Outcome};
+use rollcall_monitor::checks::Check;
+use rollcall_outbound::traces::{Span, Tracer};
+use rollcall_probe::{Prober, http::Ids};
+use rollcall_runtime::metrics::histogram::Exemplar;
 
 /// The ids of the next probe of a check, if it is to be traced. One that follows a failure is.
 pub(super) fn sample(tracer: &Tracer, check: &Check) -> Option<Ids> {

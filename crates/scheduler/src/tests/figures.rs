@@ -2,8 +2,9 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 
+use rollcall_monitor::state::Times;
+
 use super::*;
-use crate::monitor::state::Times;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -31,7 +31,7 @@ async fn no_more_probes_are_under_way_than_allowed() {
     rig.check_table.replace((1..=30).map(|port| registration(port, schedule(TEN)))).await;
     for _ in 0..300 {
         sleep(Duration::from_millis(100)).await;
-        assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get() <= 10);
+        assert!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Tcp).get() <= 10);
     }
     assert!(rig.metrics.skipped(Skip::Saturated) > 20);
 }
@@ -65,7 +65,7 @@ async fn no_more_probes_are_under_way_to_a_host_than_allowed() {
     let crowd = (1..=30).map(|port| registration(port, schedule(TEN)));
     rig.check_table.replace(crowd.chain([elsewhere(99)])).await;
     sleep(TEN * 3).await;
-    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get() <= 5);
+    assert!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Tcp).get() <= 5);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
     assert_eq!(rig.starts(99).len(), 3, "another host is not held up");
 }
@@ -75,7 +75,7 @@ async fn no_more_probes_are_under_way_to_a_host_than_allowed() {
 async fn checks_of_one_url_ask_one_host() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));
-    let url = crate::probe::http::HttpSpec {
+    let url = rollcall_probe::http::HttpSpec {
         url: Some("http://proxy:8080/".parse().unwrap()),
         ..Default::default()
     };
@@ -86,7 +86,7 @@ async fn checks_of_one_url_ask_one_host() {
     }
     rig.check_table.replace(crowd).await;
     sleep(TEN * 3).await;
-    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Http).get() <= 4);
+    assert!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Http).get() <= 4);
     assert!(rig.metrics.skipped(Skip::Destination) > 20);
 }
 
@@ -94,11 +94,11 @@ async fn checks_of_one_url_ask_one_host() {
 async fn programs_ask_no_host() {
     let settings = Settings { max_per_host: 4, ..SETTINGS };
     let rig = Rig::new(settings, |_, _| Act::Finds(TEN * 9 / 10, Outcome::Success));
-    let program = crate::probe::exec::Spec { args: vec!["check".into()], ..Default::default() };
+    let program = rollcall_probe::exec::Spec { args: vec!["check".into()], ..Default::default() };
     rig.check_table.replace(asked_by(&program.into())).await;
     sleep(TEN * 3).await;
     assert_eq!(rig.metrics.skipped(Skip::Destination), 0);
-    assert!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Exec).get() > 4);
+    assert!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Exec).get() > 4);
 }
 
 /// Thirty registrations at one host that are asked like this.

@@ -1,7 +1,9 @@
 //! After maintenance, only new results count.
 
+use rollcall_judge::Verdict;
+use rollcall_model::Status;
+
 use super::{pacing::lively, *};
-use crate::{judge::Verdict, model::Status};
 
 const SECOND: Duration = Duration::from_secs(1);
 

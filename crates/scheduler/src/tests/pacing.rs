@@ -2,8 +2,9 @@
 
 use proptest::prelude::*;
 
+use rollcall_model::Extra;
+
 use super::*;
-use crate::model::Extra;
 
 /// Everything that results may change.
 pub(super) fn lively(interval: Duration) -> Schedule {
@@ -268,7 +269,7 @@ proptest! {
         outcomes in prop::collection::vec((0..4_u8, 0..30_u64), 1..400),
         probes in 0..6_u8,
     ) {
-        use crate::judge::Machine;
+        use rollcall_judge::Machine;
         use super::super::pacing::{Ended, Pacing};
         let pace = Pace { confirm_probes: probes, ..Pace::default() };
         let schedule = Schedule { pace, ..schedule(TEN) };
@@ -326,7 +327,7 @@ async fn a_wish_of_any_length_is_heard_within_bounds() {
 /// What a check does beyond its grid when a probe of it ends like this, with this wish.
 fn ends(
     pacing: &mut super::super::pacing::Pacing,
-    machine: &mut crate::judge::Machine,
+    machine: &mut rollcall_judge::Machine,
     started: i64,
     outcome: Outcome,
     ask_again: Option<Duration>,

@@ -13,7 +13,7 @@ async fn a_reload_that_changes_nothing_disturbs_nothing() {
         sleep(TEN / 7).await;
         assert_eq!(
             rig.check_table.replace(same()).await,
-            crate::monitor::checks::Difference::default()
+            rollcall_monitor::checks::Difference::default()
         );
     }
     let after = Arc::clone(&rig.check_table.instance("web-1").unwrap().checks[0]);
@@ -54,7 +54,7 @@ async fn a_check_that_asks_something_else_keeps_its_status_and_no_answer() {
         Arc::new(Probe::new(&ProbeSpec::Tcp(spec)).unwrap());
     rig.check_table.replace(vec![other]).await;
     sleep(SETTINGS.tick * 2).await;
-    assert_eq!((stats().status, stats().last_outcome), (crate::model::Status::Passing, None));
+    assert_eq!((stats().status, stats().last_outcome), (rollcall_model::Status::Passing, None));
 }
 
 /// A reload that touches a check while its probe hangs must not lose the probe, or a target that
@@ -117,16 +117,16 @@ async fn a_verdict_reached_while_a_check_changes_hands_is_told() {
     sleep(TEN * 3).await;
     let mut tagged = registration(1, schedule(TEN));
     tagged.instance.tags = ["new".into()].into();
-    rig.check_table.put(tagged, crate::monitor::checks::Source::Config);
+    rig.check_table.put(tagged, rollcall_monitor::checks::Source::Config);
     sleep(TEN * 4).await;
     assert_eq!(rig.told()[1..], ["web-1:up passing to critical (status)"]);
     let stats = || rig.check_table.instance("web-1").unwrap().checks[0].slot.read();
-    assert_eq!(stats().status, crate::model::Status::Passing, "of the new one nothing is known");
+    assert_eq!(stats().status, rollcall_model::Status::Passing, "of the new one nothing is known");
     // A publisher has looked at it.
     assert_eq!(rig.check_table.dirty().take_changed().len(), 1);
     rig.check_table.flush().await;
     sleep(SETTINGS.tick).await;
-    assert_eq!(stats().status, crate::model::Status::Critical);
+    assert_eq!(stats().status, rollcall_model::Status::Critical);
     assert_eq!(rig.check_table.dirty().take_changed().len(), 1, "it looks again");
     assert_eq!(stats().detail, None);
 }

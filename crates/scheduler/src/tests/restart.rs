@@ -1,11 +1,10 @@
 //! Checks that continue after a restart.
 
+use rollcall_judge::{Streak, Verdict};
+use rollcall_model::{Cause, CheckKey};
+use rollcall_monitor::checks::checkpoint::Known;
+
 use super::*;
-use crate::{
-    judge::{Streak, Verdict},
-    model::{Cause, CheckKey},
-    monitor::checks::checkpoint::Known,
-};
 
 /// Has the check table remember a check: its verdict, its failures in a row, and how many milliseconds
 /// before the start the last of them was.

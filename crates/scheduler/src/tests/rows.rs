@@ -2,14 +2,13 @@
 
 use std::borrow::Cow;
 
+use rollcall_model::{Extra, Outcome};
+
 use super::*;
 use crate::{
-    model::{Extra, Outcome},
-    scheduler::{
-        plan::Grid,
-        row::{FlightId, Row},
-        rows::Rows,
-    },
+    plan::Grid,
+    row::{FlightId, Row},
+    rows::Rows,
 };
 
 #[tokio::test(start_paused = true)]

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use rollcall_model::Tripwire;
+
 use super::*;
-use crate::model::Tripwire;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLI: Duration = Duration::from_millis(1);

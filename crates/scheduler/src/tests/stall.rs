@@ -2,12 +2,11 @@
 
 use tokio::time::Instant;
 
+use rollcall_judge::self_health::{Change, Reachability, Seen};
+use rollcall_model::Extra;
+use rollcall_runtime::metrics::Void;
+
 use super::*;
-use crate::{
-    judge::self_health::{Change, Reachability, Seen},
-    model::Extra,
-    runtime::metrics::Void,
-};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HANGS: Act = Act::Finds(SECOND, Outcome::Failure(Reason::TimeoutResponse));
@@ -35,7 +34,7 @@ async fn hold_up(rig: &Rig, runs: usize, long: Duration) {
     }
 }
 
-fn stats(rig: &Rig) -> crate::monitor::state::Stats {
+fn stats(rig: &Rig) -> rollcall_monitor::state::Stats {
     rig.check_table.instance("web-1").unwrap().checks[0].slot.read()
 }
 
@@ -187,7 +186,7 @@ async fn a_daemon_out_of_descriptors_loses_no_target() {
         review(&rig, Reachability::Unknown);
         worst = worst.max(rig.doubt.report(Instant::now()).score);
     }
-    assert!((1..crate::judge::self_health::DEFAULT_ABSTAIN_AT).contains(&worst), "{worst}");
+    assert!((1..rollcall_judge::self_health::DEFAULT_ABSTAIN_AT).contains(&worst), "{worst}");
     assert_eq!(rig.told().len(), 20, "all passing: {:?}", rig.told());
     for _ in 0..30 {
         sleep(SECOND).await;

@@ -1,7 +1,8 @@
 //! Runs start together, on ticks.
 
+use rollcall_monitor::checks::Check;
+
 use super::*;
-use crate::monitor::checks::Check;
 
 /// Six days on a tick of 100 µs are more ticks than 32 bits hold.
 #[tokio::test(start_paused = true)]

@@ -1,10 +1,12 @@
 //! Every probe has its whole timeout, and those that confirm one overlap.
 
+use rollcall_model::Extra;
+use rollcall_probe::exec;
+
 use super::{
     pacing::{after, lively, millis},
     *,
 };
-use crate::{model::Extra, probe::exec};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -71,5 +73,5 @@ async fn the_timeout_of_a_probe_that_an_answer_has_overtaken_does_not_count() {
     sleep(TEN * 30).await;
     assert_eq!(rig.check_table.checks()[0].slot.read().failures, 1);
     assert_eq!(rig.metrics.extra(Extra::Confirm).get(), 2);
-    assert_eq!(rig.metrics.probes_in_flight(crate::probe::ProbeType::Tcp).get(), 0);
+    assert_eq!(rig.metrics.probes_in_flight(rollcall_probe::ProbeType::Tcp).get(), 0);
 }

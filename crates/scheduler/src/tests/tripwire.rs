@@ -1,11 +1,10 @@
 //! Idle connections whose end is a hint.
 
+use rollcall_judge::self_health::Seen;
+use rollcall_model::{Extra, Tripwire};
+use rollcall_probe::{grpc, h2ping, http, tcp};
+
 use super::*;
-use crate::{
-    judge::self_health::Seen,
-    model::{Extra, Tripwire},
-    probe::{grpc, h2ping, http, tcp},
-};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

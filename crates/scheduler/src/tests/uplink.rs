@@ -2,10 +2,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use rollcall_judge::service::State;
+use rollcall_model::Status;
+use rollcall_probe::Host;
+use rollcall_testing::size;
+
 use super::{world::plan::Dice, *};
-use crate::{
-    judge::service::State, model::Status, probe::Host, scheduler::canary::Lookout, testing::size,
-};
+use crate::canary::Lookout;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -40,7 +43,7 @@ impl Prober for Net {
     }
 
     async fn probe(&self, target: &Target, timeout: Duration) -> Observation {
-        let (Endpoint { host, port }, started) = (target.endpoint(), crate::model::clock::now());
+        let (Endpoint { host, port }, started) = (target.endpoint(), rollcall_model::clock::now());
         let ip = match host {
             Host::Ip(ip) => *ip,
             Host::Name(_) => IpAddr::from([198, 51, 100, u8::try_from(*port).unwrap()]),
@@ -307,5 +310,7 @@ async fn a_public_address_on_the_daemons_own_link_does_not_disprove_a_cut() {
     world.set().uplink = Some(SILENT);
     sleep(MINUTE * 2).await;
     assert_eq!((world.outages(), world.that_are(State::Stale)), (0, vec![3, 4]));
-    assert!(crate::monitor::uplink::attached_networks().contains(&"127.0.0.1/8".parse().unwrap()));
+    assert!(
+        rollcall_monitor::uplink::attached_networks().contains(&"127.0.0.1/8".parse().unwrap())
+    );
 }

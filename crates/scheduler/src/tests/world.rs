@@ -3,8 +3,8 @@
 //! all of them is in `check`.
 //!
 //! ```text
-//! WORLD_SEEDS=10000 cargo test --profile fast --lib scheduler::tests::world
-//! WORLD_SEED=123    cargo test --lib scheduler::tests::world
+//! WORLD_SEEDS=10000 cargo test --profile fast -p rollcall-scheduler tests::world
+//! WORLD_SEED=123    cargo test -p rollcall-scheduler tests::world
 //! ```
 
 use std::{
@@ -21,7 +21,7 @@ mod targets;
 
 use plan::World;
 
-use crate::testing::size;
+use rollcall_testing::size;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -31,7 +31,7 @@ fn number(variable: &str) -> Option<u64> {
 /// Plays the world of a seed. Says what was broken, with all it takes to find out why.
 fn try_out(seed: u64) -> Result<(), String> {
     let world = World::of(seed);
-    let again = format!("replay: WORLD_SEED={seed} cargo test --lib scheduler::tests::world");
+    let again = format!("replay: WORLD_SEED={seed} cargo test -p rollcall-scheduler tests::world");
     let played = catch_unwind(AssertUnwindSafe(|| run::play(world.clone())));
     let history =
         played.map_err(|_| format!("seed {seed} ({:?}): it panics\n{again}", world.kind))?;

@@ -5,16 +5,15 @@ use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    judge::page::timing::{ABSENCE, duration},
-    model::{
-        Reason,
-        clock::{self, Timestamp},
-        compact::Pairs,
-    },
-    monitor::cluster::CONFIRMATION,
-    sink::delivery::Notification,
+use rollcall_judge::page::timing::{ABSENCE, duration};
+use rollcall_model::{
+    Reason,
+    clock::{self, Timestamp},
+    compact::Pairs,
 };
+use rollcall_monitor::cluster::CONFIRMATION;
+
+use crate::delivery::Notification;
 
 pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 pub(super) const TARGET_DOWN: &str = "RollcallTargetDown";

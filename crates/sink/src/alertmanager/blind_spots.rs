@@ -5,14 +5,13 @@
 
 use std::sync::LazyLock;
 
-use super::{alert::label, findings::Findings, ledger::Ledger, template::Template};
-use crate::{
-    model::{ServiceName, clock::Timestamp},
-    monitor::{
-        blind_spots::{Cause, Statement},
-        notices::Notices,
-    },
+use rollcall_model::{ServiceName, clock::Timestamp};
+use rollcall_monitor::{
+    blind_spots::{Cause, Statement},
+    notices::Notices,
 };
+
+use super::{alert::label, findings::Findings, ledger::Ledger, template::Template};
 
 /// The name under which the ledger keeps the alerts that are about no service.
 pub(super) static DAEMON_ITSELF: LazyLock<ServiceName> =

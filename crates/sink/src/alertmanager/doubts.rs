@@ -8,19 +8,18 @@ use std::{collections::HashMap, time::Duration};
 
 use tokio::time::Instant;
 
+use rollcall_model::{
+    CheckKey, Outcome, ServiceName, Status,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{
+    checks::{Check, CheckTable},
+    cluster::CONFIRMATION,
+};
+
 use crate::{
-    model::{
-        CheckKey, Outcome, ServiceName, Status,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        checks::{Check, CheckTable},
-        cluster::CONFIRMATION,
-    },
-    sink::{
-        observed::{Condition, Evidence, Observed},
-        stall::Stall,
-    },
+    observed::{Condition, Evidence, Observed},
+    stall::Stall,
 };
 
 /// The shortest time between two probes out of turn, however often alerts are repeated.

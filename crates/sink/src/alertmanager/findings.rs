@@ -4,11 +4,10 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
+use rollcall_model::Status;
+use rollcall_monitor::{checks::InstanceView, cluster::SharedCheck};
+
 use super::alert::{Alert, CERTIFICATE, Labels, label};
-use crate::{
-    model::Status,
-    monitor::{checks::InstanceView, cluster::SharedCheck},
-};
 
 /// What the rules say about one service.
 #[derive(Debug, Default)]

@@ -1,16 +1,17 @@
 //! What the incident of a service does to its alerts: it gives them their cause, or keeps them from beginning.
 //! An alert that fires goes on.
 
+use rollcall_judge::page::Page;
+use rollcall_model::ServiceName;
+use rollcall_monitor::profiles::Profile;
+
 use super::{
     alert::{Alert, CAUSE, CHECK_DOWN, NODE_LOST, TARGET_DOWN, WORKLOAD_DEGRADED, label},
     findings::Findings,
     ledger::Ledger,
     rules::{Rules, Service},
 };
-use crate::{
-    judge::page::Page, model::ServiceName, monitor::profiles::Profile,
-    sink::messages::whole_seconds,
-};
+use crate::messages::whole_seconds;
 
 /// What decides about the alerts of one service.
 #[derive(Debug)]

@@ -9,19 +9,18 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::page::timing::{RELAPSE, has_passed};
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::cluster::CONFIRMATION;
+use rollcall_runtime::files;
+
 use super::{
     alert::{Alert, CLOSED_BY, DAEMON, Labels, label},
     blind_spots::DAEMON_ITSELF,
     findings::{Elsewhere, Findings, Outcome},
-};
-use crate::{
-    judge::page::timing::{RELAPSE, has_passed},
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-    },
-    monitor::cluster::CONFIRMATION,
-    runtime::files,
 };
 
 /// For how long the end of an alert is repeated, for an Alertmanager that restarts before it has
@@ -307,10 +306,8 @@ fn end_moved(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        model::compact::Pairs,
-        sink::delivery::{Notification as _, Outbox},
-    };
+    use crate::delivery::{Notification as _, Outbox};
+    use rollcall_model::compact::Pairs;
 
     fn alert(target: usize, severity: &str) -> Alert {
         let labels = [("target", target.to_string()), ("severity", severity.to_owned())];

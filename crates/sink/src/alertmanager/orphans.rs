@@ -7,14 +7,13 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde::Deserialize;
 
+use rollcall_judge::workload::Condition;
+use rollcall_model::{clock::Timestamp, compact::Pairs};
+use rollcall_monitor::hub::{Hub, Role};
+
 use super::{
     alert::{Alert, DAEMON, HUB_ID, INCIDENT},
     template::Template,
-};
-use crate::{
-    judge::workload::Condition,
-    model::{clock::Timestamp, compact::Pairs},
-    monitor::hub::{Hub, Role},
 };
 
 /// After so many repetitions have been missed, nobody is sending an alert.

@@ -6,13 +6,16 @@
 
 use std::sync::Arc;
 
+use rollcall_judge::page::Page;
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::checks::NODE_INSTANCE;
+
 use super::{
     alert::{Alert, CHECK_DOWN, NOW_DOWN, OF_PROBE, label},
     findings::Findings,
     incident::Context,
     rules::{Rules, Service, Targets},
 };
-use crate::{judge::page::Page, model::clock::Timestamp, monitor::checks::NODE_INSTANCE};
 
 impl Rules {
     /// Adds the alert under the name of a check, as far as this daemon's targets of it support that.

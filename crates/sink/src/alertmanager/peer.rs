@@ -18,20 +18,19 @@ use tokio::{
 };
 use tracing::warn;
 
+use rollcall_model::{
+    clock::{self, Timestamp},
+    sync::Mutex,
+};
+use rollcall_outbound::http::{Client, Error, date};
+use rollcall_runtime::metrics::outbound::Outbound as Metrics;
+
 use super::{
     alert::{Alert, Timing},
     orphans::{self, Listed},
     reachability::Reachability,
 };
-use crate::{
-    model::{
-        clock::{self, Timestamp},
-        sync::Mutex,
-    },
-    outbound::http::{Client, Error, date},
-    runtime::metrics::outbound::Outbound as Metrics,
-    sink::delivery::{self, Delivery, Notification as _, Receiver},
-};
+use crate::delivery::{self, Delivery, Notification as _, Receiver};
 
 /// How soon an Alertmanager that has failed is contacted again.
 const RETRY: Duration = Duration::from_secs(10);

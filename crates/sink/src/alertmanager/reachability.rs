@@ -7,7 +7,7 @@ use std::{pin::pin, time::Duration};
 
 use tokio::time::{Instant, timeout};
 
-use crate::model::sync::Mutex;
+use rollcall_model::sync::Mutex;
 
 /// A request without an answer after this long may be held up in the network.
 const PROMPT: Duration = Duration::from_secs(2);

@@ -3,11 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use rollcall_runtime::metrics::outbound::Outbound as Metrics;
+
 use super::{
     alert::{Alert, Labels, NOW_DOWN, label},
     peer::Peer,
 };
-use crate::runtime::metrics::outbound::Outbound as Metrics;
 
 /// Most series. The rules repeat the alerts beyond that, which is better than losing them.
 const MAX_SERIES: usize = 10_000;

@@ -8,6 +8,15 @@ use std::{
     sync::Arc,
 };
 
+use rollcall_judge::incident::{FailingService, ServicePage};
+use rollcall_model::{CheckKey, Status, clock::Timestamp};
+use rollcall_monitor::{
+    checks::{Check, InstanceView, Part, discovered},
+    cluster::SharedCheck,
+    hub,
+    profiles::{self, Profile},
+};
+
 use super::{
     alert::{Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, Labels, SEVERITIES, TARGET_DOWN},
     doubts::Doubts,
@@ -15,23 +24,13 @@ use super::{
     template::Template,
 };
 use crate::{
-    judge::incident::{FailingService, ServicePage},
-    model::{CheckKey, Status, clock::Timestamp},
-    monitor::{
-        checks::{Check, InstanceView, Part, discovered},
-        cluster::SharedCheck,
-        hub,
-        profiles::{self, Profile},
-    },
-    sink::{
-        AlertingConfig,
-        observed::{Condition, Evidence, Snapshot, notices},
-    },
+    AlertingConfig,
+    observed::{Condition, Evidence, Snapshot, notices},
 };
 
 /// The rules with their settings.
 #[derive(Debug)]
-pub(crate) struct Rules {
+pub struct Rules {
     pub(super) template: Template,
     pub(super) check_down: bool,
     /// This daemon's part of the service `_node`.
@@ -42,13 +41,13 @@ pub(crate) struct Rules {
 
 /// The daemon that the rules run in.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place<'a> {
-    pub(crate) node_name: &'a str,
+pub struct Place<'a> {
+    pub node_name: &'a str,
     /// Whether it knows of all instances of its services.
-    pub(crate) sees_all: bool,
-    pub(crate) is_in_cluster: bool,
+    pub sees_all: bool,
+    pub is_in_cluster: bool,
     /// A service that has an alert of its own.
-    pub(crate) exempt: &'static str,
+    pub exempt: &'static str,
 }
 
 /// One service, as the rules see it.
@@ -104,7 +103,7 @@ fn is_of_hub(check: &Check) -> bool {
 }
 
 impl Rules {
-    pub(crate) fn new(config: &AlertingConfig, place: Place<'_>) -> Self {
+    pub fn new(config: &AlertingConfig, place: Place<'_>) -> Self {
         Self {
             template: Template::new(config, place.node_name, place.is_in_cluster),
             check_down: config.check_down.unwrap_or(place.sees_all),

@@ -6,13 +6,12 @@ use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::json;
 
+use rollcall_judge::{incident::list, service::Counts};
+use rollcall_model::{clock, duration::Period};
+use rollcall_outbound::http::Client;
+
 use super::{alert::Alert, template::Template, workloads};
-use crate::{
-    judge::{incident::list, service::Counts},
-    model::{clock, duration::Period},
-    outbound::http::Client,
-    sink::{AlertingConfig, farewell, messages::Severity, samples::TestPage},
-};
+use crate::{AlertingConfig, farewell, messages::Severity, samples::TestPage};
 
 /// How long a test alert fires. Alertmanager notifies nobody of one that ends within its route's `group_wait`.
 const LASTS: Duration = Duration::from_secs(120);
@@ -31,7 +30,7 @@ const NOWHERE: &str = "null";
 const MAX_NAMED: usize = 10;
 
 /// The body with a sample. Without a severity, the shipped routes lead it to the receiver `default`.
-pub(in crate::sink) fn without_service(config: &AlertingConfig) -> Vec<u8> {
+pub(crate) fn without_service(config: &AlertingConfig) -> Vec<u8> {
     let mut labels = json!(config.labels);
     labels["alertname"] = "RollcallTest".into();
     let alert = json!({
@@ -43,7 +42,7 @@ pub(in crate::sink) fn without_service(config: &AlertingConfig) -> Vec<u8> {
 }
 
 /// The body with the alert that says that all receivers have been removed. Nobody is left to end it.
-pub(in crate::sink) fn farewell(config: &AlertingConfig, node_name: &str) -> Vec<u8> {
+pub(crate) fn farewell(config: &AlertingConfig, node_name: &str) -> Vec<u8> {
     let mut alert = Template::new(config, node_name, false).of_daemon(
         ("RollcallReceiversRemoved", "warning"),
         &farewell::headline(node_name),
@@ -56,7 +55,7 @@ pub(in crate::sink) fn farewell(config: &AlertingConfig, node_name: &str) -> Vec
 }
 
 /// The body with an alert that has all labels of the service's real one, so that it takes the same routes.
-pub(in crate::sink) fn of_page(
+pub(crate) fn of_page(
     page: &TestPage,
     id: &str,
     config: &AlertingConfig,
@@ -92,7 +91,7 @@ pub(in crate::sink) fn of_page(
 
 /// What Alertmanager says of a test alert that it has accepted.
 #[derive(Debug)]
-pub(in crate::sink) enum Fate {
+pub(crate) enum Fate {
     /// It does not answer `GET`, as behind a proxy that allows only posts.
     Unreadable,
     Missing,
@@ -100,7 +99,7 @@ pub(in crate::sink) enum Fate {
 }
 
 #[derive(Debug, Deserialize)]
-pub(in crate::sink) struct Listed {
+pub(crate) struct Listed {
     receivers: Vec<Named>,
     status: Status,
 }
@@ -124,7 +123,7 @@ struct Status {
 
 impl Fate {
     /// Asks the replicas to which the client has posted the alert with this id.
-    pub(in crate::sink) async fn read(client: &Client, id: &str) -> Self {
+    pub(crate) async fn read(client: &Client, id: &str) -> Self {
         Self::of(&client.get_from_all(("filter", &format!("{TEST}=\"{id}\""))).await)
     }
 
@@ -138,7 +137,7 @@ impl Fate {
     }
 
     /// Whether nobody will be notified of it.
-    pub(in crate::sink) fn is_held_back(&self) -> bool {
+    pub(crate) fn is_held_back(&self) -> bool {
         match self {
             Self::Unreadable => false,
             Self::Missing => true,

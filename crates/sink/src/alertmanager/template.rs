@@ -4,22 +4,21 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{incident::why, service::Counts};
+use rollcall_model::{Outcome, clock::Timestamp, compact::Pairs};
+use rollcall_monitor::{
+    blind_spots::Statement,
+    checks::{Check, NODE_INSTANCE, discovered},
+    hub::{self, Report, Subject},
+    profiles::LabelKeys,
+};
+
 use super::alert::{
     Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, NOW_DOWN,
     OF_PROBE, SEVERITIES, TARGET_DOWN,
 };
 use super::blind_spots;
-use crate::{
-    judge::{incident::why, service::Counts},
-    model::{Outcome, clock::Timestamp, compact::Pairs},
-    monitor::{
-        blind_spots::Statement,
-        checks::{Check, NODE_INSTANCE, discovered},
-        hub::{self, Report, Subject},
-        profiles::LabelKeys,
-    },
-    sink::{AlertingConfig, links::Links},
-};
+use crate::{AlertingConfig, links::Links};
 
 /// The settings that all alerts of a daemon are made with.
 #[derive(Debug)]

@@ -1,11 +1,15 @@
 //! The alerts of a daemon without their delivery, for tests of all that leads to them.
 
+#![cfg_attr(not(test), allow(dead_code, reason = "other crates use only a part of this"))]
+
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
-use crate::{runtime::metrics::Daemon, sink::AlertingConfig};
+use crate::AlertingConfig;
 
 /// Runs the alerts of a cluster's daemon with the default settings. `post` gets each as Alertmanager
 /// would: what it is about, and until when it fires.
-pub(crate) async fn run_alerts(
+pub async fn run_alerts(
     (observed, events): (Observed, Subscription),
     state: (Incidents, PathBuf),
     post: impl Fn(&str, clock::Timestamp),

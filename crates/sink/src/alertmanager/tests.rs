@@ -6,25 +6,24 @@ use axum::{Json, Router, routing::post};
 use http::{StatusCode, header};
 use serde_json::Value;
 
+use rollcall_judge::{
+    incident::FailingService,
+    page::{Hold, Page},
+    service::Counts,
+};
+use rollcall_model::{Certificate, Observation, Outcome, Reason};
+use rollcall_monitor::{
+    checks::InstanceView,
+    cluster::{ClusterChecks as _, SharedCheck},
+};
+use rollcall_source::{SourceId, testing::discovered};
+
 use self::rig::{Folder, Rig};
 use super::{findings::Findings, *};
 use crate::{
-    judge::{
-        incident::FailingService,
-        page::{Hold, Page},
-        service::Counts,
-    },
-    model::{Certificate, Observation, Outcome, Reason},
-    monitor::{
-        checks::InstanceView,
-        cluster::{ClusterChecks as _, SharedCheck},
-    },
-    sink::{
-        AlertingConfig,
-        delivery::Receiver as _,
-        testing::{Catalog, FAILS, Fake, World},
-    },
-    source::{SourceId, testing::discovered},
+    AlertingConfig,
+    delivery::Receiver as _,
+    testing::{Catalog, FAILS, Fake, World},
 };
 
 mod evidence;
@@ -205,7 +204,7 @@ fn the_end_of_an_alert_is_repeated_for_a_quarter_of_an_hour() {
 fn the_end_of_an_alert_is_sent_once_if_another_agent_may_have_its_target() {
     let rig = Rig::new("".as_ref(), &[]);
     let pod = discovered(SourceId("kubernetes-services"), "a", "").registration;
-    rig.world.observed.check_table.put(pod, crate::monitor::checks::Source::Config);
+    rig.world.observed.check_table.put(pod, rollcall_monitor::checks::Source::Config);
     rig.observe("a", FAILS);
     let (at, service) = (clock::Timestamp::from_seconds, "web.shop".parse().unwrap());
     let rules = Rules::new(&AlertingConfig::default(), Place { sees_all: false, ..ALONE });
@@ -463,7 +462,7 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     world.observe("b", FAILS);
     let client = Client::for_notifications(
         AlertingConfig::default().destination(&url).unwrap(),
-        &crate::outbound::Outbound::direct(&world.metrics),
+        &rollcall_outbound::Outbound::direct(&world.metrics),
     );
     let test = async {
         use prometheus::core::Collector as _;
@@ -524,7 +523,7 @@ impl Partition {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let client = Client::for_notifications(
             AlertingConfig::default().destination(&url).unwrap(),
-            &crate::outbound::Outbound::direct(&world.metrics),
+            &rollcall_outbound::Outbound::direct(&world.metrics),
         );
         let peer = Peer::open(client, alerter.timing(), folder.path(), &world.metrics).await;
         let (before, closed) = (Fake::new(|_: &[Arc<Alert>]| 200), CancellationToken::new());

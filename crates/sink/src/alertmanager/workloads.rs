@@ -1,15 +1,14 @@
 //! Which alerts follow from a hub's verdicts. `alerts/` has rules with the same names and labels.
 
+use rollcall_judge::workload::{Condition, node};
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::hub::Report;
+
 use super::{
     alert::{Alert, CHECK_DOWN, HUB_ID, NODE_LOST, WORKLOAD_DEGRADED},
     findings::Findings,
     rules::Service,
     template::Template,
-};
-use crate::{
-    judge::workload::{Condition, node},
-    model::clock::Timestamp,
-    monitor::hub::Report,
 };
 
 /// What follows for the workloads or the node of one service, of which the worst comes first.

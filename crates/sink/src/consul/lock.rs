@@ -9,11 +9,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use tracing::info;
 
+use rollcall_model::verbatim;
+use rollcall_outbound::{consul::Api, http::Error};
+
 use super::transact;
-use crate::{
-    model::verbatim,
-    outbound::{consul::Api, http::Error},
-};
 
 /// The shortest that Consul allows. It ends a session after up to twice as long.
 const TTL: &str = "10s";

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::source::consul::{Followed, HealthCheck};
+use rollcall_source::consul::{Followed, HealthCheck};
 
 /// How soon the same write is made again. It bounds the writes if somebody keeps overwriting ours.
 const REPEAT: Duration = Duration::from_secs(5);
@@ -99,8 +99,9 @@ impl<'a> Write<'a> {
 mod tests {
     use tokio::time::advance;
 
+    use rollcall_model::{CheckKey, clock::Timestamp};
+
     use super::*;
-    use crate::model::{CheckKey, clock::Timestamp};
 
     fn theirs(status: &str, output: &str, modify_index: u64) -> Followed {
         let (status, output) = (status.to_owned(), output.to_owned());

@@ -9,11 +9,10 @@ use std::{
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use tokio::time::Instant;
 
+use rollcall_model::hash;
+use rollcall_runtime::{files::StateFile, tasks::blocking};
+
 use super::{Notification, Outbox};
-use crate::{
-    model::hash,
-    runtime::{files::StateFile, tasks::blocking},
-};
 
 pub(super) const VERSION: u32 = 1;
 
@@ -26,19 +25,19 @@ pub(super) struct Saved<N> {
 
 /// How many notifications of a file wait, and how many subjects its receiver takes to be open.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::sink) struct Backlog {
-    pub(in crate::sink) waiting: usize,
-    pub(in crate::sink) open: usize,
+pub(crate) struct Backlog {
+    pub(crate) waiting: usize,
+    pub(crate) open: usize,
 }
 
 /// The file of the receiver with this URL, which may be secret. `nth` tells equal URLs apart.
-pub(in crate::sink) fn file_name(kind: &str, url: &str, nth: usize) -> String {
+pub(crate) fn file_name(kind: &str, url: &str, nth: usize) -> String {
     format!("{kind}-{:016x}.json", hash::check(url, &nth.to_string()))
 }
 
 impl Backlog {
     /// Blocks.
-    pub(in crate::sink) fn of(path: &Path) -> Self {
+    pub(crate) fn of(path: &Path) -> Self {
         let count =
             |it: Saved<IgnoredAny>| Ok(Self { waiting: it.waiting.len(), open: it.settled.len() });
         StateFile::new(path.to_owned(), VERSION).load(count).unwrap_or_default()
@@ -46,7 +45,7 @@ impl Backlog {
 }
 
 /// Moves an outbox to a receiver's new address. Returns how many notifications wait. Blocks.
-pub(in crate::sink) fn hand_over<N: Notification>(from: &Path, to: PathBuf) -> io::Result<usize> {
+pub(crate) fn hand_over<N: Notification>(from: &Path, to: PathBuf) -> io::Result<usize> {
     let saved = StateFile::new(from.to_owned(), VERSION).load(Ok);
     let Some(Saved::<N> { serial, settled, waiting }) = saved else { return Ok(0) };
     let settled = settled.iter().filter_map(|it| it.for_new_address().map(Arc::new)).collect();

@@ -42,7 +42,7 @@ impl<N> Clone for Entry<N> {
 }
 
 #[derive(Debug)]
-pub(in crate::sink) struct Outbox<N: Notification> {
+pub(crate) struct Outbox<N: Notification> {
     queues: BTreeMap<N::Subject, Queue<N>>,
     /// The subjects to be sent, by rank and turn.
     ready: BTreeSet<(u8, u64, N::Subject)>,
@@ -115,22 +115,22 @@ impl<N: Notification> Default for Outbox<N> {
 
 impl<N: Notification> Outbox<N> {
     /// The serial number of the last notification.
-    pub(in crate::sink) const fn serial(&self) -> u64 {
+    pub(crate) const fn serial(&self) -> u64 {
         self.serial
     }
 
     /// Makes the next serial number at least one more than this.
-    pub(in crate::sink) fn skip_to(&mut self, serial: u64) {
+    pub(crate) fn skip_to(&mut self, serial: u64) {
         self.serial = self.serial.max(serial);
     }
 
-    pub(in crate::sink) const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.waiting
     }
 
     /// Adds a notification. Returns how many had to be dropped for lack of room, which never
     /// changes the outcome of a subject that the receiver has accepted.
-    pub(in crate::sink) fn push(&mut self, notification: Arc<N>, now: Instant) -> usize {
+    pub(crate) fn push(&mut self, notification: Arc<N>, now: Instant) -> usize {
         let (subject, is_full) = (notification.subject(), self.waiting >= N::CAPACITY);
         (self.serial, self.turn) = (self.serial + 1, self.turn + 1);
         let entry = Entry { serial: self.serial, turn: self.turn, added: now, notification };
@@ -161,7 +161,7 @@ impl<N: Notification> Outbox<N> {
 
     /// Takes a notification as known to the receiver without sending it. Nothing of its subject may
     /// be waiting.
-    pub(in crate::sink) fn assume(&mut self, notification: &Arc<N>) {
+    pub(crate) fn assume(&mut self, notification: &Arc<N>) {
         let subject = notification.subject();
         let queue = self.queues.entry(subject.clone()).or_default();
         queue.settled = (!notification.is_end()).then(|| notification.summary());
@@ -170,7 +170,7 @@ impl<N: Notification> Outbox<N> {
 
     /// Removes some of the notifications that wait to continue a subject which the receiver has
     /// accepted. Those that begin or end one stay.
-    pub(in crate::sink) fn withdraw_repetitions(&mut self, is_meant: impl Fn(&N) -> bool) {
+    pub(crate) fn withdraw_repetitions(&mut self, is_meant: impl Fn(&N) -> bool) {
         let mut emptied = Vec::new();
         for (subject, queue) in &mut self.queues {
             let is_repetition =
@@ -214,28 +214,28 @@ impl<N: Notification> Outbox<N> {
     }
 
     /// What the receiver will have been told last about a subject; `None` if that was an end.
-    pub(in crate::sink) fn latest(&self, subject: &N::Subject) -> Option<&Arc<N>> {
+    pub(crate) fn latest(&self, subject: &N::Subject) -> Option<&Arc<N>> {
         let queue = self.queues.get(subject)?;
         let latest = queue.waiting.back().map(|entry| &entry.notification);
         latest.or(queue.settled.as_ref()).filter(|latest| !latest.is_end())
     }
 
-    pub(in crate::sink) fn is_waiting(&self, subject: &N::Subject) -> bool {
+    pub(crate) fn is_waiting(&self, subject: &N::Subject) -> bool {
         self.queues.get(subject).is_some_and(|queue| !queue.waiting.is_empty())
     }
 
     /// Whether the receiver has accepted the beginning of a subject, and not yet its end.
-    pub(in crate::sink) fn has_accepted(&self, subject: &N::Subject) -> bool {
+    pub(crate) fn has_accepted(&self, subject: &N::Subject) -> bool {
         self.queues.get(subject).is_some_and(|queue| queue.accepted_at.is_some())
     }
 
     /// The subjects that have not ended, or whose end still waits.
-    pub(in crate::sink) fn subjects(&self) -> impl Iterator<Item = &N::Subject> {
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &N::Subject> {
         self.queues.keys()
     }
 
     /// The subjects that the receiver knows and that have not ended, with when it last accepted one.
-    pub(in crate::sink) fn delivered(&self) -> impl Iterator<Item = (&N::Subject, Instant)> {
+    pub(crate) fn delivered(&self) -> impl Iterator<Item = (&N::Subject, Instant)> {
         self.queues.iter().filter_map(|(subject, queue)| Some((subject, queue.accepted_at?)))
     }
 

@@ -8,11 +8,10 @@ use std::{
 
 use serde::Deserialize;
 
+use rollcall_runtime::metrics::{Daemon, outbound::Outbound};
+
 use super::*;
-use crate::{
-    runtime::metrics::{Daemon, outbound::Outbound},
-    sink::testing::Fake,
-};
+use crate::testing::Fake;
 
 /// Such as `a1`: the first letter is the subject, and a dot at the end makes it an end.
 #[derive(Debug, Serialize, Deserialize)]

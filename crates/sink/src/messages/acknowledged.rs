@@ -1,11 +1,12 @@
 //! The words of a message about an acknowledgement.
 
+use rollcall_judge::incident::Acknowledgement;
+
 use super::{
     message::Message,
     view::View,
     wording::{inert, names},
 };
-use crate::judge::incident::Acknowledgement;
 
 /// Rewords an `update` so that it tells of an acknowledgement that was `given` after these `earlier` ones.
 pub(super) fn message(

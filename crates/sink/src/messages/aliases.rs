@@ -14,14 +14,13 @@ use std::{
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use rollcall_judge::incident::{History, Incident};
+use rollcall_model::clock;
+use rollcall_monitor::notices::Topic;
+
 use super::{
     message::{Event, Message},
     view::FailureKey,
-};
-use crate::{
-    judge::incident::{History, Incident},
-    model::clock,
-    monitor::notices::Topic,
 };
 
 /// For how long the keys of a former leader can become aliases: a first message may still be waiting

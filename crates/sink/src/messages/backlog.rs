@@ -5,8 +5,9 @@
 
 use std::{borrow::Cow, sync::Arc};
 
+use rollcall_judge::incident::Millis;
+
 use super::message::{Event, Message, whole_seconds};
-use crate::judge::incident::Millis;
 
 /// A message that has waited so long says that it is late.
 const LATE: Millis = 60_000;

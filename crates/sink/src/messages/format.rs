@@ -29,7 +29,7 @@ const MAX_LINK: usize = 500;
 const MAX_SUMMARY: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) enum Format {
+pub enum Format {
     Slack,
     Teams,
     Discord,
@@ -48,7 +48,7 @@ enum Tone {
 
 impl Format {
     /// Whether the receiver keeps a list of open incidents, and so has to hear the end of each.
-    pub(crate) const fn keeps_state(&self) -> bool {
+    pub const fn keeps_state(&self) -> bool {
         matches!(self, Self::PagerDuty { .. } | Self::Template(_))
     }
 

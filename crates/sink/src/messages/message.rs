@@ -7,20 +7,19 @@ use arcstr::ArcStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use rollcall_judge::{
+    incident::{FailingServices, Incident, Member, Millis, why::Why},
+    service::Verdict,
+};
+use rollcall_model::{clock::Timestamp, compact::Pairs};
+use rollcall_monitor::{notices::Topic, profiles::Profile};
+
 use super::{
     backlog::Meanwhile,
     view::{FailureKey, View},
     wording::{self, headline, inert},
 };
-use crate::{
-    judge::{
-        incident::{FailingServices, Incident, Member, Millis, why::Why},
-        service::Verdict,
-    },
-    model::{clock::Timestamp, compact::Pairs},
-    monitor::{notices::Topic, profiles::Profile},
-    sink::delivery::Notification,
-};
+use crate::delivery::Notification;
 
 /// Most services that a message describes.
 pub(super) const MAX_SERVICES: usize = 10;
@@ -33,7 +32,7 @@ const MAX_TROUBLES: usize = 16;
 )]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
-pub(crate) enum Severity {
+pub enum Severity {
     #[default]
     Warning,
     Critical,
@@ -379,15 +378,15 @@ impl Service {
 
 /// An incident in the words of messages, for those who show it elsewhere.
 #[derive(Debug)]
-pub(crate) struct Summary {
+pub struct Summary {
     /// Such as `redis is down, and with it api and web`.
-    pub(crate) title: String,
+    pub title: String,
     /// Why, such as `redis: connection refused`. They repeat neither the title nor each other.
-    pub(crate) reasons: Vec<String>,
+    pub reasons: Vec<String>,
 }
 
 impl Summary {
-    pub(crate) fn of(incident: &Incident, standings: &FailingServices) -> Self {
+    pub fn of(incident: &Incident, standings: &FailingServices) -> Self {
         let services = services(incident, standings);
         Self {
             title: headline(&services, incident.last_end().is_some(), incident.is_widespread),

@@ -10,24 +10,23 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    incident::{Millis, list, why},
+    page::timing::{SCHEDULED_PROBE, has_passed},
+};
+use rollcall_model::{Reason, compact::Pairs, hash};
+use rollcall_monitor::{
+    blind_spots::{Cause, Statement},
+    notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
+    profiles::Profiles,
+};
+
 use super::{
     message::{
         About, Event, Kind, MAX_SERVICES, Memory, Message, Service, Severity, whole_seconds,
     },
     view::{Audience, FailureKey},
     wording::{MAX_NAMED, inert, lasted, names},
-};
-use crate::{
-    judge::{
-        incident::{Millis, list, why},
-        page::timing::{SCHEDULED_PROBE, has_passed},
-    },
-    model::{Reason, compact::Pairs, hash},
-    monitor::{
-        blind_spots::{Cause, Statement},
-        notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
-        profiles::Profiles,
-    },
 };
 
 /// The first message waits for a scheduled probe of other checks, or so long at a daemon that does not lead its cluster.

@@ -8,22 +8,21 @@ use std::{
     sync::Arc,
 };
 
+use rollcall_judge::{
+    incident::{History, Millis, Pages},
+    page::{
+        Tracker,
+        timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
+    },
+};
+use rollcall_monitor::incidents::IncidentState;
+
 use super::{
     acknowledged,
     backlog::Attention,
     message::{Event, Memory, Message, Severity},
     successors::Successors,
     view::{Audience, FailureKey, View},
-};
-use crate::{
-    judge::{
-        incident::{History, Millis, Pages},
-        page::{
-            Tracker,
-            timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
-        },
-    },
-    monitor::incidents::IncidentState,
 };
 
 /// What a receiver knows.

@@ -2,14 +2,13 @@
 
 use arcstr::ArcStr;
 
+use rollcall_model::clock;
+
 use super::{
     message::{About, Event, Kind, Memory, Message, Service, Severity, whole_seconds},
     wording::inert,
 };
-use crate::{
-    model::clock,
-    sink::{farewell, samples::TestPage},
-};
+use crate::{farewell, samples::TestPage};
 
 impl Message {
     /// The first and the last message about an outage that did not happen.
@@ -53,7 +52,7 @@ impl Message {
     }
 
     /// The one that says that all receivers have been removed.
-    pub(in crate::sink) fn farewell(node: &str) -> Self {
+    pub(crate) fn farewell(node: &str) -> Self {
         let [sample, _] = Self::samples(node, None);
         let (key, cause) =
             (format!("farewell-{}", sample.began), vec![farewell::EFFECT.to_owned()]);

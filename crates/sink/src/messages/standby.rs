@@ -13,18 +13,17 @@ use serde::Deserialize as _;
 use serde_json::json;
 use tokio::time::Instant;
 
+use rollcall_monitor::{
+    election::{Candidacy, Elections},
+    incidents::IncidentState,
+    notices::Topic,
+};
+
 use super::{
     aliases::{Aliases, OpenKeys},
     message::Message,
 };
-use crate::{
-    monitor::{
-        election::{Candidacy, Elections},
-        incidents::IncidentState,
-        notices::Topic,
-    },
-    sink::delivery::Delivery,
-};
+use crate::delivery::Delivery;
 
 /// For how long after the leader's lease a daemon keeps a message that the leader should have sent.
 const STANDBY: Duration = Duration::from_secs(60);
@@ -43,7 +42,7 @@ type Kept = VecDeque<(Instant, Arc<Message>)>;
 
 /// This daemon's part in the election for one receiver.
 #[derive(Debug)]
-pub(crate) struct Standby {
+pub struct Standby {
     elections: Arc<dyn Elections>,
     name: String,
     lease: Duration,
@@ -63,7 +62,7 @@ pub(crate) struct Standby {
 }
 
 impl Standby {
-    pub(crate) fn new(elections: Arc<dyn Elections>, name: String, lease: Duration) -> Self {
+    pub fn new(elections: Arc<dyn Elections>, name: String, lease: Duration) -> Self {
         let candidacy = Some(elections.campaign(&name));
         Self {
             elections,

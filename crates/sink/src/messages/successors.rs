@@ -8,8 +8,9 @@ use std::{
     iter,
 };
 
+use rollcall_judge::incident::{History, Incident, Millis};
+
 use super::{message::Message, view::Audience};
-use crate::judge::incident::{History, Incident, Millis};
 
 #[derive(Debug, Default)]
 pub(super) struct Successors<'a> {

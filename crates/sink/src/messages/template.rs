@@ -10,7 +10,7 @@ use super::{format::PLAIN, message::Message, wording::inert};
 const FUEL: u64 = 100_000;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Template {
+pub struct Template {
     source: String,
     /// Whether every value is written as JSON, and the whole must be JSON.
     is_json: bool,

@@ -1,7 +1,9 @@
 //! The messages of a daemon without HTTP, for tests of all that leads to them.
 
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
-use crate::{runtime::metrics::Daemon, sink::testing::Fake};
+use crate::testing::Fake;
 
 /// Runs a webhook until `stop`, with its outbox in `file`. `post` gets each message as templates do.
 pub(crate) async fn run_messages(

@@ -10,15 +10,16 @@ use std::{
 
 use serde_json::{Value, json};
 
+use rollcall_judge::incident::{Acknowledgement, sample::Failure, testing::World};
+use rollcall_monitor::{
+    election::{Candidacy, Elections},
+    incidents::IncidentState,
+};
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
 use crate::{
-    judge::incident::{Acknowledgement, sample::Failure, testing::World},
-    monitor::{
-        election::{Candidacy, Elections},
-        incidents::IncidentState,
-    },
-    runtime::metrics::Daemon,
-    sink::{Hook, WebhookConfig, delivery::Notification as _, selection::Selection, testing::Fake},
+    Hook, WebhookConfig, delivery::Notification as _, selection::Selection, testing::Fake,
 };
 
 mod backlog;

@@ -3,13 +3,13 @@
 use regex::Regex;
 
 use super::{Format, Message};
-use crate::sink::config::FormatName;
+use crate::config::FormatName;
 
 /// Most bytes of a mention.
 const MAX_MENTION: usize = 300;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Urgency {
+pub struct Urgency {
     mention: Option<String>,
     priority: Option<u8>,
 }

@@ -9,38 +9,37 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::message::{Event, Severity};
-use crate::{
-    judge::{
-        incident::{Coverage, FailingService, FailingServices, Incident, Member, Millis, Step},
-        page::{Page, Tracker, timing::has_passed},
-    },
-    model::{compact::Pairs, hash},
-    monitor::{incidents::IncidentState, profiles::Profiles},
-    sink::{links::Links, selection::Selection},
+use rollcall_judge::{
+    incident::{Coverage, FailingService, FailingServices, Incident, Member, Millis, Step},
+    page::{Page, Tracker, timing::has_passed},
 };
+use rollcall_model::{compact::Pairs, hash};
+use rollcall_monitor::{incidents::IncidentState, profiles::Profiles};
+
+use super::message::{Event, Severity};
+use crate::{links::Links, selection::Selection};
 
 /// Who is told, and by whom.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Audience {
-    pub(crate) selection: Selection,
+pub struct Audience {
+    pub selection: Selection,
     /// A service that it never hears of.
-    pub(crate) exempt: &'static str,
-    pub(crate) min_severity: Severity,
+    pub exempt: &'static str,
+    pub min_severity: Severity,
     /// The same for what is no outage.
-    pub(crate) min_notice_severity: Severity,
+    pub min_notice_severity: Severity,
     /// How long others have to acknowledge an incident before it is told.
-    pub(crate) delay: Duration,
-    pub(crate) remind_every: Option<Duration>,
+    pub delay: Duration,
+    pub remind_every: Option<Duration>,
     /// Whether a message rings, so that an end and a relapse would ring again.
-    pub(crate) is_pager: bool,
-    pub(crate) links: Links,
-    pub(crate) node: String,
+    pub is_pager: bool,
+    pub links: Links,
+    pub node: String,
     /// Whether the daemon knows only some instances of its services, and so never that one is down.
-    pub(crate) is_partial: bool,
+    pub is_partial: bool,
     /// Whether it is a team's, and others are told of the daemon's blind spots. It then only gets a ticket for those
     /// that leave its own services without a result.
-    pub(crate) leaves_blind_spots: bool,
+    pub leaves_blind_spots: bool,
 }
 
 /// The part of an incident that concerns an audience, at one moment.

@@ -7,20 +7,19 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    incident::{
+        Fact, FactKind, Incident, Millis, Step, list,
+        why::{self, Why},
+    },
+    service::Condition,
+};
+use rollcall_model::duration::Period;
+use rollcall_runtime::printable;
+
 use super::{
     message::{Event, MAX_SERVICES, Service},
     view::View,
-};
-use crate::{
-    judge::{
-        incident::{
-            Fact, FactKind, Incident, Millis, Step, list,
-            why::{self, Why},
-        },
-        service::Condition,
-    },
-    model::duration::Period,
-    runtime::printable,
 };
 
 /// Most services or instances that one phrase names.

@@ -4,14 +4,12 @@ use std::{collections::BTreeSet, time::Duration};
 
 use arcstr::ArcStr;
 
-use crate::{
-    model::{Outcome, Reason, Status, Validity, clock::Timestamp},
-    monitor::{
-        checks::{Check, discovered},
-        hub,
-        notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
-        state::Stats,
-    },
+use rollcall_model::{Outcome, Reason, Status, Validity, clock::Timestamp};
+use rollcall_monitor::{
+    checks::{Check, discovered},
+    hub,
+    notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
+    state::Stats,
 };
 
 /// `is_overdue` is `None` if the check has a result, and otherwise whether it has long been without.
@@ -74,7 +72,7 @@ fn without_result(check: &Check) -> Notice {
 }
 
 /// One that has expired fails its check, and is then told as an outage.
-pub(in crate::sink) fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
+pub(crate) fn expiring(check: &Check, stats: &Stats, now: Timestamp) -> Option<Notice> {
     let lifetimes = check.slot.lifetimes();
     let own = stats.certificate_expiry.zip(lifetimes.own())?;
     let first = stats.chain_expiry.zip(lifetimes.chain()).filter(|it| it.0 < own.0).unwrap_or(own);

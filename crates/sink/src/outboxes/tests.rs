@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
-use crate::{runtime::metrics::Daemon, sink::WebhookConfig};
+use crate::WebhookConfig;
 
 const HOUR: Millis = 3_600_000;
 

@@ -7,29 +7,28 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_judge::self_health::{Reachability, Seen, SelfHealth};
+use rollcall_model::{
+    clock::{Timestamp, played},
+    sync::Mutex,
+};
+use rollcall_monitor::{
+    blind_spots::{Cause, State, Watch},
+    incidents::Incidents,
+};
+use rollcall_probe::ResolverOutage;
+use rollcall_runtime::metrics::Daemon;
+
 use super::{
     find,
     script::{Dice, MINUTE, Ms, SECOND, Span},
     seeds,
 };
 use crate::{
-    judge::self_health::{Reachability, Seen, SelfHealth},
-    model::{
-        clock::{Timestamp, played},
-        sync::Mutex,
-    },
-    monitor::{
-        blind_spots::{Cause, State, Watch},
-        incidents::Incidents,
-    },
-    probe::ResolverOutage,
-    runtime::metrics::Daemon,
-    sink::{
-        alertmanager::testing::run_posting,
-        messages::{Announcer, Audience, Severity, testing::run_announcer},
-        observed::Observed,
-        testing::World,
-    },
+    alertmanager::testing::run_posting,
+    messages::{Announcer, Audience, Severity, testing::run_announcer},
+    observed::Observed,
+    testing::World,
 };
 
 /// What noticing a state and surveying may add to the times of the rule.

@@ -4,14 +4,13 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::{Observation, Outcome, Reason, clock};
+use rollcall_monitor::checks::CheckTable;
+use rollcall_probe::{Endpoint, Held, Prober, Target};
+use rollcall_scheduler::canary::Lookout;
+
 use super::script::{Fault, Ms, Script, Site};
-use crate::{
-    judge::self_health::SelfHealth,
-    model::{Observation, Outcome, Reason, clock},
-    monitor::checks::CheckTable,
-    probe::{Endpoint, Held, Prober, Target},
-    scheduler::canary::Lookout,
-};
 
 pub(super) fn address_of(host: usize, site: Site) -> SocketAddr {
     ([198, 51, 100, u8::try_from(host).unwrap()], site.port).into()

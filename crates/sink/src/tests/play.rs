@@ -18,6 +18,30 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use rollcall_cluster::shared::{
+    Catalog,
+    testing::{Common, Member},
+};
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{
+    Answer, Certificate, Observation, Outcome, Pace, Reason, Schedule,
+    clock::{self, Timestamp, played},
+};
+use rollcall_monitor::{
+    Monitor,
+    checks::{
+        CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+        checkpoint::Checkpoint,
+    },
+    events::Log,
+    incidents::{Incidents, rechecks},
+    mutes::Selector,
+    services::{Local, Services, population::Population},
+};
+use rollcall_probe::{Endpoint, Held, Probe, ProbeSpec, Prober, Target, http::HttpSpec};
+use rollcall_runtime::metrics::Daemon;
+use rollcall_scheduler as scheduler;
+
 use super::{
     lookout,
     rate_limits::ProxyState,
@@ -25,34 +49,9 @@ use super::{
     teams,
 };
 use crate::{
-    cluster::shared::{
-        Catalog,
-        testing::{Common, Member},
-    },
-    judge::{Thresholds, Verdict},
-    model::{
-        Answer, Certificate, Observation, Outcome, Pace, Reason, Schedule,
-        clock::{self, Timestamp, played},
-    },
-    monitor::{
-        Monitor,
-        checks::{
-            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
-            checkpoint::Checkpoint,
-        },
-        events::Log,
-        incidents::{Incidents, rechecks},
-        mutes::Selector,
-        services::{Local, Services, population::Population},
-    },
-    probe::{Endpoint, Held, Probe, ProbeSpec, Prober, Target, http::HttpSpec},
-    runtime::metrics::Daemon,
-    scheduler,
-    sink::{
-        alertmanager::testing::run_posting,
-        messages::{Audience, Severity, testing::run_messages},
-        observed::Observed,
-    },
+    alertmanager::testing::run_posting,
+    messages::{Audience, Severity, testing::run_messages},
+    observed::Observed,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,7 +1,8 @@
 //! One address behind a proxy that limits requests, where the daemon's own extra probes can fail.
 
+use rollcall_model::{Answer, Outcome, Reason};
+
 use super::*;
-use crate::model::{Answer, Outcome, Reason};
 
 /// By default it passes everything on.
 #[derive(Debug, Clone, Copy, Default)]

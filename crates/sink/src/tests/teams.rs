@@ -5,16 +5,15 @@ use std::{collections::BTreeSet, sync::Mutex};
 use arcstr::ArcStr;
 use serde_json::json;
 
+use rollcall_monitor::{incidents::Incidents, profiles::LabelKeys};
+
 use super::{
     oracle::{NOTICED, grace, is_out},
     play::{Heard, Page, Said},
     reminders::{SLACK, UNNOTICED, may_worsen, seconds},
     script::{MINUTE, Ms, REMIND_EVERY, SECOND, Script, Span, Team},
 };
-use crate::{
-    monitor::{incidents::Incidents, profiles::LabelKeys},
-    sink::selection::Selection,
-};
+use crate::selection::Selection;
 
 const FALLBACK: &str = "rest";
 

@@ -25,7 +25,7 @@ struct Timeline {
 
 impl Timeline {
     fn read(title: &str) -> Self {
-        let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/paging.md");
+        let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/paging.md");
         let manual = fs::read_to_string(manual).unwrap();
         let section = manual.split("\n#").find(|it| it.starts_with(&format!("## {title}\n")));
         let rows = section.unwrap().lines().filter(|it| it.starts_with("| ")).skip(1);

@@ -55,7 +55,7 @@ fn fleet(seed: u64, count: usize, peers: usize) -> Script {
 fn world(seed: u64, peers: usize) -> (Script, Vec<Outage>) {
     let dice = &mut Dice::new(seed);
     let (share, fault, cause) = SHARED[usize::try_from(seed).unwrap() % SHARED.len()];
-    let together = dice.pick(&[3, 4, 6, 20, 20, 60, 180]).min(crate::testing::size(20, 180));
+    let together = dice.pick(&[3, 4, 6, 20, 20, 60, 180]).min(rollcall_testing::size(20, 180));
     let (alone, well) = match cause {
         EVERYTHING => (0, 0),
         _ if dice.one_in(4) => (0, 0),
@@ -164,7 +164,7 @@ fn a_proxy_is_not_blamed_while_its_other_sites_await_their_first_probe() {
 fn a_lost_uplink_rings_only_for_a_site_that_does_not_come_back() {
     let faults = find(seeds(4, 40), |seed| {
         let dice = &mut Dice::new(seed);
-        let count = dice.pick(&[3, 4, 6, 20, 60, 200]).min(crate::testing::size(20, 200));
+        let count = dice.pick(&[3, 4, 6, 20, 60, 200]).min(rollcall_testing::size(20, 200));
         let mut script = fleet(seed, count, if count >= 6 { dice.pick(&[0, 2]) } else { 0 });
         let (began, dead) = (dice.seconds(70..100), usize::from(seed % 2 == 0));
         script.cut_off = began..began + MINUTE;

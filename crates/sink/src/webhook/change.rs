@@ -5,25 +5,24 @@ use std::{fmt, sync::Arc};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    model::{CheckKey, ServiceName, Status},
-    monitor::posts::Pending,
-    sink::delivery::Notification,
-};
+use rollcall_model::{CheckKey, ServiceName, Status};
+use rollcall_monitor::posts::Pending;
+
+use crate::delivery::Notification;
 
 /// What `to` is for a check that no longer exists.
 pub(super) const REMOVED: &str = "removed";
 
 /// A check, by the names that a receiver knows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::sink) struct Subject {
+pub(crate) struct Subject {
     pub(super) service: ArcStr,
     pub(super) instance: ArcStr,
     pub(super) check: ArcStr,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(in crate::sink) struct Change {
+pub(crate) struct Change {
     #[serde(flatten)]
     pub(super) subject: Subject,
     /// A status, or [`REMOVED`].

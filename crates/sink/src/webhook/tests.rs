@@ -7,7 +7,7 @@ use serde_json::json;
 use std::path::Path;
 
 use super::*;
-use crate::sink::{
+use crate::{
     WebhookConfig,
     testing::{Catalog, FAILS, Fake, World},
 };

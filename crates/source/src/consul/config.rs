@@ -6,12 +6,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use url::form_urlencoded;
 
-use crate::{
-    definition::external::EXTERNAL_NODE,
-    model::section::{Flaw, Section, flaws},
-    outbound::http::Destination,
-    probe::{http::AuthSpec, tls},
-};
+use rollcall_definition::external::EXTERNAL_NODE;
+use rollcall_model::section::{Flaw, Section, flaws};
+use rollcall_outbound::http::Destination;
+use rollcall_probe::{http::AuthSpec, tls};
 
 /// A Consul whose external nodes are probed. See [Beside Consul](../consul.md#beside-consul).
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -46,7 +44,8 @@ const fn yes() -> bool {
 
 impl Config {
     /// The API, if the section is valid.
-    pub(crate) fn destination(&self) -> Result<Destination, String> {
+    #[doc(hidden)]
+    pub fn destination(&self) -> Result<Destination, String> {
         if self.node_meta.is_empty() {
             return Err("`node_meta` is empty, which would select the nodes of agents too".into());
         }
@@ -59,13 +58,15 @@ impl Config {
     }
 
     /// The query that selects the nodes.
-    pub(crate) fn selection(&self) -> String {
+    #[doc(hidden)]
+    pub fn selection(&self) -> String {
         let pairs = self.pairs().map(|pair| ("node-meta", pair));
         form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
     }
 
     /// The key whose lock decides which of the daemons that select the same nodes writes.
-    pub(crate) fn lock_key(&self) -> String {
+    #[doc(hidden)]
+    pub fn lock_key(&self) -> String {
         format!("rollcall/writer/{}", self.pairs().collect::<Vec<_>>().join(","))
     }
 

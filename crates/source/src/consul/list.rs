@@ -12,20 +12,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::warn;
 
-use super::SOURCE;
-use crate::{
-    definition::{
-        CheckDefinition, CheckTls, Context, Kind, Naming, Programs,
-        check::set,
-        external::{self, EXTERNAL_PROBE, NODE_CHECK},
-        prepared,
-    },
-    judge::{Thresholds, Verdict},
-    model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp, redact, verbatim},
-    monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
-    probe::{Endpoint, Host, egress::Origin, parse_short},
-    source::Discovered,
+use rollcall_definition::{
+    CheckDefinition, CheckTls, Context, Kind, Naming, Programs,
+    check::set,
+    external::{self, EXTERNAL_PROBE, NODE_CHECK},
+    prepared,
 };
+use rollcall_judge::{Thresholds, Verdict};
+use rollcall_model::{CheckKey, InstanceId, Pace, Schedule, clock::Timestamp, redact, verbatim};
+use rollcall_monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered};
+use rollcall_probe::{Endpoint, Host, egress::Origin, parse_short};
+
+use super::SOURCE;
+use crate::Discovered;
 
 /// The service of the checks that belong to a node.
 const NODES: &str = "external-nodes";
@@ -44,7 +43,7 @@ const PINGS: Schedule = Schedule {
 
 /// The selected nodes and their checks.
 #[derive(Debug, Default, Deserialize, Serialize)]
-pub(crate) struct Listing {
+pub struct Listing {
     pub(super) nodes: Vec<Node>,
     pub(super) checks: Vec<HealthCheck>,
 }
@@ -61,37 +60,37 @@ pub(super) struct Node {
 /// A check in Consul, with the fields that a transaction takes.
 #[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(crate) struct HealthCheck {
-    pub(crate) node: String,
+pub struct HealthCheck {
+    pub node: String,
     #[serde(rename = "CheckID")]
-    pub(crate) id: String,
-    pub(crate) name: String,
-    pub(crate) status: String,
-    pub(crate) notes: String,
-    pub(crate) output: String,
+    pub id: String,
+    pub name: String,
+    pub status: String,
+    pub notes: String,
+    pub output: String,
     #[serde(rename = "ServiceID")]
-    pub(crate) service_id: String,
-    pub(crate) service_name: String,
+    pub service_id: String,
+    pub service_name: String,
     #[serde(rename = "Type", skip_serializing_if = "String::is_empty")]
-    pub(crate) kind: String,
+    pub kind: String,
     #[serde(skip_serializing_if = "Value::is_null", deserialize_with = "verbatim::value")]
-    pub(crate) definition: Value,
-    pub(crate) create_index: u64,
+    pub definition: Value,
+    pub create_index: u64,
     /// Zero for a check that is yet to be created.
-    pub(crate) modify_index: u64,
+    pub modify_index: u64,
 }
 
 /// A check of Consul that is probed here.
 #[derive(Debug, Clone)]
-pub(crate) struct Followed {
-    pub(crate) theirs: HealthCheck,
-    pub(crate) key: CheckKey,
+pub struct Followed {
+    pub theirs: HealthCheck,
+    pub key: CheckKey,
     /// The id of its row in our store.
-    pub(crate) row: ArcStr,
+    pub row: ArcStr,
     /// Since when this daemon has had this definition. Earlier results say nothing about it.
-    pub(crate) since: Timestamp,
+    pub since: Timestamp,
     /// How long it may be critical before its instance is deregistered.
-    pub(crate) deregister_after: Option<Duration>,
+    pub deregister_after: Option<Duration>,
 }
 
 /// Turns listings into instances. It remembers what each definition means, since most listings only

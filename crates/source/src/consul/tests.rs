@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
+use rollcall_definition::CheckTls;
+use rollcall_model::clock::Timestamp;
+
 use super::{Config, Converter, Listing};
-use crate::{definition::CheckTls, model::clock::Timestamp};
 
 fn listing(nodes: &Value, checks: &Value) -> Listing {
     serde_json::from_value(json!({ "nodes": nodes, "checks": checks })).unwrap()

@@ -10,31 +10,30 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::{Contents, Template, format::Group};
-use crate::{
-    model::{limits, verbatim},
-    outbound::{
-        etcd::{Client, Config, Follow, Update, pb},
-        proxy::Proxies,
-    },
+use rollcall_model::{limits, verbatim};
+use rollcall_outbound::{
+    etcd::{Client, Config, Follow, Update, pb},
+    proxy::Proxies,
 };
+
+use super::{Contents, Template, format::Group};
 
 /// How long changes are collected, at least and for each known key: every publication goes through
 /// all targets.
 const COLLECT: (Duration, Duration) = (Duration::from_millis(100), Duration::from_micros(100));
 
 /// The label that has the service of a key.
-pub(crate) const SERVICE_LABEL: &str = "__meta_etcd_service";
+pub const SERVICE_LABEL: &str = "__meta_etcd_service";
 
 /// `Op` of an endpoint that is added; the other one withdraws it.
 const ADD: u8 = 0;
 
 /// Where targets register.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Prefix {
-    pub(crate) etcd: Config,
+pub struct Prefix {
+    pub etcd: Config,
     /// Ends in a slash.
-    pub(crate) prefix: String,
+    pub prefix: String,
 }
 
 /// What is under the prefix, as far as is known.
@@ -162,7 +161,7 @@ fn group(template: &Template, name: &str, value: &[u8]) -> Result<Option<Group>,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::SourceId;
+    use crate::SourceId;
 
     /// The id and the metadata of the instance that a key gives.
     fn instance(name: &str, value: &str) -> Result<Option<String>, &'static str> {

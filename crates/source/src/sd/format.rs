@@ -17,7 +17,7 @@ const EXPECTED: &str = "not a list of groups with `targets` and `labels`";
 
 /// Targets with common labels.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Group {
+pub struct Group {
     pub(super) targets: Vec<String>,
     /// None is empty: Prometheus takes such a label for absent.
     pub(super) labels: BTreeMap<String, String>,

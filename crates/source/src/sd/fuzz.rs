@@ -3,7 +3,7 @@
 #![allow(clippy::missing_panics_doc, reason = "that is how a fault is reported")]
 
 use super::{Template, format};
-use crate::source::SourceId;
+use crate::SourceId;
 
 /// A list as JSON and as YAML, up to its instances. Its copy must be read back equal.
 pub fn targets(data: &[u8]) {
@@ -22,6 +22,6 @@ pub fn targets(data: &[u8]) {
 mod tests {
     #[test]
     fn the_seeds_of_the_fuzzer_find_no_fault() {
-        crate::probe::fuzz::run_seeds("targets", super::targets);
+        rollcall_testing::run_seeds("targets", super::targets);
     }
 }

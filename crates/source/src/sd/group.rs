@@ -5,14 +5,13 @@ use std::{
     sync::Arc,
 };
 
+use rollcall_model::{ServiceName, compact::Pairs, hash, limits};
+use rollcall_monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered};
+use rollcall_probe::{Endpoint, Host, HttpUrl, listed};
+use rollcall_store::row::Service;
+
 use super::format::Group;
-use crate::{
-    model::{ServiceName, compact::Pairs, hash, limits},
-    monitor::checks::{CheckSpec, Definition, Instance, Registration, discovered},
-    probe::{Endpoint, Host, HttpUrl, listed},
-    source::SourceId,
-    store::row::Service,
-};
+use crate::SourceId;
 
 /// Most bytes of metadata of a list, counted for each target.
 const MAX_METADATA: usize = 64 << 20;
@@ -28,13 +27,13 @@ const URL: &str = "rollcall_url";
 
 /// What every target of a list gets.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Template {
+pub struct Template {
     /// The name of the list, and the service of targets that have no `service_label`.
-    pub(crate) name: ServiceName,
-    pub(crate) service_label: String,
+    pub name: ServiceName,
+    pub service_label: String,
     /// The port of targets that name none.
-    pub(crate) port: Option<u16>,
-    pub(crate) checks: Vec<CheckSpec>,
+    pub port: Option<u16>,
+    pub checks: Vec<CheckSpec>,
 }
 
 /// The instances of a list so far.

@@ -5,14 +5,13 @@ use std::{fs, io::Read as _, os::unix::fs::MetadataExt as _, path::Path, time::D
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use tokio::task::spawn_blocking;
 
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_outbound::{Outbound, http::Client};
+
 use super::{
     Contents, List, Origin, RECOVERED,
     etcd::Registered,
     format::{self, Group},
-};
-use crate::{
-    model::clock::{self, Timestamp},
-    outbound::{Outbound, http::Client},
 };
 
 /// Maximum size of a file.

@@ -2,12 +2,11 @@
 
 use std::{fs, sync::Arc, time::SystemTime};
 
+use rollcall_monitor::checks::{CheckSpec, Definition};
+use rollcall_probe::{Probe, Target, parse_short};
+
 use super::*;
-use crate::{
-    monitor::checks::{CheckSpec, Definition},
-    probe::{Probe, Target, parse_short},
-    source::testing::discovered,
-};
+use crate::testing::discovered;
 
 fn template(port: Option<u16>) -> Template {
     let name = "nodes".parse().unwrap();
@@ -17,7 +16,7 @@ fn template(port: Option<u16>) -> Template {
 /// The instances as `service id endpoint metadata`, and the problems.
 fn instances(port: Option<u16>, contents: &Contents) -> (Vec<String>, Vec<String>) {
     let (found, problems) = template(port).apply(SourceId("sd"), contents.values().flatten());
-    let line = |one: crate::monitor::checks::Registration| {
+    let line = |one: rollcall_monitor::checks::Registration| {
         let it = one.instance;
         let meta: Vec<_> = it.meta.iter().map(|(key, value)| format!("{key}={value}")).collect();
         format!("{} {} {} {}", it.service, it.id, it.endpoint, meta.join(","))
@@ -185,7 +184,9 @@ fn a_url_gives_an_http_check_its_scheme_and_path() {
 async fn a_list_behind_a_redirect_is_read() {
     use axum::{Router, response::Redirect, routing::get};
 
-    use crate::{outbound::proxy, probe::tls, runtime::metrics::Daemon};
+    use rollcall_outbound::proxy;
+    use rollcall_probe::tls;
+    use rollcall_runtime::metrics::Daemon;
 
     let router = Router::new()
         .route("/sd", get(async || Redirect::permanent("/sd/")))

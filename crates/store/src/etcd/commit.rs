@@ -8,15 +8,14 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
+use rollcall_model::clock::Anchor;
+
 use super::{
     Failure, Fence, Fenced, Mirror,
     draft::{self, Draft},
     request::{self, MAX_ITEMS, Request, Verdict},
 };
-use crate::{
-    model::clock::Anchor,
-    store::{Change, Row, Store, Tx, WriteError, veto},
-};
+use crate::{Change, Row, Store, Tx, WriteError, veto};
 
 /// For how long a write is repeated.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -30,7 +29,8 @@ const ECHO: Duration = Duration::from_secs(3);
 impl Store {
     /// Like [`Store::write`], on either kind of store. `change` may run several times, and the
     /// stamps of the rows that it writes are provisional.
-    pub(crate) async fn transact<T, E: From<WriteError>>(
+    #[doc(hidden)]
+    pub async fn transact<T, E: From<WriteError>>(
         &self,
         change: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
@@ -39,7 +39,8 @@ impl Store {
 
     /// Like [`Store::transact`], with further conditions and operations in the same transaction of
     /// etcd. The fence is not checked if there is nothing to write, or if this is not a mirror.
-    pub(crate) async fn transact_fenced<T, E: From<WriteError>>(
+    #[doc(hidden)]
+    pub async fn transact_fenced<T, E: From<WriteError>>(
         &self,
         fence: &Fence,
         mut change: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
@@ -48,7 +49,8 @@ impl Store {
     }
 
     /// Runs a transaction that only reads on the rows as they are here, and rolls it back.
-    pub(crate) fn inspect<T>(&self, read: impl FnOnce(&mut Tx<'_>) -> T) -> T {
+    #[doc(hidden)]
+    pub fn inspect<T>(&self, read: impl FnOnce(&mut Tx<'_>) -> T) -> T {
         let mut tables = self.tables.write();
         let mut tx = Tx::new(&mut tables, Anchor::read());
         let value = read(&mut tx);
@@ -82,7 +84,7 @@ impl Store {
 
 impl<T> Fenced<T> {
     /// The value of a write whose fence has no comparisons.
-    pub(crate) fn unfenced(self) -> T {
+    pub fn unfenced(self) -> T {
         match self {
             Self::Held { value, .. } => value,
             Self::Lost => unreachable!("a fence without comparisons cannot be lost"),

@@ -1,6 +1,6 @@
 //! Keeps a copy of a mirror in a file, for a daemon that starts while etcd is away.
 //!
-//! The file is a line with a [`Label`], followed by a [backup](crate::store::backup). It is read only
+//! The file is a line with a [`Label`], followed by a [backup](crate::backup). It is read only
 //! after etcd has failed to answer, and the first list from etcd replaces all its rows.
 //!
 //! It is saved two seconds after a change, or less often if the catalog is large.
@@ -21,12 +21,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_runtime::files;
+
 use super::Mirror;
-use crate::{
-    model::clock::{self, Timestamp},
-    runtime::files,
-    store::{Store, Tables, backup::Backup, tables::Trace},
-};
+use crate::{Store, Tables, backup::Backup, tables::Trace};
 
 /// The least time between two saves.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -131,7 +130,7 @@ async fn save(store: Arc<Store>, label: Label, path: PathBuf) -> io::Result<(usi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{WriteError, row::Pair};
+    use crate::{WriteError, row::Pair};
 
     #[tokio::test]
     async fn a_copy_has_the_rows_and_their_age_unless_it_is_damaged_or_of_another_cluster() {

@@ -10,15 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arcstr::ArcStr;
 
+use rollcall_outbound::etcd::{compare, op, pb};
+
 use super::{
     keys::{self, Keys},
     request::MAX_ITEMS,
     revision, sessions,
 };
-use crate::{
-    outbound::etcd::{compare, op, pb},
-    store::{Change, CheckRef, Index, Key, Row, Tables, folded, tables::Read},
-};
+use crate::{Change, CheckRef, Index, Key, Row, Tables, folded, tables::Read};
 
 /// A transaction that has run on the mirror and was rolled back.
 #[derive(Debug)]

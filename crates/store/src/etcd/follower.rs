@@ -11,6 +11,9 @@ use tokio::{sync::mpsc, task::spawn_blocking, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
+use rollcall_model::clock::Anchor;
+use rollcall_outbound::etcd::{Update, pb};
+
 use super::{
     Mirror, copy,
     freshness::{self, Stage},
@@ -18,17 +21,13 @@ use super::{
     keys::{self, Keys},
 };
 use crate::{
-    model::clock::Anchor,
-    outbound::etcd::{Update, pb},
-    store::{
-        Change, Delta, FIRST_INDEX, Index, Key, Row, Settled, Store, Tables, history::History,
-        tables::Trace, tx::Done,
-    },
+    Change, Delta, FIRST_INDEX, Index, Key, Row, Settled, Store, Tables, history::History,
+    tables::Trace, tx::Done,
 };
 
 /// The task behind a mirror. Without it the mirror is stale.
 #[derive(Debug)]
-pub(crate) struct Follower {
+pub struct Follower {
     store: Arc<Store>,
     requests: mpsc::Receiver<freshness::Request>,
     /// Where a copy of the mirror is kept.
@@ -44,12 +43,12 @@ impl Follower {
     }
 
     /// Keeps a copy of the mirror in this file, and begins with that if etcd does not answer.
-    pub(crate) fn saving_to(self, file: PathBuf) -> Self {
+    pub fn saving_to(self, file: PathBuf) -> Self {
         Self { file: Some(file), ..self }
     }
 
     /// Follows etcd until told to stop.
-    pub(crate) async fn run(self, stop: CancellationToken) {
+    pub async fn run(self, stop: CancellationToken) {
         let Self { store, requests, file } = self;
         let Some(mirror) = &store.mirror else { return };
         let ended = CancellationToken::new();

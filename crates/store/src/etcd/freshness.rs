@@ -12,11 +12,10 @@ use tokio::{
 };
 use tracing::{info, warn};
 
+use rollcall_outbound::etcd::{self, op, pb};
+
 use super::{CATCH_UP_DEPTH, Failure, Mirror, index};
-use crate::{
-    outbound::etcd::{self, op, pb},
-    store::{Index, Store, WriteError},
-};
+use crate::{Index, Store, WriteError};
 
 /// How often the head is read if nobody asks.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -138,18 +137,21 @@ impl Mirror {
 
 impl Store {
     /// Whether this is a mirror that may lack changes because it cannot reach etcd.
-    pub(crate) fn is_stale(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_stale(&self) -> bool {
         self.mirror.as_ref().is_some_and(|mirror| !mirror.status.borrow().is_fresh)
     }
 
     /// Whether this is a mirror that has never had the rows, so that their absence means nothing.
-    pub(crate) fn is_blank(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_blank(&self) -> bool {
         self.mirror.as_ref().is_some_and(|mirror| mirror.status.borrow().stage == Stage::Empty)
     }
 
     /// Why clients are better off with another mirror: this one is blank, or stale because etcd refuses
     /// its user.
-    pub(crate) fn obstacle(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn obstacle(&self) -> Option<String> {
         let status = self.mirror.as_ref()?.status.borrow();
         if status.stage == Stage::Empty {
             return Some(format!("no catalog yet: {}", status.reason()));
@@ -159,20 +161,23 @@ impl Store {
     }
 
     /// How long ago a stale mirror was last current; `None` if it is not stale.
-    pub(crate) fn staleness(&self) -> Option<Duration> {
+    #[doc(hidden)]
+    pub fn staleness(&self) -> Option<Duration> {
         let status = self.mirror.as_ref()?.status.borrow();
         (!status.is_fresh).then(|| status.age())
     }
 
     /// Returns once the store is not stale.
-    pub(crate) async fn fresh(&self) {
+    #[doc(hidden)]
+    pub async fn fresh(&self) {
         if let Some(mirror) = &self.mirror {
             mirror.status.subscribe().wait_for(|status| status.is_fresh).await.ok();
         }
     }
 
     /// Returns once the store is stale.
-    pub(crate) async fn stale(&self) {
+    #[doc(hidden)]
+    pub async fn stale(&self) {
         match &self.mirror {
             Some(mirror) => drop(mirror.lost().await),
             None => pending().await,
@@ -181,7 +186,8 @@ impl Store {
 
     /// Waits until the store has everything that was committed before the call. Fails if it is
     /// stale, or becomes so.
-    pub(crate) async fn catch_up(&self) -> Result<(), WriteError> {
+    #[doc(hidden)]
+    pub async fn catch_up(&self) -> Result<(), WriteError> {
         match &self.mirror {
             Some(mirror) => mirror.catch_up().await.map_err(WriteError::of),
             None => Ok(()),

@@ -4,11 +4,10 @@ use arcstr::ArcStr;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
+use rollcall_outbound::etcd::pb;
+
 use super::index;
-use crate::{
-    outbound::etcd::pb,
-    store::{Key, Row, folded, row::Stamp},
-};
+use crate::{Key, Row, folded, row::Stamp};
 
 /// The version of values. Fields may be added without changing it.
 const VERSION: u32 = 1;
@@ -119,7 +118,7 @@ pub(super) fn decode(keys: &Keys, stored: &pb::KeyValue) -> Result<Row, String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::row::Pair;
+    use crate::row::Pair;
 
     #[test]
     fn a_key_names_its_row_whatever_is_in_the_names() {

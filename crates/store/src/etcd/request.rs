@@ -8,11 +8,10 @@
 
 use prost::Message as _;
 
+use rollcall_outbound::etcd::{self, op, pb};
+
 use super::{Failure, Fence, index, keys::Keys};
-use crate::{
-    outbound::etcd::{self, op, pb},
-    store::Index,
-};
+use crate::Index;
 
 /// The default of etcd's `--max-txn-ops`.
 const MAX_OPS: usize = 128;

@@ -9,14 +9,13 @@ use arcstr::ArcStr;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tracing::{info, warn};
 
+use rollcall_outbound::etcd;
+use rollcall_runtime::metrics;
+
 use super::{Failure, Fence, Removal};
 use crate::{
-    outbound::etcd,
-    runtime::metrics,
-    store::{
-        Delta, Key, Store, Tables, Tx, WriteError,
-        row::{Note, Session},
-    },
+    Delta, Key, Store, Tables, Tx, WriteError,
+    row::{Note, Session},
 };
 
 /// The kind of notes that hold the lease of a session.
@@ -50,7 +49,8 @@ fn has_expired(tables: &Tables, session: &Session) -> bool {
 impl Store {
     /// Gives a session of a mirror its full time again; `None` if it does not exist (any more).
     /// Catch up first.
-    pub(crate) async fn renew_lease(&self, id: &str) -> Result<Option<Arc<Session>>, WriteError> {
+    #[doc(hidden)]
+    pub async fn renew_lease(&self, id: &str) -> Result<Option<Arc<Session>>, WriteError> {
         let (session, lease) = {
             let tables = self.read();
             let session = tables.session(id).filter(|session| !has_expired(&tables, session));
@@ -67,7 +67,7 @@ impl Store {
 
 /// Ends the sessions of a mirror that have lost their lease, and those that a failed check could
 /// not end within its own transaction. Never returns.
-pub(in crate::store) async fn end_sessions(store: &Store, metrics: &metrics::Daemon) {
+pub(crate) async fn end_sessions(store: &Store, metrics: &metrics::Daemon) {
     let mut deltas = store.subscribe_now();
     let mut due = all_due(&store.read());
     let mut sweep = interval(SWEEP);

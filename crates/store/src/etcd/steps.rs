@@ -3,14 +3,14 @@
 use arcstr::ArcStr;
 
 use super::{Failure, Fence, Fenced};
-use crate::store::{Key, Store, Tables, Tx, WriteError};
+use crate::{Key, Store, Tables, Tx, WriteError};
 
 /// The number of parts in a step, unless they are too large for that.
 const STEP: usize = 256;
 
 /// Something that can be removed part by part.
 #[derive(Debug, Clone)]
-pub(crate) enum Removal {
+pub enum Removal {
     /// A node, by its instances. Each goes together with its checks, so none seems healthier than
     /// it is in between.
     Node(ArcStr),
@@ -46,7 +46,8 @@ impl Removal {
 impl Store {
     /// Like [`Store::transact_fenced`], for a `change` that makes this removal. If it succeeds but
     /// is too large for etcd, the parts are removed first, in several transactions.
-    pub(crate) async fn transact_removal<T, E: From<WriteError>>(
+    #[doc(hidden)]
+    pub async fn transact_removal<T, E: From<WriteError>>(
         &self,
         removal: &Removal,
         fence: &Fence,
@@ -69,11 +70,8 @@ impl Store {
     }
 
     /// Like [`Tx::delete`], for a node of any size.
-    pub(crate) async fn delete_in_steps(
-        &self,
-        key: Key,
-        fence: &Fence,
-    ) -> Result<Fenced<()>, WriteError> {
+    #[doc(hidden)]
+    pub async fn delete_in_steps(&self, key: Key, fence: &Fence) -> Result<Fenced<()>, WriteError> {
         let delete = |tx: &mut Tx<'_>| {
             tx.delete(key.clone());
             Ok(())

@@ -2,14 +2,13 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use rollcall_outbound::etcd::{compare, op, testing::Etcd};
+
 use super::{testing::Replica, *};
 use crate::{
-    outbound::etcd::{compare, op, testing::Etcd},
-    store::{
-        Compacted, Key, Tx,
-        kv::Entry,
-        row::{Check, Health, Node, Service, ServiceShape, Session},
-    },
+    Compacted, Key, Tx,
+    kv::Entry,
+    row::{Check, Health, Node, Service, ServiceShape, Session},
 };
 
 type Write = fn(&mut Tx<'_>);
@@ -63,7 +62,7 @@ impl Replica {
     }
 
     /// All rows, once it has caught up.
-    fn rows(&self) -> Vec<(Key, crate::store::Row)> {
+    fn rows(&self) -> Vec<(Key, crate::Row)> {
         let store = Arc::clone(&self.store);
         self.block_on(async move { store.catch_up().await }).unwrap();
         let mut rows: Vec<_> = self.store.read().all().map(|row| (row.key(), row)).collect();
@@ -155,7 +154,7 @@ const RACES: &[(&str, Write, Write, bool)] = &[
 
 #[tokio::test]
 async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_ones_repeat() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -184,7 +183,7 @@ async fn racing_writes_end_as_if_one_had_followed_the_other_and_only_related_one
 
 #[tokio::test]
 async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -195,7 +194,7 @@ async fn a_write_that_changes_nothing_is_decided_on_what_is_current() {
 
 #[tokio::test]
 async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -231,7 +230,7 @@ async fn a_lost_fence_writes_nothing_and_is_told_from_a_conflict() {
 
 #[tokio::test]
 async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = Etcd::start(1);
@@ -252,7 +251,7 @@ async fn a_mirror_of_an_etcd_that_has_lost_its_data_starts_over() {
 
 #[tokio::test]
 async fn a_value_that_cannot_be_read_does_not_hide_the_others() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);

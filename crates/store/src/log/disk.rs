@@ -11,7 +11,7 @@ use std::{
 };
 
 /// Operations that modify files.
-pub(in crate::store) trait Disk: fmt::Debug + Send + Sync {
+pub(crate) trait Disk: fmt::Debug + Send + Sync {
     /// Creates a file that only its owner can access, or truncates an existing one.
     fn create(&self, path: &Path) -> io::Result<File>;
     /// Writes all bytes at an offset.
@@ -30,7 +30,7 @@ pub(in crate::store) trait Disk: fmt::Debug + Send + Sync {
 
 /// The real disk, accessed through the operating system.
 #[derive(Debug)]
-pub(in crate::store) struct Os;
+pub(crate) struct Os;
 
 impl Disk for Os {
     fn create(&self, path: &Path) -> io::Result<File> {

@@ -10,25 +10,25 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use super::{Check, CheckShape, Health};
-use crate::store::CheckRef;
+use crate::CheckRef;
 
 /// Which remarks an output ends with, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Remarks {
+pub struct Remarks {
     /// The last result is too old to rely on.
-    pub(crate) stale: bool,
+    pub stale: bool,
     /// The published status differs from the observed one.
-    pub(crate) held: bool,
+    pub held: bool,
     /// The check only says that a valid certificate will expire; if it is published as passing, it is
     /// observed as a warning. This adds no text to the output, which says so.
-    pub(crate) forecast: bool,
+    pub forecast: bool,
 }
 
 impl Remarks {
     /// The beginning of the remark that a result is stale.
-    pub(crate) const STALE: &str = "\n(stale: ";
+    pub const STALE: &str = "\n(stale: ";
     /// The beginning of the remark that a status is held back.
-    pub(crate) const HELD: &str = "\n(held: ";
+    pub const HELD: &str = "\n(held: ";
 
     pub(super) fn of(status: Health, shape: &CheckShape) -> Self {
         let word = if status == Health::Other { "" } else { &*shape.word };
@@ -64,7 +64,7 @@ impl Remarks {
     }
 
     /// What an output with these remarks says without them.
-    pub(crate) fn strip(self, output: &str) -> &str {
+    pub fn strip(self, output: &str) -> &str {
         let present = [(self.held, Self::HELD), (self.stale, Self::STALE)];
         let present = present.into_iter().filter(|(is_there, _)| *is_there);
         present.fold(output, |rest, (_, start)| rest.rsplit_once(start).map_or(rest, |cut| cut.0))
@@ -73,18 +73,21 @@ impl Remarks {
 
 impl Check {
     /// The remarks at the end of its output.
-    pub(crate) fn remarks(&self) -> Remarks {
+    #[doc(hidden)]
+    pub fn remarks(&self) -> Remarks {
         Remarks::of(self.status, self)
     }
 
     /// Its output without remarks.
-    pub(crate) fn text(&self) -> &str {
+    #[doc(hidden)]
+    pub fn text(&self) -> &str {
         self.remarks().strip(&self.output)
     }
 
     /// The same check with an output that ends with these remarks. The status must be a standard one.
     #[must_use]
-    pub(crate) fn with_output(mut self, output: ArcStr, remarks: Remarks) -> Self {
+    #[doc(hidden)]
+    pub fn with_output(mut self, output: ArcStr, remarks: Remarks) -> Self {
         if self.word != remarks.word() {
             Arc::make_mut(&mut self.shape).word = remarks.word().into();
         }
@@ -92,12 +95,14 @@ impl Check {
     }
 
     /// The word of a client that used its own status; otherwise empty.
-    pub(crate) fn own_word(&self) -> &str {
+    #[doc(hidden)]
+    pub fn own_word(&self) -> &str {
         if self.status == Health::Other { &self.word } else { "" }
     }
 
     /// Whether both have the same shape, remarks aside.
-    pub(crate) fn is_shaped_like(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn is_shaped_like(&self, other: &Self) -> bool {
         self.own_word() == other.own_word()
             && CheckShape { word: other.word.clone(), ..CheckShape::clone(self) } == *other.shape
     }
@@ -105,7 +110,8 @@ impl Check {
 
 impl CheckRef<'_> {
     /// See [`Check::remarks`].
-    pub(crate) fn remarks(self) -> Remarks {
+    #[doc(hidden)]
+    pub fn remarks(self) -> Remarks {
         Remarks::of(self.status, &self)
     }
 }

@@ -3,12 +3,12 @@
 use std::iter;
 
 use super::{NodeEntry, Tables};
-use crate::store::row::Row;
+use crate::row::Row;
 
 impl Tables {
     /// All rows, in an order in which they can be inserted again. Nothing can be written during the
     /// call, so checks, of which there are many, are only unpacked as they are read.
-    pub(in crate::store) fn all(&self) -> impl Iterator<Item = Row> + use<> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = Row> + use<> {
         let nodes: Vec<_> = self.nodes().cloned().map(Row::Node).collect();
         let mut instances = Vec::with_capacity(self.count().services);
         instances.extend(self.instances.values().cloned());

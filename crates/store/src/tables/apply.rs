@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use arcstr::ArcStr;
 
 use super::{Group, Instances, NodeEntry, Tables, Tally, Trace, folded};
-use crate::store::{
+use crate::{
     row::{Check, Index, Key, Node, Pair, Row, Service, Session},
     topic::Topic,
 };
@@ -42,7 +42,7 @@ fn node_and_id<'a>(all: &'a Instances) -> impl Fn(u32) -> (&'a str, &'a str) {
 
 impl Tables {
     /// Sets or removes a row, and adds what is affected to `trace`. Returns the row as it is stored.
-    pub(in crate::store) fn apply(
+    pub(crate) fn apply(
         &mut self,
         index: Index,
         key: &Key,
@@ -145,7 +145,7 @@ impl Tables {
     }
 
     /// Forgets half of the deleted keys if there are too many. Call it after each transaction.
-    pub(in crate::store) fn limit_deletions(&mut self) {
+    pub(crate) fn limit_deletions(&mut self) {
         if self.deletions.len() > MAX_DELETIONS {
             let mut times: Vec<Index> = self.deletions.values().copied().collect();
             let middle = times.len() / 2;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use arcstr::ArcStr;
 
 use super::folded;
-use crate::store::row::Session;
+use crate::row::Session;
 
 /// A node in lower case; one of its checks, or nothing for the node itself; the id of a session.
 type Binding = (ArcStr, ArcStr, ArcStr);

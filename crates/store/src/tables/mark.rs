@@ -7,12 +7,12 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Group, Indexes, NodeEntry, Tables};
-use crate::store::{row::Index, topic::Topic};
+use crate::{row::Index, topic::Topic};
 
 /// The index of one part of the store.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(in crate::store) enum Mark {
+pub(crate) enum Mark {
     /// The indexes of each kind of change.
     Kinds(Indexes),
     /// The indexes of a node and of its checks, by its name in lower case.
@@ -26,8 +26,8 @@ pub(in crate::store) enum Mark {
 
 /// What a transaction has affected, and the indexes of all that before it.
 #[derive(Debug, Default)]
-pub(in crate::store) struct Trace {
-    pub(in crate::store) topics: Vec<Topic>,
+pub(crate) struct Trace {
+    pub(crate) topics: Vec<Topic>,
     kinds: Indexes,
     before: Vec<Mark>,
     /// The nodes on which all services have been given the index `touched_at`.
@@ -37,13 +37,13 @@ pub(in crate::store) struct Trace {
 
 impl Trace {
     /// The trace of a transaction that begins now.
-    pub(in crate::store) fn of(tables: &Tables) -> Self {
+    pub(crate) fn of(tables: &Tables) -> Self {
         let (topics, before, touched) = (Vec::new(), Vec::new(), BTreeSet::new());
         Self { topics, kinds: tables.indexes, before, touched, touched_at: 0 }
     }
 
     /// Forgets the topics and the former indexes.
-    pub(in crate::store) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.topics.clear();
         self.before.clear();
     }
@@ -72,7 +72,7 @@ impl Trace {
 
 impl Tables {
     /// The indexes of everything.
-    pub(in crate::store) fn marks(&self) -> Vec<Mark> {
+    pub(crate) fn marks(&self) -> Vec<Mark> {
         let nodes = self.nodes.iter();
         let nodes = nodes.map(|(name, e)| Mark::Node(name.clone(), e.index, e.checks_index));
         let groups = self.groups.iter();
@@ -86,7 +86,7 @@ impl Tables {
     }
 
     /// Restores an index after all rows of a snapshot.
-    pub(in crate::store) fn restore(&mut self, mark: Mark) {
+    pub(crate) fn restore(&mut self, mark: Mark) {
         match mark {
             Mark::Kinds(indexes) => self.indexes = indexes,
             Mark::Node(name, index, checks) => {
@@ -105,7 +105,7 @@ impl Tables {
     }
 
     /// Restores all indexes that a transaction has changed, after its rows have been restored.
-    pub(in crate::store) fn restore_all(&mut self, trace: Trace) {
+    pub(crate) fn restore_all(&mut self, trace: Trace) {
         trace.before.into_iter().rev().for_each(|mark| self.restore(mark));
         // What has been forgotten is not known again.
         let forgotten = self.indexes.forgotten.min(self.index).max(trace.kinds.forgotten);
@@ -114,7 +114,7 @@ impl Tables {
 
     /// Stops telling apart what happened before this index. A mirror that has just listed its rows
     /// cannot; once all mirrors do the same, they show the same indexes.
-    pub(in crate::store) fn begin_epoch(&mut self, index: Index) {
+    pub(crate) fn begin_epoch(&mut self, index: Index) {
         self.epoch = index;
         self.deletions.clear();
         self.indexes.forgotten = self.indexes.forgotten.max(self.indexes.deleted);
@@ -122,7 +122,7 @@ impl Tables {
 
     /// Begins with a snapshot of this index. Until their indexes are restored, everything may have
     /// changed with it.
-    pub(in crate::store) fn begin_at(&mut self, index: Index) {
+    pub(crate) fn begin_at(&mut self, index: Index) {
         self.index = index;
         self.indexes = Indexes {
             nodes: index,

@@ -5,15 +5,14 @@ use std::{collections::BTreeMap, hash::BuildHasher as _, mem, sync::Arc};
 use arcstr::ArcStr;
 use hashbrown::HashTable;
 
+use rollcall_model::compact::{Few, Lookup, Slab};
+
 use super::{
     packed::{CheckRef, PackedCheck, blanks, search},
     tally::Tally,
     text::Texts,
 };
-use crate::{
-    model::compact::{Few, Lookup, Slab},
-    store::row::{Check, Health, Index, Node, Service},
-};
+use crate::row::{Check, Health, Index, Node, Service};
 
 /// An instance with its checks.
 #[derive(Debug, Clone)]

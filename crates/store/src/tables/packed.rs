@@ -12,14 +12,13 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::text::Texts;
-use crate::{
-    model::{
-        clock::{ShortTimestamp, Timestamp},
-        compact::{Blanks, Template},
-    },
-    store::row::{Check, CheckShape, Health, Service, Stamp},
+use rollcall_model::{
+    clock::{ShortTimestamp, Timestamp},
+    compact::{Blanks, Template},
 };
+
+use super::text::Texts;
+use crate::row::{Check, CheckShape, Health, Service, Stamp};
 
 /// A [`Check`] without what its instance tells. The fields of its shape are accessible through
 /// `Deref`, its texts through [`PackedCheck::of`].

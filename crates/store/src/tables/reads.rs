@@ -7,11 +7,11 @@ use std::sync::{Mutex, PoisonError};
 use arcstr::ArcStr;
 
 use super::Tables;
-use crate::store::row::{Index, Key};
+use crate::row::{Index, Key};
 
 /// A row or a set of rows that was read, whether or not there is any.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::store) enum Read {
+pub(crate) enum Read {
     Row(Key),
     /// The instances and checks on a node.
     OnNode(ArcStr),
@@ -43,18 +43,18 @@ pub(super) struct Recording {
 
 impl Tables {
     /// Starts to record reads, for a transaction that will be rolled back.
-    pub(in crate::store) fn start_recording(&mut self) {
+    pub(crate) fn start_recording(&mut self) {
         let forgotten = self.indexes.forgotten;
         self.recording = Some(Recording { reads: Mutex::default(), forgotten });
     }
 
     /// Whether reads are recorded, which means that the transaction is meant for etcd.
-    pub(in crate::store) const fn is_recording(&self) -> bool {
+    pub(crate) const fn is_recording(&self) -> bool {
         self.recording.is_some()
     }
 
     /// Returns what was read, once each. Call it after the rollback.
-    pub(in crate::store) fn stop_recording(&mut self) -> Vec<Read> {
+    pub(crate) fn stop_recording(&mut self) -> Vec<Read> {
         let Some(Recording { reads, forgotten }) = self.recording.take() else { return Vec::new() };
         self.indexes.forgotten = forgotten;
         let mut reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);

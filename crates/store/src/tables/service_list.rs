@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, hash::BuildHasher};
 
-use crate::store::row::Service;
+use crate::row::Service;
 
 /// The number of instances that show each name, and each tag under a name. They are told apart by
 /// their hashes, which takes little memory however long they are.
@@ -43,7 +43,7 @@ fn entries(hasher: &impl BuildHasher, service: &Service) -> impl Iterator<Item =
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::row::ServiceShape;
+    use crate::row::ServiceShape;
 
     fn service(name: &str, tags: &[&str]) -> Service {
         let tags = tags.iter().map(|tag| (*tag).into()).collect();

@@ -1,7 +1,7 @@
 //! Counts the rows of a node that are looked for periodically, so that nobody has to go through a
 //! million others to learn that there are none.
 
-use crate::store::row::{CheckShape, Health, Origin, Service};
+use crate::row::{CheckShape, Health, Origin, Service};
 
 /// Numbers of rows on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -3,11 +3,10 @@
 
 use std::{hash::Hash, sync::Arc};
 
+use rollcall_model::compact::{Interner, RecentTexts};
+
 use super::packed::Fixed;
-use crate::{
-    model::compact::{Interner, RecentTexts},
-    store::row::{Check, CheckShape, Map, Service, ServiceShape},
-};
+use crate::row::{Check, CheckShape, Map, Service, ServiceShape};
 
 /// The values that rows share.
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::store::{Rows, Store, WriteError, row::Pair};
+use crate::{Rows, Store, WriteError, row::Pair};
 
 async fn put(store: &Store, key: &str) {
     let pair = Pair { key: key.into(), ..Pair::default() };

@@ -17,7 +17,7 @@ use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
 use tokio::{runtime::Runtime, task::JoinSet};
 
-use crate::store::{
+use crate::{
     Compacted, Index, Key, Row, Seen, Store, TakenBack, Topic, Tx, WriteError, Writer,
     log::{self, Disk, Os},
     replay,
@@ -334,7 +334,7 @@ fn indexes(store: &Store) -> Vec<(Topic, [Index; 2])> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(16, 48)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(16, 48)))]
 
     #[test]
     fn a_transaction_that_fails_leaves_no_trace(

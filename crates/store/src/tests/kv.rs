@@ -10,14 +10,13 @@ use arcstr::ArcStr;
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use tokio::runtime::Runtime;
 
+use rollcall_model::clock::Anchor;
+
 use super::durable::{Shaky, leave, open};
 use crate::{
-    model::clock::Anchor,
-    store::{
-        Key, Tables, Topic, Tx, WriteError,
-        kv::{Entry, InvalidSession},
-        row::{Behavior, Node, Session},
-    },
+    Key, Tables, Topic, Tx, WriteError,
+    kv::{Entry, InvalidSession},
+    row::{Behavior, Node, Session},
 };
 
 const KEYS: &[&str] = &["a", "a/1", "a/2", "b", ""];
@@ -214,7 +213,7 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(256, 2000)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(256, 2000)))]
     #[test]
     fn the_store_does_as_the_model_does(ops in vec(op(), 1..40)) {
         let mut tables = Tables::default();
@@ -244,7 +243,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(16, 48)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(16, 48)))]
 
     /// `None` ends the process, and another one begins with what is on disk.
     #[test]

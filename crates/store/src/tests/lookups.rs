@@ -3,12 +3,11 @@
 use arcstr::ArcStr;
 use proptest::prelude::*;
 
+use rollcall_model::clock::Anchor;
+
 use crate::{
-    model::clock::Anchor,
-    store::{
-        Key, Tables, Topic, Tx,
-        row::{Check, Health, Node, Service, ServiceShape, Session},
-    },
+    Key, Tables, Topic, Tx,
+    row::{Check, Health, Node, Service, ServiceShape, Session},
 };
 
 const NODES: [&str; 2] = ["a", "B"];

@@ -9,15 +9,14 @@ use std::{
 
 use serde_json::{Value, json};
 
+use rollcall_model::clock::{Timestamp, played};
+
 use super::durable::{Shaky, leave, open, set, value};
 use crate::{
-    model::clock::{Timestamp, played},
-    store::{
-        Store, Tx, WriteError,
-        kv::Entry,
-        row::{Extras, Node, Service, ServiceShape, Session, Tombstone},
-        with_causes,
-    },
+    Store, Tx, WriteError,
+    kv::Entry,
+    row::{Extras, Node, Service, ServiceShape, Session, Tombstone},
+    with_causes,
 };
 
 async fn write<T>(store: &Store, change: impl FnOnce(&mut Tx<'_>) -> T) -> T {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::{collection::vec, prelude::*, sample::select};
 
-use crate::store::{
+use crate::{
     Key, Row, Tables, Tally,
     row::{Check, CheckShape, Health, Origin, Service, ServiceShape},
     tables::Trace,
@@ -58,7 +58,7 @@ proptest! {
             expiring: critical.filter(|row| row.deregister_after > 0).count(),
         });
         for instance in tables.each_checked_on("") {
-            prop_assert!(instance.checks().is_sorted_by_key(crate::store::CheckRef::id));
+            prop_assert!(instance.checks().is_sorted_by_key(crate::CheckRef::id));
         }
     }
 }

@@ -7,14 +7,13 @@ use std::{
 
 use tokio::time::Instant;
 
+use rollcall_model::clock::{Anchor, Timestamp};
+
 use crate::{
-    model::clock::{Anchor, Timestamp},
-    store::{
-        Key, Tables, Tx,
-        kv::Entry,
-        row::{Behavior, Check, Health, Node, Session},
-        session::Untenable,
-    },
+    Key, Tables, Tx,
+    kv::Entry,
+    row::{Behavior, Check, Health, Node, Session},
+    session::Untenable,
 };
 
 /// Makes a change at a second of the epoch.

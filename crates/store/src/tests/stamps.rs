@@ -1,6 +1,6 @@
 //! When a row counts as modified.
 
-use crate::store::{
+use crate::{
     Store, WriteError,
     row::{Check, Service, ServiceShape, Stamp},
 };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::store::{
+use crate::{
     Checked, Store, WriteError,
     row::{Service, ServiceShape},
 };
@@ -54,9 +54,7 @@ async fn what_subscribers_are_told_is_what_is_held() {
     });
     put.await.unwrap();
     let told = told.next().await.unwrap();
-    let Some(crate::store::Row::Service(told)) = &told[0].changes[0].after else {
-        panic!("{told:?}")
-    };
+    let Some(crate::Row::Service(told)) = &told[0].changes[0].after else { panic!("{told:?}") };
     let held = store.read().instance("n", "1").cloned().unwrap();
     assert_eq!(**told, held);
     assert!(Arc::ptr_eq(&told.shape, &held.shape), "a second copy is kept");

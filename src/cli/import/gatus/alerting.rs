@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::Deserialize;
 use serde_json::Value;
 
+use rollcall_model::duration::Period;
+use rollcall_monitor::profiles::{MAX_DESCRIPTION, one_line};
+
 use super::{
     Entry, Import, Others, Settings, Switch,
     provider::{self, Converted, REMINDER, is_set},
     scalar, set, variable, variables,
-};
-use crate::{
-    model::duration::Period,
-    monitor::profiles::{MAX_DESCRIPTION, one_line},
 };
 
 /// The defaults of Gatus.

@@ -11,9 +11,10 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use serde_json::{Map, Value, json};
 
+use rollcall_model::duration::Period;
+
 pub(super) use self::value::json_path;
 use super::Kind;
-use crate::model::duration::Period;
 
 /// In the order in which Gatus looks for them.
 const OPERATORS: [&str; 6] = ["==", "!=", "<=", ">=", ">", "<"];

@@ -5,8 +5,9 @@
 use serde::Deserialize;
 use serde_json::json;
 
+use rollcall_scheduler::canary::Anchor;
+
 use super::{Import, variables};
-use crate::scheduler::canary::Anchor;
 
 const CHANGE: &str = "`connectivity` is an anchor, which is probed every 2s; all failures are ignored \
                       while it does not answer, so add two more to `self_health.anchors`";

@@ -8,15 +8,14 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use hickory_proto::rr::Name;
 use serde_json::{Map, Value, json};
 
+use rollcall_model::duration::Period;
+
 pub(super) use self::certificate::Certificate;
 use super::{
     Client, Endpoint, Kind, Settings, Switch, alerting::Alerts, condition::Conditions, set,
     status_page, tags, texts, variable, variables,
 };
-use crate::{
-    cli::import::{Check, Entry, Service},
-    model::duration::Period,
-};
+use crate::cli::import::{Check, Entry, Service};
 
 /// The defaults of Gatus, and of Go's HTTP client.
 const INTERVAL: Duration = Duration::from_secs(60);

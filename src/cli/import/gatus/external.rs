@@ -3,16 +3,15 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use rollcall_api::auth::{Digest, token};
+
 use super::{
     Alert, Entry, Maintenance, Settings, Switch, Texts,
     alerting::{Alerts, Threshold},
     endpoint::{duration, period},
     set, tags, texts, variables,
 };
-use crate::{
-    api::auth::{Digest, token},
-    cli::import::Job,
-};
+use crate::cli::import::Job;
 
 /// The longest time to live, for an endpoint that Gatus does not expect to report.
 const LONGEST: &str = "400d";

@@ -6,11 +6,10 @@ use std::collections::HashMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use rollcall_agent::upkeep::maintenance::{MAX_WINDOWS, Window};
+use rollcall_model::section::Section as _;
+
 use super::{Entry, Import, Settings, Switch, set, variable, variables};
-use crate::{
-    agent::upkeep::maintenance::{MAX_WINDOWS, Window},
-    model::section::Section as _,
-};
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

@@ -8,8 +8,10 @@ use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
+use rollcall_model::duration::Period;
+use rollcall_sink::WebhookConfig;
+
 use super::{Settings, endpoint::period, scalar, set, variables};
-use crate::{model::duration::Period, sink::WebhookConfig};
 
 /// Parts of templates: a whole message, and whether it is the last of its incident.
 const MESSAGE: &str = r#"{{ title ~ "\n" ~ text }}"#;

@@ -14,8 +14,9 @@ use std::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use rollcall_monitor::status_page::{MAX_GROUPS, StatusPage};
+
 use super::{Entry, File, Import, Others, Settings, set, variables};
-use crate::monitor::status_page::{MAX_GROUPS, StatusPage};
 
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,12 @@
 //! Rejects settings of `dial` that contradict each other or have no effect.
 
-use super::head;
-use crate::{
-    daemon::config::{diagnostic::Problem, read::Reader, tree::Node},
-    probe::{
-        ProbeType,
-        dial::{Addresses, Family, Require, Spec},
-    },
+use rollcall_probe::{
+    ProbeType,
+    dial::{Addresses, Family, Require, Spec},
 };
+
+use super::head;
+use crate::daemon::config::{diagnostic::Problem, read::Reader, tree::Node};
 
 /// Validates a check's own `dial` settings for its protocol. Settings inherited from defaults are
 /// not rejected, even if the protocol cannot use them.

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use rollcall_model::duration::Period;
+use rollcall_probe::LatencyBounds;
+
 use super::{Written, in_bounds, shown};
-use crate::{
-    daemon::config::{diagnostic::Problem, read::Reader},
-    model::duration::Period,
-    probe::LatencyBounds,
-};
+use crate::daemon::config::{diagnostic::Problem, read::Reader};
 
 impl Written<'_> {
     pub(super) fn latency(

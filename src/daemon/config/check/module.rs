@@ -1,11 +1,10 @@
 //! Checks that name a module of `blackbox_exporter` instead of a protocol.
 
+use rollcall_model::duration::Period;
+use rollcall_probe::{Endpoint, Probe, ProbeType, blackbox::Modules};
+
 use super::{CheckEntry, DEFAULT_INTERVAL, Written};
-use crate::{
-    daemon::config::{diagnostic::Problem, read::Reader, tree::Node},
-    model::duration::Period,
-    probe::{Endpoint, Probe, ProbeType, blackbox::Modules},
-};
+use crate::daemon::config::{diagnostic::Problem, read::Reader, tree::Node};
 
 impl CheckEntry {
     /// Takes what the module of a check decides: it has no tripwire, and the module's timeout unless

@@ -1,10 +1,9 @@
 //! What a check must satisfy beyond its own request: its steps, and the other hosts that it calls.
 
+use rollcall_probe::{Probe, steps};
+
 use super::head;
-use crate::{
-    daemon::config::{destination, diagnostic::Problem, read::Reader, tree::Node},
-    probe::{Probe, steps},
-};
+use crate::daemon::config::{destination, diagnostic::Problem, read::Reader, tree::Node};
 
 /// Reports what is wrong with the steps of a check, at the step that it is about.
 pub(super) fn validate(

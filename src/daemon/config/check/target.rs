@@ -1,15 +1,14 @@
 //! Where a check goes if not to its instance: short forms, URLs, `address` and `port`.
 
+use rollcall_probe::{self as probe, Endpoint, Host, Probe, ProbeSpec, ProbeType, UrlError};
+
 use super::{Written, head, uses_port};
-use crate::{
-    daemon::config::{
-        destination,
-        diagnostic::Problem,
-        read::Reader,
-        scalar,
-        tree::{Entry, Node, Value},
-    },
-    probe::{self, Endpoint, Host, Probe, ProbeSpec, ProbeType, UrlError},
+use crate::daemon::config::{
+    destination,
+    diagnostic::Problem,
+    read::Reader,
+    scalar,
+    tree::{Entry, Node, Value},
 };
 
 /// The parts of its destination that a check names itself.

@@ -5,16 +5,15 @@
 
 use std::time::Duration;
 
+use rollcall_judge::Thresholds;
+use rollcall_model::{Schedule, Tripwire};
+use rollcall_probe::ProbeSpec;
+
 use super::{Written, head, runs_per_hang, shown};
-use crate::{
-    daemon::config::{
-        diagnostic::{Location, Problem},
-        read::{Dialect, Reader},
-        tree::Node,
-    },
-    judge::Thresholds,
-    model::{Schedule, Tripwire},
-    probe::ProbeSpec,
+use crate::daemon::config::{
+    diagnostic::{Location, Problem},
+    read::{Dialect, Reader},
+    tree::Node,
 };
 
 /// Below this interval, probes cause notable load; a check must confirm that it is intended.

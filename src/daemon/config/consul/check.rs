@@ -2,20 +2,19 @@
 
 use std::sync::Arc;
 
-use crate::{
-    daemon::config::{
-        check::{head, warn},
-        destination,
-        diagnostic::{Location, Problem},
-        program,
-        read::{Fidelity, Ignored, Reader, Reading},
-        tree::{Entry, Node},
-    },
-    definition::{CheckDefinition, Context, Kind, Naming, Programs},
-    judge::Verdict,
-    model::duration::Period,
-    monitor::checks::CheckSpec,
-    probe::egress::Origin,
+use rollcall_definition::{CheckDefinition, Context, Kind, Naming, Programs};
+use rollcall_judge::Verdict;
+use rollcall_model::duration::Period;
+use rollcall_monitor::checks::CheckSpec;
+use rollcall_probe::egress::Origin;
+
+use crate::daemon::config::{
+    check::{head, warn},
+    destination,
+    diagnostic::{Location, Problem},
+    program,
+    read::{Fidelity, Ignored, Reader, Reading},
+    tree::{Entry, Node},
 };
 
 /// The key and the kind of a check that is a shell script, which Consul supported before 1.1.

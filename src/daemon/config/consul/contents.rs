@@ -3,14 +3,13 @@
 //! They are under `service`, `services`, `check` and `checks`. A file may also be one service, as it
 //! is sent to the API.
 
-use crate::{
-    daemon::config::{
-        diagnostic::{Problem, Severity, Source},
-        is_mapping,
-        read::{Ignored, Reader},
-        tree::{self, Entry, Node, Value},
-    },
-    definition::{CheckDefinition, ServiceDefinition, same_key},
+use rollcall_definition::{CheckDefinition, ServiceDefinition, same_key};
+
+use crate::daemon::config::{
+    diagnostic::{Problem, Severity, Source},
+    is_mapping,
+    read::{Ignored, Reader},
+    tree::{self, Entry, Node, Value},
 };
 
 const KEYS: &[&str] = &["service", "services", "check", "checks"];

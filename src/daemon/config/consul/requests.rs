@@ -4,20 +4,19 @@ use std::{io, path::Path, sync::Arc};
 
 use serde_json::Value as Json;
 
+use rollcall_definition::{CheckDefinition, ServiceDefinition, decode_json};
+use rollcall_probe::{egress::Policy, exec};
+
 use super::{
     contents::{Contents, take_items, warn_of_unknown_keys},
     paths,
 };
-use crate::{
-    daemon::config::{
-        check::head,
-        diagnostic::{Problem, Report, Severity, Source},
-        read::{Dialect, Fidelity, May, Reader},
-        text,
-        tree::{self, Entry, Node, Value},
-    },
-    definition::{CheckDefinition, ServiceDefinition, decode_json},
-    probe::{egress::Policy, exec},
+use crate::daemon::config::{
+    check::head,
+    diagnostic::{Problem, Report, Severity, Source},
+    read::{Dialect, Fidelity, May, Reader},
+    text,
+    tree::{self, Entry, Node, Value},
 };
 
 /// The definitions in service files, in the format of the API.
@@ -48,7 +47,7 @@ impl Requests {
         let may = May {
             egress: &egress,
             exec: exec::Allowed::Api,
-            tls: crate::definition::CheckTls::NONE,
+            tls: rollcall_definition::CheckTls::NONE,
         };
         let reader = &mut Reader { source, dialect: Dialect::Consul, may, problems };
         let root = parse(reader)?;

@@ -10,11 +10,10 @@ use serde::{
     forward_to_deserialize_any,
 };
 
+use rollcall_definition::same_key;
+
 use super::{Dialect, fault::Error, ignored::Ignored};
-use crate::{
-    daemon::config::tree::{self, Entry, Node, Value},
-    definition::same_key,
-};
+use crate::daemon::config::tree::{self, Entry, Node, Value};
 
 /// Deserializes a node.
 #[derive(Clone, Copy)]

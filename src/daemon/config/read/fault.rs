@@ -4,13 +4,12 @@ use std::fmt;
 
 use serde::de::{self, Expected, Unexpected};
 
+use rollcall_model::spelling;
+
 use super::misplaced;
-use crate::{
-    daemon::config::{
-        diagnostic::{Location, Problem, counted},
-        tree::{Node, Span, Value},
-    },
-    model::spelling,
+use crate::daemon::config::{
+    diagnostic::{Location, Problem, counted},
+    tree::{Node, Span, Value},
 };
 
 /// Describes a value for an error message.

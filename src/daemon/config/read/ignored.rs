@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use ecow::EcoString;
 
-use crate::{
-    daemon::config::{
-        diagnostic::{Location, Problem, Source},
-        tree::{Entry, Span},
-    },
-    definition::same_key,
-    model::spelling,
+use rollcall_definition::same_key;
+use rollcall_model::spelling;
+
+use crate::daemon::config::{
+    diagnostic::{Location, Problem, Source},
+    tree::{Entry, Span},
 };
 
 /// Keys of services and checks that Consul knows and rollcall does not use.

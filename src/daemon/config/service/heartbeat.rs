@@ -11,26 +11,25 @@ use std::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use rollcall_agent::{
+    jobs::{Cron, Dialect, Due, Job, Timetable},
+    upkeep::maintenance::Zone,
+};
+use rollcall_api::{
+    Binding,
+    auth::{Digest, token},
+};
+use rollcall_model::{duration::Period, limits};
+use rollcall_monitor::checks::{CheckSpec, Instance, Registration};
+use rollcall_probe::{Endpoint, Host};
+
 use super::{Roll, ServiceEntry};
-use crate::{
-    agent::{
-        jobs::{Cron, Dialect, Due, Job, Timetable},
-        upkeep::maintenance::Zone,
-    },
-    api::{
-        Binding,
-        auth::{Digest, token},
-    },
-    daemon::config::{
-        check::head,
-        diagnostic::Problem,
-        read::{Fidelity, Reader, Reading},
-        scalar::ServiceNameText,
-        tree::Node,
-    },
-    model::{duration::Period, limits},
-    monitor::checks::{CheckSpec, Instance, Registration},
-    probe::{Endpoint, Host},
+use crate::daemon::config::{
+    check::head,
+    diagnostic::Problem,
+    read::{Fidelity, Reader, Reading},
+    scalar::ServiceNameText,
+    tree::Node,
 };
 
 /// Most jobs in a configuration. Those with a schedule are looked at every second.

@@ -4,14 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use arcstr::ArcStr;
 
-use crate::{
-    daemon::config::{
-        check::Defined,
-        diagnostic::{Location, Problem},
-    },
-    judge::incident::list,
-    model::ServiceName,
-    probe::{Endpoint, Host},
+use rollcall_judge::incident::list;
+use rollcall_model::ServiceName;
+use rollcall_probe::{Endpoint, Host};
+
+use crate::daemon::config::{
+    check::Defined,
+    diagnostic::{Location, Problem},
 };
 
 /// Most instances or hosts that a warning names.

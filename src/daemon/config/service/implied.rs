@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+use rollcall_monitor::checks::{Instance, Part, Registration};
+use rollcall_probe::Endpoint;
+
 use super::{Meta, Roll, Template, aim, define, derived_id, hidden};
-use crate::{
-    daemon::config::{HashMap, check::Defined, ids::Ids, read::Reader},
-    monitor::checks::{Instance, Part, Registration},
-    probe::Endpoint,
-};
+use crate::daemon::config::{HashMap, check::Defined, ids::Ids, read::Reader};
 
 /// Adds an instance for each destination of these checks. It gets the checks that go there, and
 /// those of the service that name no host. The ports of one host are parts of it, not replicas.

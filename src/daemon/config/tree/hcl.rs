@@ -12,14 +12,13 @@ use hcl_edit::{
     structure::{Body, Structure},
 };
 
+use rollcall_definition::same_key;
+
 use self::upgrade::Upgraded;
 use super::{Entry, Node, Span, Value, hints, next_char};
-use crate::{
-    daemon::config::{
-        HashMap, HashSet,
-        diagnostic::{Location, Problem, Source},
-    },
-    definition::same_key,
+use crate::daemon::config::{
+    HashMap, HashSet,
+    diagnostic::{Location, Problem, Source},
 };
 
 /// Maximum size of a file. The parser keeps every space and comment, in many times their size.

@@ -6,29 +6,28 @@
 
 use arcstr::ArcStr;
 
-use super::{End, Reason, Requester, Window};
-use crate::{
-    model::clock::Timestamp,
-    monitor::checks::discovered::MAINTENANCE_UNTIL,
-    store::{
-        Key, Tables, Tx,
-        row::{Note, Service},
-    },
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::checks::discovered::MAINTENANCE_UNTIL;
+use rollcall_store::{
+    Key, Tables, Tx,
+    row::{Note, Service},
 };
+
+use super::{End, Reason, Requester, Window};
 
 /// The prefix of the notes; the id of an instance follows.
 pub(super) const DISMISSED: &str = "maintenance-dismissed/";
 
 /// What asks for maintenance at one moment.
 #[derive(Debug)]
-pub(crate) struct Plan<'a> {
-    pub(crate) now: Timestamp,
+pub struct Plan<'a> {
+    pub now: Timestamp,
     open: Vec<(&'a Window, End)>,
     reads_annotations: bool,
 }
 
 impl<'a> Plan<'a> {
-    pub(crate) fn new(windows: &'a [Window], reads_annotations: bool, now: Timestamp) -> Self {
+    pub fn new(windows: &'a [Window], reads_annotations: bool, now: Timestamp) -> Self {
         let open = windows.iter().filter(|window| !window.mute_only).filter_map(|window| {
             let occurrence = window.occurrence(now).filter(|it| it.start <= now)?;
             Some((window, End::at(occurrence.end)))
@@ -37,12 +36,12 @@ impl<'a> Plan<'a> {
     }
 
     /// Whether only operators can have asked for maintenance, so that no instance need be looked at.
-    pub(crate) const fn is_empty(&self) -> bool {
+    pub const fn is_empty(&self) -> bool {
         self.open.is_empty() && !self.reads_annotations
     }
 
     /// The windows that are open.
-    pub(crate) fn windows(&self) -> impl Iterator<Item = &'a Window> {
+    pub fn windows(&self) -> impl Iterator<Item = &'a Window> {
         self.open.iter().map(|(window, _)| *window)
     }
 
@@ -61,7 +60,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The reason that should follow the `current` one. There is no `instance` for the node.
-    pub(crate) fn next(
+    pub fn next(
         &self,
         tables: &Tables,
         instance: Option<&Service>,
@@ -78,7 +77,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Keeps what asks for the maintenance of an instance now from beginning it again.
-    pub(crate) fn dismiss(&self, tx: &mut Tx<'_>, instance: &Service) {
+    pub fn dismiss(&self, tx: &mut Tx<'_>, instance: &Service) {
         let ends = self.requests(instance).filter_map(|reason| reason.until);
         let text = ends.map(|end| end.to_string()).collect::<Vec<_>>().join(" ");
         if !text.is_empty() {
@@ -88,7 +87,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The notes that dismiss only what is over anyway.
-    pub(crate) fn spent_notes(&self, tables: &Tables) -> Vec<Key> {
+    pub fn spent_notes(&self, tables: &Tables) -> Vec<Key> {
         let notes = tables.notes(DISMISSED);
         let spent = notes.filter(|note| ends(note).all(|end| end.has_passed(self.now)));
         spent.map(|note| Key::Note(note.name.clone())).collect()

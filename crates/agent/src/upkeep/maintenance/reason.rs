@@ -5,21 +5,21 @@
 
 use std::fmt;
 
-use crate::model::{clock::Timestamp, closed_set};
+use rollcall_model::{clock::Timestamp, closed_set};
 
 /// A reason, taken apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Reason<'a> {
-    pub(crate) by: Requester,
+pub struct Reason<'a> {
+    pub by: Requester,
     /// Only an operator may leave it out.
-    pub(crate) until: Option<End>,
+    pub until: Option<End>,
     /// What the operator wrote, or the name of the window.
-    pub(crate) text: &'a str,
+    pub text: &'a str,
 }
 
 closed_set! {
     /// Who has asked for maintenance.
-    pub(crate) Requester {
+    pub Requester {
         Operator = "operator",
         Window = "window",
         Annotation = "annotation",
@@ -28,11 +28,11 @@ closed_set! {
 
 /// When maintenance ends: a whole second, displayed in RFC 3339.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct End(jiff::Timestamp);
+pub struct End(jiff::Timestamp);
 
 impl End {
     /// The first whole second that is not before this moment.
-    pub(crate) fn at(moment: Timestamp) -> Self {
+    pub fn at(moment: Timestamp) -> Self {
         let second = moment.millis().saturating_add(999).div_euclid(1000);
         Self(jiff::Timestamp::from_second(second).unwrap_or(jiff::Timestamp::MAX))
     }
@@ -54,7 +54,7 @@ impl fmt::Display for End {
 
 impl<'a> Reason<'a> {
     /// Any text that names no end is an operator's.
-    pub(crate) fn parse(text: &'a str) -> Self {
+    pub fn parse(text: &'a str) -> Self {
         Self::with_end(text).unwrap_or(Self { by: Requester::Operator, until: None, text })
     }
 
@@ -74,7 +74,7 @@ impl<'a> Reason<'a> {
         self.by == Requester::Operator && !self.has_ended(now)
     }
 
-    pub(crate) fn has_ended(&self, now: Timestamp) -> bool {
+    pub fn has_ended(&self, now: Timestamp) -> bool {
         self.until.is_some_and(|end| end.has_passed(now))
     }
 }

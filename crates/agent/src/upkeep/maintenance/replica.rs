@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 
+use rollcall_store::{Key, Tables, WriteError, row::Note};
+
 use super::{Planner, Reason, Requester, State, plan::DISMISSED};
-use crate::{
-    agent::maintain,
-    store::{Key, Tables, WriteError, row::Note},
-};
+use crate::maintain;
 
 /// The id of the instance that a key of [`Planner::requests`] is about. It is empty for the node.
-pub(crate) fn instance_of(key: &str) -> &str {
+pub fn instance_of(key: &str) -> &str {
     key.strip_prefix(DISMISSED).unwrap_or(key)
 }
 
 impl Planner {
     /// The reasons of operators by the id of the instance, and the notes of what they have ended early by name.
-    pub(crate) fn requests(&self) -> BTreeMap<ArcStr, ArcStr> {
+    pub fn requests(&self) -> BTreeMap<ArcStr, ArcStr> {
         let mut all: BTreeMap<_, _> = self.of_operators().collect();
         let tables = self.local.store.read();
         all.extend(tables.notes(DISMISSED).map(|it| (it.name.clone(), it.text.clone())));
@@ -26,7 +25,7 @@ impl Planner {
 
     /// Sets or removes entries of [`Self::requests`]. They hold for an instance from the moment that it is
     /// registered; its row is written by the next call after that.
-    pub(crate) async fn adopt(&self, changes: Vec<State>) -> Result<(), WriteError> {
+    pub async fn adopt(&self, changes: Vec<State>) -> Result<(), WriteError> {
         let _turn = self.reconciler.turn.write().await;
         let (notes, mut states): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|(key, _)| key.starts_with(DISMISSED));

@@ -6,20 +6,18 @@ use jiff::{Span, civil, tz::TimeZone};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{
-    model::{
-        clock::Timestamp,
-        duration::Period,
-        pattern,
-        section::{Flaw, Section},
-        spelling,
-    },
-    monitor::mutes::Selector,
-    store::row::Service,
+use rollcall_model::{
+    clock::Timestamp,
+    duration::Period,
+    pattern,
+    section::{Entry, Flaw},
+    spelling,
 };
+use rollcall_monitor::mutes::Selector;
+use rollcall_store::row::Service;
 
 /// Most windows in a configuration. While one is open, it is compared with every instance.
-pub(crate) const MAX_WINDOWS: usize = 100;
+pub const MAX_WINDOWS: usize = 100;
 
 /// Most characters of a window's name, which is stored with each of its instances.
 const MAX_NAME: usize = 128;
@@ -31,9 +29,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "MaintenanceWindow")]
-pub(crate) struct Window {
+pub struct Window {
     /// Its name, which is shown as the reason. Required.
-    pub(crate) name: String,
+    pub name: String,
     /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`, or their whole
     /// names, in any case. Default: every day.
     #[serde(default)]
@@ -50,14 +48,14 @@ pub(crate) struct Window {
     /// The services that it covers, by name or by a pattern such as `shop-*`. Default: any, if `tags` is
     /// set.
     #[serde(default)]
-    pub(crate) services: Vec<String>,
+    pub services: Vec<String>,
     /// It covers only instances with one of these tags. Default: any, if `services` is set.
     #[serde(default)]
     tags: Vec<String>,
     /// Whether it only keeps alerts and messages about their failures from beginning. The instances keep
     /// their statuses, also in the registry.
     #[serde(default)]
-    pub(crate) mute_only: bool,
+    pub mute_only: bool,
 }
 
 /// A day of the week. Monday is 0.
@@ -72,13 +70,13 @@ struct TimeOfDay(civil::Time);
 /// A time zone, given by its name.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Zone(pub(crate) TimeZone);
+pub struct Zone(pub TimeZone);
 
 /// A time during which a window is open without a break.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Occurrence {
-    pub(crate) start: Timestamp,
-    pub(crate) end: Timestamp,
+pub struct Occurrence {
+    pub start: Timestamp,
+    pub end: Timestamp,
 }
 
 impl TryFrom<String> for Day {
@@ -131,12 +129,12 @@ impl Window {
     }
 
     /// The name of its time zone.
-    pub(crate) fn zone_name(&self) -> Option<&str> {
+    pub fn zone_name(&self) -> Option<&str> {
         self.time_zone.0.iana_name()
     }
 
     /// Whether its `services` have this one.
-    pub(crate) fn names(&self, service: &str) -> bool {
+    pub fn names(&self, service: &str) -> bool {
         pattern::any_matches(&self.services, service)
     }
 
@@ -151,7 +149,7 @@ impl Window {
     }
 
     /// The occurrence that is under way, or else the next. Those that touch or overlap are one.
-    pub(crate) fn occurrence(&self, now: Timestamp) -> Option<Occurrence> {
+    pub fn occurrence(&self, now: Timestamp) -> Option<Occurrence> {
         let zone = &self.time_zone.0;
         let today = zone.to_datetime(jiff::Timestamp::from_millisecond(now.millis()).ok()?).date();
         // None lasts a week, and the next begins within one.
@@ -207,16 +205,18 @@ impl Window {
     }
 }
 
-impl Section for Vec<Window> {
-    fn problems(&self) -> Vec<Flaw> {
+impl Entry for Window {
+    type All = Vec<Self>;
+
+    fn problems(all: &Self::All) -> Vec<Flaw> {
         let mut names = HashSet::new();
-        let each = (1..).zip(self).filter_map(|(number, window): (usize, _)| {
+        let each = (1..).zip(all).filter_map(|(number, window): (usize, _)| {
             let twice = (!names.insert(&window.name)).then(|| "another has its name".to_owned());
             let problem = window.problem().or(twice)?;
             Some(format!("cannot use maintenance window {number}: {problem}"))
         });
-        let many = (self.len() > MAX_WINDOWS).then(|| {
-            format!("too many maintenance windows: {}; the limit is {MAX_WINDOWS}", self.len())
+        let many = (all.len() > MAX_WINDOWS).then(|| {
+            format!("too many maintenance windows: {}; the limit is {MAX_WINDOWS}", all.len())
         });
         each.chain(many).map(|problem| Flaw::error("", problem)).collect()
     }
@@ -224,6 +224,7 @@ impl Section for Vec<Window> {
 
 #[cfg(test)]
 mod tests {
+    use rollcall_model::section::Section as _;
     use serde_json::{Value, json};
 
     use super::*;

@@ -5,7 +5,7 @@ use std::{num::NonZeroUsize, time::Duration};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::model::{
+use rollcall_model::{
     duration::Period,
     section::{Flaw, Section},
 };
@@ -80,7 +80,8 @@ impl TryFrom<String> for Pattern {
 
 impl Config {
     /// The tiers that expire, with their names.
-    pub(crate) fn tiers(&self) -> impl Iterator<Item = (&'static str, &Tier)> {
+    #[doc(hidden)]
+    pub fn tiers(&self) -> impl Iterator<Item = (&'static str, &Tier)> {
         let tiers = [("operational", &self.operational), ("temporary", &self.temporary)];
         tiers.into_iter().filter_map(|(name, tier)| Some((name, tier.as_ref()?)))
     }

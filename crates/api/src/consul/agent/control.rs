@@ -11,16 +11,15 @@ use futures_util::{StreamExt as _, stream};
 use http::{StatusCode, header};
 use tracing::Level;
 
+use rollcall_runtime::log::Form;
+use rollcall_store::{Key, folded};
+
 use crate::{
-    api::{
-        auth::rule::{OPERATE, READ_OPERATOR},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        route::{Routes, get, put},
-        state::App,
-    },
-    runtime::log::Form,
-    store::{Key, folded},
+    auth::rule::{OPERATE, READ_OPERATOR},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    route::{Routes, get, put},
+    state::App,
 };
 
 pub(super) fn routes() -> Routes {

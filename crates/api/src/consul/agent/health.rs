@@ -9,22 +9,21 @@ use axum::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
+use rollcall_agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use rollcall_store::row::Health;
+
 use super::local::local_health;
 use crate::{
-    agent::{NODE_MAINTENANCE, SERVICE_MAINTENANCE},
-    api::{
-        auth::{Level, Resource},
-        consul::{
-            codec::encode,
-            shape::{self, Entry, OwnedCheck},
-            wire::ServiceHealth,
-        },
-        error::ApiResult,
-        offload::Shown as _,
-        request::ApiRequest,
-        state::App,
+    auth::{Level, Resource},
+    consul::{
+        codec::encode,
+        shape::{self, Entry, OwnedCheck},
+        wire::ServiceHealth,
     },
-    store::row::Health,
+    error::ApiResult,
+    offload::Shown as _,
+    request::ApiRequest,
+    state::App,
 };
 
 const MAINTENANCE: &str = "maintenance";
@@ -86,11 +85,7 @@ pub(super) async fn by_name(
 }
 
 /// The node's checks count for the status, also for a caller who may not see them.
-fn health<'a>(
-    app: &'a App,
-    entry: &'a Entry,
-    caller: &crate::api::auth::Caller,
-) -> ServiceHealth<'a> {
+fn health<'a>(app: &'a App, entry: &'a Entry, caller: &crate::auth::Caller) -> ServiceHealth<'a> {
     let sees_node = caller.reads(Resource::Nodes, &entry.placed.node.name);
     let visible = entry.checks().filter(|check| sees_node || check.service.is_some());
     let status = |row: &OwnedCheck| match (&*row.view().id(), &row.check.status) {

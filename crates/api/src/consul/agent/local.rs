@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use rollcall_store::{CheckRef, Tables, row::Service};
+
 use crate::{
-    api::{
-        auth::{Caller, Resource},
-        consul::shape::{Entry, OwnedCheck, Placed},
-        state::App,
-    },
-    store::{CheckRef, Tables, row::Service},
+    auth::{Caller, Resource},
+    consul::shape::{Entry, OwnedCheck, Placed},
+    state::App,
 };
 
 /// Reads from the tables and waits until what was read is on disk.

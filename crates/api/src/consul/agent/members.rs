@@ -2,15 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    agent::{CONSUL_VERSION, SERVER_PORT},
-    cluster::{
-        Cluster,
-        member::{Member, Members, State},
-    },
-    runtime::build,
-    store::{folded, row::Node},
+use rollcall_agent::{CONSUL_VERSION, SERVER_PORT};
+use rollcall_cluster::{
+    Cluster,
+    member::{Member, Members, State},
 };
+use rollcall_runtime::build;
+use rollcall_store::{folded, row::Node};
 
 /// The port for gossip between members. Nothing listens on it.
 pub(super) const SERF_PORT: u16 = 8301;

@@ -6,28 +6,27 @@ use axum::response::Response;
 use http::{HeaderMap, header};
 use serde_json::{Value, json};
 
+use rollcall_agent::{CONSUL_VERSION, SERVER_PORT};
+use rollcall_model::clock;
+use rollcall_runtime::build;
+use rollcall_store::row::Node;
+
 use super::members::{SERF_PORT, member};
 use crate::{
-    agent::{CONSUL_VERSION, SERVER_PORT},
-    api::{
-        auth::{
-            Resource,
-            rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
-        },
-        consul::{
-            codec::{filter_of, json},
-            coordinate,
-            filter::field,
-        },
-        error::ApiResult,
-        exposition,
-        request::ApiRequest,
-        route::{Routes, get},
-        state::App,
+    auth::{
+        Resource,
+        rule::{ANY_ROLE, PUBLIC, READ_METRICS, READ_OPERATOR, READ_OWN_NODE},
     },
-    model::clock,
-    runtime::build,
-    store::row::Node,
+    consul::{
+        codec::{filter_of, json},
+        coordinate,
+        filter::field,
+    },
+    error::ApiResult,
+    exposition,
+    request::ApiRequest,
+    route::{Routes, get},
+    state::App,
 };
 
 /// Consul's build date, which has no equivalent here. Clients only need it to be a valid time.
@@ -45,7 +44,7 @@ pub(super) fn routes() -> Routes {
 }
 
 /// `ip:port` of the leader, which is this node.
-pub(in crate::api::consul) fn leader_address(app: &App) -> String {
+pub(in crate::consul) fn leader_address(app: &App) -> String {
     SocketAddr::new(app.view.node_address, SERVER_PORT).to_string()
 }
 
@@ -55,7 +54,7 @@ fn known_leader(app: &App) -> String {
 }
 
 /// Our node's row.
-pub(in crate::api::consul) fn own_node(app: &App) -> Arc<Node> {
+pub(in crate::consul) fn own_node(app: &App) -> Arc<Node> {
     let node = app.view.store.read().node(&app.view.node_name).cloned();
     node.unwrap_or_default()
 }

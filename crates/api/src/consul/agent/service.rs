@@ -4,19 +4,18 @@ use axum::extract::Path;
 use http::{HeaderName, HeaderValue};
 use tokio::time::{Instant, sleep_until};
 
+use rollcall_model::clock;
+use rollcall_store::{Topic, folded};
+
 use super::local::settled;
 use crate::{
-    api::{
-        auth::{Level, Resource},
-        consul::{
-            codec::{encode, json},
-            shape,
-        },
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
+    auth::{Level, Resource},
+    consul::{
+        codec::{encode, json},
+        shape,
     },
-    model::clock,
-    store::{Topic, folded},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
 };
 
 pub(super) async fn service(Path(id): Path<String>, asked: ApiRequest) -> ApiResult {

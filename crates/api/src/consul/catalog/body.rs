@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::definition::{Time, mesh};
+use rollcall_definition::{Time, mesh};
 
 /// Registers a node, and optionally an instance and checks on it.
 #[derive(Debug, Default, Deserialize)]
@@ -87,7 +87,7 @@ pub(super) struct Check {
 #[expect(clippy::struct_excessive_bools, reason = "they are Consul's")]
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(in crate::api::consul) struct Definition {
+pub(in crate::consul) struct Definition {
     #[serde(rename = "HTTP", skip_serializing_if = "is_blank")]
     http: String,
     #[serde(rename = "TLSServerName", skip_serializing_if = "is_blank")]
@@ -115,9 +115,9 @@ pub(in crate::api::consul) struct Definition {
     #[serde(rename = "OSService", skip_serializing_if = "is_blank")]
     os_service: String,
     #[serde(alias = "IntervalDuration", skip_serializing_if = "is_blank")]
-    pub(in crate::api::consul) interval: Time,
+    pub(in crate::consul) interval: Time,
     #[serde(alias = "TimeoutDuration", skip_serializing_if = "is_blank")]
-    pub(in crate::api::consul) timeout: Time,
+    pub(in crate::consul) timeout: Time,
     #[serde(alias = "DeregisterCriticalServiceAfterDuration", skip_serializing_if = "is_blank")]
     deregister_critical_service_after: Time,
     #[serde(skip_serializing_if = "is_blank")]
@@ -142,7 +142,7 @@ pub(in crate::api::consul) struct Definition {
 
 impl Definition {
     /// Consul's type for the check; empty if the definition does not say.
-    pub(in crate::api::consul) fn kind(&self) -> &'static str {
+    pub(in crate::consul) fn kind(&self) -> &'static str {
         let kinds = [
             (!is_blank(&self.ttl), "ttl"),
             (!self.http.is_empty(), "http"),
@@ -159,7 +159,7 @@ impl Definition {
     }
 
     /// The definition as JSON; empty if there is nothing in it.
-    pub(in crate::api::consul) fn text(&self) -> String {
+    pub(in crate::consul) fn text(&self) -> String {
         let text = serde_json::to_string(self).unwrap_or_default();
         if text == "{}" { String::new() } else { text }
     }

@@ -7,21 +7,19 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::{
-    agent::{ALIVE, CONSUL},
-    store::{
-        Tables, folded,
-        row::{Check, Node, Service},
-    },
+use rollcall_agent::{ALIVE, CONSUL};
+use rollcall_store::{
+    Tables, folded,
+    row::{Check, Node, Service},
 };
 
 /// Our own node, if it is the one with this name.
-pub(in crate::api::consul) fn node(tables: &Tables, own: &str, name: &str) -> Option<Arc<Node>> {
+pub(in crate::consul) fn node(tables: &Tables, own: &str, name: &str) -> Option<Arc<Node>> {
     tables.node(name).filter(|_| folded(name) == folded(own)).cloned()
 }
 
 /// The instance with this id, if our agent is responsible for it.
-pub(in crate::api::consul) fn service(
+pub(in crate::consul) fn service(
     tables: &Tables,
     own: &str,
     node: &str,
@@ -33,19 +31,14 @@ pub(in crate::api::consul) fn service(
 }
 
 /// The check with this id, if our agent is responsible for it.
-pub(in crate::api::consul) fn check(
-    tables: &Tables,
-    own: &str,
-    node: &str,
-    id: &str,
-) -> Option<Check> {
+pub(in crate::consul) fn check(tables: &Tables, own: &str, node: &str, id: &str) -> Option<Check> {
     let is_kept = |row: &Check| row.origin.is_local() || id == ALIVE;
     let existing = tables.check(node, id).filter(|_| folded(node) == folded(own));
     existing.filter(is_kept)
 }
 
 /// The instance with these tags if it has `EnableTagOverride`, else unchanged.
-pub(in crate::api::consul) fn tagged(existing: &Service, tags: Arc<[ArcStr]>) -> Service {
+pub(in crate::consul) fn tagged(existing: &Service, tags: Arc<[ArcStr]>) -> Service {
     let mut row = existing.clone();
     if existing.extras.as_ref().is_some_and(|extras| extras.enable_tag_override) {
         Arc::make_mut(&mut row.shape).tags = tags;

@@ -10,32 +10,30 @@ use arcstr::ArcStr;
 use axum::body::Bytes;
 use serde_json::Value;
 
+use rollcall_definition::{mesh, validate_meta};
+use rollcall_monitor::checks::discovered::refuse_source;
+use rollcall_store::{
+    Key, Tables, Tx,
+    etcd::{Fence, Removal},
+    folded,
+    row::{
+        Check, CheckShape, Extras, Map, Node, Origin, Service, ServiceShape, TaggedAddress, Weights,
+    },
+};
+
 use super::{
     body::{self, Deregistration, Registration},
     kept,
 };
 use crate::{
-    api::{
-        auth::{Caller, Denied, Level, Resource},
-        consul::codec::{decode, json},
-        error::{ApiError, ApiResult},
-        request::ApiRequest,
-        state::App,
-    },
-    definition::{mesh, validate_meta},
-    monitor::checks::discovered::refuse_source,
-    store::{
-        Key, Tables, Tx,
-        etcd::{Fence, Removal},
-        folded,
-        row::{
-            Check, CheckShape, Extras, Map, Node, Origin, Service, ServiceShape, TaggedAddress,
-            Weights,
-        },
-    },
+    auth::{Caller, Denied, Level, Resource},
+    consul::codec::{decode, json},
+    error::{ApiError, ApiResult},
+    request::ApiRequest,
+    state::App,
 };
 
-pub(in crate::api::consul) async fn register(asked: ApiRequest, body: Bytes) -> ApiResult {
+pub(in crate::consul) async fn register(asked: ApiRequest, body: Bytes) -> ApiResult {
     let app = &*asked.app;
     let registration: Registration =
         app.unknown_keys.decode(&body).map_err(|error| ApiError::bad(error.to_string()))?;
@@ -54,7 +52,7 @@ pub(in crate::api::consul) async fn register(asked: ApiRequest, body: Bytes) -> 
     Ok(json(&asked.params, &true))
 }
 
-pub(in crate::api::consul) async fn deregister(asked: ApiRequest, body: Bytes) -> ApiResult {
+pub(in crate::consul) async fn deregister(asked: ApiRequest, body: Bytes) -> ApiResult {
     let app = &*asked.app;
     let wanted: Deregistration = decode(&body)?;
     validate_datacenter(app, &wanted.datacenter)?;

@@ -5,11 +5,11 @@
 use serde_json::{Value, json};
 
 /// The fields of an object, by name.
-pub(in crate::api::consul) type Fields = &'static [(&'static str, Kind)];
+pub(in crate::consul) type Fields = &'static [(&'static str, Kind)];
 
 /// The type of a field.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::api::consul) enum Kind {
+pub(in crate::consul) enum Kind {
     Text,
     Number,
     Flag,
@@ -51,7 +51,7 @@ const PROXY: Kind = Object(&[
 ]);
 
 /// Fields of `catalog/nodes`.
-pub(in crate::api::consul) const NODE: Fields = &[
+pub(in crate::consul) const NODE: Fields = &[
     ("ID", Text),
     ("Node", Text),
     ("Address", Text),
@@ -62,7 +62,7 @@ pub(in crate::api::consul) const NODE: Fields = &[
 ];
 
 /// Fields of the services in `catalog/node`, `catalog/node-services` and `agent/services`.
-pub(in crate::api::consul) const SERVICE: Fields = &[
+pub(in crate::consul) const SERVICE: Fields = &[
     ("ID", Text),
     ("Kind", Text),
     ("Service", Text),
@@ -81,7 +81,7 @@ pub(in crate::api::consul) const SERVICE: Fields = &[
 ];
 
 /// Fields of `catalog/service` and `catalog/connect`, and of `catalog/services` before aggregation.
-pub(in crate::api::consul) const SERVICE_NODE: Fields = &[
+pub(in crate::consul) const SERVICE_NODE: Fields = &[
     ("ID", Text),
     ("Node", Text),
     ("Address", Text),
@@ -105,7 +105,7 @@ pub(in crate::api::consul) const SERVICE_NODE: Fields = &[
 ];
 
 /// Fields of `health/checks`, `health/node`, `health/state` and `agent/checks`.
-pub(in crate::api::consul) const CHECK: Fields = &[
+pub(in crate::consul) const CHECK: Fields = &[
     ("Node", Text),
     ("CheckID", Text),
     ("Name", Text),
@@ -123,11 +123,11 @@ pub(in crate::api::consul) const CHECK: Fields = &[
 ];
 
 /// Fields of `health/service` and `health/connect`.
-pub(in crate::api::consul) const SERVICE_ENTRY: Fields =
+pub(in crate::consul) const SERVICE_ENTRY: Fields =
     &[("Node", Object(NODE)), ("Service", Object(SERVICE)), ("Checks", Objects(CHECK))];
 
 /// Fields of `agent/members`.
-pub(in crate::api::consul) const MEMBER: Fields = &[
+pub(in crate::consul) const MEMBER: Fields = &[
     ("Name", Text),
     ("Addr", Text),
     ("Port", Number),

@@ -10,7 +10,7 @@ use super::{
     field::{Fields, Kind},
     scan::{Operand, Scanner},
 };
-use crate::api::params::truth;
+use crate::params::truth;
 
 /// Maximum nesting depth of parentheses, since each level uses stack space.
 const MAX_DEPTH: usize = 64;

@@ -6,21 +6,18 @@ use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use rollcall_definition::{Time, mesh, validate_meta};
+use rollcall_model::verbatim;
+use rollcall_monitor::checks::discovered::refuse_source;
+use rollcall_store::{
+    Index, Key, Row, Tables, Tx, folded,
+    row::{self, CheckShape, Extras, Node, Origin, Service, ServiceShape, TaggedAddress, Weights},
+};
+
 use crate::{
-    api::{
-        auth::{Caller, Denied, Level, Resource},
-        consul::catalog::{body::Definition, kept},
-        view::DaemonView,
-    },
-    definition::{Time, mesh, validate_meta},
-    model::verbatim,
-    monitor::checks::discovered::refuse_source,
-    store::{
-        Index, Key, Row, Tables, Tx, folded,
-        row::{
-            self, CheckShape, Extras, Node, Origin, Service, ServiceShape, TaggedAddress, Weights,
-        },
-    },
+    auth::{Caller, Denied, Level, Resource},
+    consul::catalog::{body::Definition, kept},
+    view::DaemonView,
 };
 
 /// An operation on a node.

@@ -6,13 +6,12 @@ use arcstr::ArcStr;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
+use rollcall_store::{Index, Tx, kv::Entry, row};
+
 use crate::{
-    api::{
-        auth::{Caller, Denied, Level, Resource},
-        consul::kv::KvPair,
-        offload::Shown,
-    },
-    store::{Index, Tx, kv::Entry, row},
+    auth::{Caller, Denied, Level, Resource},
+    consul::kv::KvPair,
+    offload::Shown,
 };
 
 /// Most bytes of keys and values that the `get-tree` operations of a transaction return together.

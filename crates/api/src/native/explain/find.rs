@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use rollcall_model::{CheckKey, ServiceName, spelling};
+use rollcall_monitor::checks::{Check, CheckTable};
+
 use crate::{
-    api::{
-        auth::{Caller, Level, Resource},
-        error::{ApiError, ApiResult},
-        view::DaemonView,
-    },
-    model::{CheckKey, ServiceName, spelling},
-    monitor::checks::{Check, CheckTable},
+    auth::{Caller, Level, Resource},
+    error::{ApiError, ApiResult},
+    view::DaemonView,
 };
 
 /// Maximum number of suggested ids.
@@ -20,7 +19,7 @@ const MAX_COMPARED: usize = 10_000;
 
 /// The checks that an id refers to: one for `instance:check` or a Consul check id, or all checks of
 /// an instance for an instance id.
-pub(in crate::api::native) fn checks(
+pub(in crate::native) fn checks(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
@@ -37,7 +36,7 @@ pub(in crate::api::native) fn checks(
 }
 
 /// Like [`checks`], for a caller who wants them probed.
-pub(in crate::api::native) fn to_probe(
+pub(in crate::native) fn to_probe(
     view: &DaemonView,
     caller: &Caller,
     id: &str,

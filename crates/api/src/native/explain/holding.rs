@@ -6,17 +6,16 @@
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::Case;
-use crate::{
-    agent::upkeep::maintenance::{Reason, Requester},
-    judge::{
-        Verdict,
-        policy::{HeldBy, guard::Limit},
-        self_health::{Confidence, MAX_SCORE, Symptom},
-    },
-    model::{Observation, Outcome, Turn, duration::Period},
-    store::row::{self, Health},
+use rollcall_agent::upkeep::maintenance::{Reason, Requester};
+use rollcall_judge::{
+    Verdict,
+    policy::{HeldBy, guard::Limit},
+    self_health::{Confidence, MAX_SCORE, Symptom},
 };
+use rollcall_model::{Observation, Outcome, Turn, duration::Period};
+use rollcall_store::row::{self, Health};
+
+use super::Case;
 
 /// Something that holds a status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,27 +3,26 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    api::view::DaemonView,
-    judge::{
-        incident::{ServicePage, list},
-        page::{Hold, Page, timing::STARTING},
-        service::{Condition, Counts, State},
-        workload::{self, Verdict},
-    },
-    model::{Millis, clock::Timestamp, duration::Period},
-    monitor::{
-        blind_spots::{self, Statement},
-        profiles::Profile,
-    },
-    sink::{
-        messages::Severity,
-        recipients::{Recipient, Recipients},
-    },
+use rollcall_judge::{
+    incident::{ServicePage, list},
+    page::{Hold, Page, timing::STARTING},
+    service::{Condition, Counts, State},
+    workload::{self, Verdict},
+};
+use rollcall_model::{Millis, clock::Timestamp, duration::Period};
+use rollcall_monitor::{
+    blind_spots::{self, Statement},
+    profiles::Profile,
+};
+use rollcall_sink::{
+    messages::Severity,
+    recipients::{Recipient, Recipients},
 };
 
+use crate::view::DaemonView;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PageExplanation {
+pub struct PageExplanation {
     /// `quiet`, `held`, `open` or `closing`.
     state: String,
     /// What holds it.
@@ -32,21 +31,21 @@ pub(crate) struct PageExplanation {
     /// When that changes at the latest (RFC 3339), if this is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     until: Option<String>,
-    pub(crate) text: String,
+    pub text: String,
     /// Absent at a daemon that sees only a part of the service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) told: Option<Told>,
+    pub told: Option<Told>,
     /// What the daemon cannot see at present, so that the rest may be out of date.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) blind_spots: Vec<String>,
+    pub blind_spots: Vec<String>,
 }
 
 /// The receivers of a service, each by a name such as `webhook 2 (slack)`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Told {
+pub struct Told {
     pages: Vec<ArcStr>,
     tickets: Vec<ArcStr>,
-    pub(crate) text: String,
+    pub text: String,
 }
 
 impl Told {
@@ -83,7 +82,7 @@ impl Told {
 
 impl PageExplanation {
     /// `None` if no sample has had the service. A dependency is named only if it `is_visible`.
-    pub(in crate::api) fn of(
+    pub(crate) fn of(
         view: &DaemonView,
         service: &str,
         is_visible: impl Fn(&str) -> bool,

@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
+use rollcall_cluster::shared::SharedChecks;
+use rollcall_model::{Status, clock::Timestamp};
+use rollcall_monitor::checks::Check;
+
 use super::{Explanation, shared};
 use crate::{
-    api::{
-        auth::{Caller, Resource},
-        view::DaemonView,
-    },
-    cluster::shared::SharedChecks,
-    model::{Status, clock::Timestamp},
-    monitor::checks::Check,
+    auth::{Caller, Resource},
+    view::DaemonView,
 };
 
 /// Most checks of a service that are explained.
-pub(crate) const MAX_CHECKS: usize = 100;
+pub const MAX_CHECKS: usize = 100;
 
 const ORDER: [Status; 5] =
     [Status::Critical, Status::Warning, Status::Unknown, Status::Maintenance, Status::Passing];

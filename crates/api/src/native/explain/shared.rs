@@ -1,18 +1,17 @@
 //! Explains shared checks: their votes, and those that another daemon probes.
 
-use super::{Explanation, Holding, Observed, Published, Thresholds, holding::of_maintenance};
-use crate::{
-    api::{auth::Caller, error::ApiResult, view::DaemonView},
-    cluster::shared::Ownership,
-    judge::quorum::Vote,
-    model::Status,
-    monitor::{
-        checks::{CheckSpec, Instance, Registration},
-        state::Stats,
-    },
-    probe::Target,
-    store::row,
+use rollcall_cluster::shared::Ownership;
+use rollcall_judge::quorum::Vote;
+use rollcall_model::Status;
+use rollcall_monitor::{
+    checks::{CheckSpec, Instance, Registration},
+    state::Stats,
 };
+use rollcall_probe::Target;
+use rollcall_store::row;
+
+use super::{Explanation, Holding, Observed, Published, Thresholds, holding::of_maintenance};
+use crate::{auth::Caller, error::ApiResult, view::DaemonView};
 
 /// The rule and each vote, while the owner of a check asks for votes.
 pub(super) fn votes(view: &DaemonView, row: Option<&row::Check>) -> Vec<Holding> {

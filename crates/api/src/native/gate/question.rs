@@ -5,11 +5,9 @@ use std::time::Duration;
 use glob::Pattern;
 use serde::de::{Visitor as _, value};
 
-use crate::{
-    judge::canary_analysis::{Group, Tolerance},
-    model::{ServiceName, duration::Period, limits::MAX_SELECTORS, share},
-    monitor::recording::Subject,
-};
+use rollcall_judge::canary_analysis::{Group, Tolerance};
+use rollcall_model::{ServiceName, duration::Period, limits::MAX_SELECTORS, share};
+use rollcall_monitor::recording::Subject;
 
 /// How long a gate may watch.
 const LONGEST: Duration = Duration::from_secs(86_400);
@@ -28,7 +26,7 @@ pub(super) struct Question {
     pub(super) tolerance: Tolerance,
     pub(super) expect: Option<super::Verdict>,
     /// What Flagger is releasing.
-    pub(super) revision: Option<crate::api::revisions::Revision>,
+    pub(super) revision: Option<crate::revisions::Revision>,
 }
 
 /// Which results count.

@@ -6,7 +6,7 @@ use tonic::Code;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use super::*;
-use crate::api::{
+use crate::{
     auth::Permitted,
     dns::{Directory as _, registry::Registered},
     peer::Peer,
@@ -135,8 +135,8 @@ fn call(who: &str, service: &str) -> tonic::Request<HealthCheckRequest> {
 async fn grpc_tells_of_readable_services_until_the_token_is_revoked() {
     let guarded = Guarded::new().await;
     let Rig { view, limits, stop, .. } = &guarded.rig;
-    let calls = crate::api::grpc::Calls::new(view.clone(), limits, stop.clone());
-    let mut client = HealthClient::new(crate::api::grpc::service(calls));
+    let calls = crate::grpc::Calls::new(view.clone(), limits, stop.clone());
+    let mut client = HealthClient::new(crate::grpc::service(calls));
     for (who, service, code) in [
         ("", "", Code::Ok),
         ("", "web", Code::PermissionDenied),

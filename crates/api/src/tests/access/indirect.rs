@@ -1,7 +1,8 @@
 //! The ways to reach another service without naming it.
 
+use rollcall_store::row::Tombstone;
+
 use super::*;
-use crate::store::row::Tombstone;
 
 const REGISTER: &str = "/v1/agent/service/register";
 
@@ -156,7 +157,7 @@ async fn reading_a_service_allows_neither_probing_nor_restoring_it() {
     let view = &guarded.rig.view;
     let mut service = view.store.read().instance("node-1", "other-1").unwrap().clone();
     service.id = "gone".into();
-    let buried = |tx: &mut crate::store::Tx<'_>| {
+    let buried = |tx: &mut rollcall_store::Tx<'_>| {
         Ok::<_, WriteError>(tx.put(Tombstone { service, ..Tombstone::default() }))
     };
     view.store.write(buried).await.unwrap();

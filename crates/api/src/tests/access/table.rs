@@ -1,7 +1,7 @@
 //! Walks the router's own table: every route and method, with every kind of caller.
 
 use super::*;
-use crate::api::auth::rule::{ADMIN, PUBLIC};
+use crate::auth::rule::{ADMIN, PUBLIC};
 
 /// What anybody may use. A route that is made public has to be listed here as well.
 const OPEN: &[&str] = &[
@@ -128,7 +128,7 @@ async fn only_the_listed_routes_are_public() {
 /// `Routes` takes no handler without a rule; this keeps routes from being added around it.
 #[test]
 fn no_route_is_added_without_a_rule() {
-    let mut folders = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/api")];
+    let mut folders = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src")];
     while let Some(folder) = folders.pop() {
         for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
             let is_exempt = ["tests", "tests.rs", "route.rs"].iter().any(|end| path.ends_with(end));

@@ -5,19 +5,18 @@ use std::cmp::Reverse;
 use arcstr::ArcStr;
 use url::form_urlencoded;
 
+use rollcall_judge::incident::{Incident, Member, list};
+use rollcall_model::{Status, clock::Timestamp};
+use rollcall_monitor::incidents::IncidentState;
+use rollcall_sink::messages::Summary;
+
 use crate::{
-    api::{
-        native::{Workload, acknowledgement},
-        web::{
-            directory::Directory,
-            format::{self, Moment},
-            row::InstanceRow,
-        },
+    native::{Workload, acknowledgement},
+    web::{
+        directory::Directory,
+        format::{self, Moment},
+        row::InstanceRow,
     },
-    judge::incident::{Incident, Member, list},
-    model::{Status, clock::Timestamp},
-    monitor::incidents::IncidentState,
-    sink::messages::Summary,
 };
 
 /// Most services in a row, and most instances of each. The incident's page has all that are known.
@@ -28,49 +27,49 @@ const MAX_INSTANCES: usize = 3;
 pub(super) type Named<'a> = (&'a ArcStr, &'a Member);
 
 #[derive(Debug)]
-pub(in crate::api::web) struct IncidentRow {
-    pub(in crate::api::web) id: String,
+pub(in crate::web) struct IncidentRow {
+    pub(in crate::web) id: String,
     /// As in the messages about it: `redis is down, and with it api and web`.
-    pub(in crate::api::web) title: String,
+    pub(in crate::web) title: String,
     /// `critical`, `warning` or `ended`.
-    pub(in crate::api::web) status: &'static str,
-    pub(in crate::api::web) began: Moment,
-    pub(in crate::api::web) ended: Option<Moment>,
-    pub(in crate::api::web) lasted: String,
+    pub(in crate::web) status: &'static str,
+    pub(in crate::web) began: Moment,
+    pub(in crate::web) ended: Option<Moment>,
+    pub(in crate::web) lasted: String,
     /// The oldest first.
-    pub(in crate::api::web) acknowledged: Vec<Acknowledged>,
-    pub(in crate::api::web) reasons: Vec<String>,
+    pub(in crate::web) acknowledged: Vec<Acknowledged>,
+    pub(in crate::web) reasons: Vec<String>,
     /// `7 instances of 3 services`.
-    pub(in crate::api::web) extent: String,
-    pub(in crate::api::web) services: Vec<ServicePart>,
-    pub(in crate::api::web) more_services: Option<String>,
+    pub(in crate::web) extent: String,
+    pub(in crate::web) services: Vec<ServicePart>,
+    pub(in crate::web) more_services: Option<String>,
 }
 
 #[derive(Debug)]
-pub(in crate::api::web) struct Acknowledged {
-    pub(in crate::api::web) by: String,
-    pub(in crate::api::web) note: String,
-    pub(in crate::api::web) at: Moment,
+pub(in crate::web) struct Acknowledged {
+    pub(in crate::web) by: String,
+    pub(in crate::web) note: String,
+    pub(in crate::web) at: Moment,
     /// `None` if it is for the whole incident.
-    pub(in crate::api::web) services: Option<String>,
+    pub(in crate::web) services: Option<String>,
 }
 
 #[derive(Debug)]
-pub(in crate::api::web) struct ServicePart {
-    pub(in crate::api::web) name: String,
+pub(in crate::web) struct ServicePart {
+    pub(in crate::web) name: String,
     /// `None` if there is no page for it any more.
-    pub(in crate::api::web) href: Option<String>,
+    pub(in crate::web) href: Option<String>,
     /// `failing` or `ended`.
-    pub(in crate::api::web) status: &'static str,
+    pub(in crate::web) status: &'static str,
     /// `2 of 3 instances fail · depends on redis`.
-    pub(in crate::api::web) summary: String,
+    pub(in crate::web) summary: String,
     /// What a probe found, unless the rows of instances say that.
-    pub(in crate::api::web) detail: Option<String>,
+    pub(in crate::web) detail: Option<String>,
     /// While it fails, the critical instances that this daemon checks.
-    pub(in crate::api::web) instances: Vec<InstanceRow>,
+    pub(in crate::web) instances: Vec<InstanceRow>,
     /// The other instances that are named, each with its page if it has one.
-    pub(in crate::api::web) others: Vec<(String, Option<String>)>,
-    pub(in crate::api::web) more_instances: usize,
+    pub(in crate::web) others: Vec<(String, Option<String>)>,
+    pub(in crate::web) more_instances: usize,
 }
 
 /// The services of an incident: those that fail first, and of these the ones that follow no other.
@@ -96,7 +95,7 @@ fn link(page: &str, name: &str, value: &str) -> String {
 
 impl IncidentRow {
     /// The rows of incidents, as far as the caller may see them.
-    pub(in crate::api::web) fn all(
+    pub(in crate::web) fn all(
         directory: &Directory,
         present: &IncidentState,
         incidents: &[&Incident],

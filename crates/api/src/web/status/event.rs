@@ -3,12 +3,11 @@
 use arcstr::ArcStr;
 use ring::digest::{SHA256, digest};
 
+use rollcall_judge::incident::Millis;
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::status_page::{StatusPage, messages::Phase};
+
 use super::super::format;
-use crate::{
-    judge::incident::Millis,
-    model::clock::Timestamp,
-    monitor::status_page::{StatusPage, messages::Phase},
-};
 
 /// Most services that an event names.
 const MAX_NAMED: usize = 10;

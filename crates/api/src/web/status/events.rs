@@ -4,22 +4,21 @@ use std::{cmp::Reverse, sync::Arc};
 
 use arcstr::ArcStr;
 
+use rollcall_agent::upkeep::maintenance::Window;
+use rollcall_judge::{incident::Millis, service::Condition};
+use rollcall_model::{clock::Timestamp, pattern};
+use rollcall_monitor::status_page::{
+    Service, StatusPage,
+    history::SHOWN_FOR,
+    messages::{self, Message, Phase},
+};
+
 use super::{
     super::headline::{Headline, is_not_due},
     event::{Event, Kind, Time, display_names},
     outage::{Entry, Outages},
 };
-use crate::{
-    agent::upkeep::maintenance::Window,
-    api::{public::cache::Contents, view::DaemonView},
-    judge::{incident::Millis, service::Condition},
-    model::{clock::Timestamp, pattern},
-    monitor::status_page::{
-        Service, StatusPage,
-        history::SHOWN_FOR,
-        messages::{self, Message, Phase},
-    },
-};
+use crate::{public::cache::Contents, view::DaemonView};
 
 /// Most outages that are part of one message. Further ones have entries of their own.
 const MAX_PARTS: usize = 10;

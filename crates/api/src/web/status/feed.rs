@@ -6,27 +6,26 @@ use std::cmp::Reverse;
 
 use askama::Template;
 
+use rollcall_model::clock::{self, Timestamp};
+
 use super::{
     super::markup,
     event::{self, Event},
     events::Events,
 };
 use crate::{
-    api::{
-        error::ApiResult,
-        public::{
-            cache::Contents,
-            document::{Document, LOADS_NOTHING},
-        },
-        view::DaemonView,
+    error::ApiResult,
+    public::{
+        cache::Contents,
+        document::{Document, LOADS_NOTHING},
     },
-    model::clock::{self, Timestamp},
+    view::DaemonView,
 };
 
 const MAX_ENTRIES: usize = 50;
 
 #[derive(Template)]
-#[template(path = "feed.xml", config = "src/api/web/askama.toml")]
+#[template(path = "feed.xml", config = "src/web/askama.toml")]
 struct Feed<'a> {
     id: String,
     title: &'a str,

@@ -2,6 +2,15 @@
 
 use askama::Template;
 
+use rollcall_model::{
+    ServiceName,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::{
+    availability::Window,
+    status_page::{Service, StatusPage},
+};
+
 use super::{
     super::{
         chart::Bar,
@@ -15,19 +24,9 @@ use super::{
     events::Events,
 };
 use crate::{
-    api::{
-        error::ApiResult,
-        public::{cache::Contents, document::Document},
-        view::DaemonView,
-    },
-    model::{
-        ServiceName,
-        clock::{self, Timestamp},
-    },
-    monitor::{
-        availability::Window,
-        status_page::{Service, StatusPage},
-    },
+    error::ApiResult,
+    public::{cache::Contents, document::Document},
+    view::DaemonView,
 };
 
 /// How many outages that go on the banner lists.
@@ -38,7 +37,7 @@ const FIRST_PAST: usize = 10;
 const MAX_PAST: usize = 100;
 
 #[derive(Template)]
-#[template(path = "status.html", config = "src/api/web/askama.toml")]
+#[template(path = "status.html", config = "src/web/askama.toml")]
 struct Page<'a> {
     title: &'a str,
     /// The relative address of `/ui/status/`.

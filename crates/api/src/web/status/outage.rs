@@ -6,25 +6,24 @@ use std::{
     sync::Arc,
 };
 
+use rollcall_judge::{
+    incident::{Incident, Millis, why::in_words},
+    service::Condition,
+};
+use rollcall_monitor::{
+    incidents::IncidentState,
+    status_page::{
+        Detail, Page, StatusPage,
+        history::{Outage, OutageHistory},
+        messages::Phase,
+    },
+};
+
 use super::{
     super::{format, headline::subject},
     event::{CAUSE, Event, Kind, Time, display_names},
 };
-use crate::{
-    api::view::DaemonView,
-    judge::{
-        incident::{Incident, Millis, why::in_words},
-        service::Condition,
-    },
-    monitor::{
-        incidents::IncidentState,
-        status_page::{
-            Detail, Page, StatusPage,
-            history::{Outage, OutageHistory},
-            messages::Phase,
-        },
-    },
-};
+use crate::view::DaemonView;
 
 /// Most statements of a cause.
 const MAX_CAUSES: usize = 3;

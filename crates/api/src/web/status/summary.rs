@@ -6,22 +6,21 @@ use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 
+use rollcall_judge::service::Condition;
+use rollcall_model::clock::{self, Timestamp};
+use rollcall_monitor::status_page::{self, Service};
+
 use super::{
     event::{self, Event, Kind},
     events::Events,
 };
 use crate::{
-    api::{
-        error::{ApiError, ApiResult},
-        public::{
-            cache::Contents,
-            document::{Document, LOADS_NOTHING},
-        },
-        view::DaemonView,
+    error::{ApiError, ApiResult},
+    public::{
+        cache::Contents,
+        document::{Document, LOADS_NOTHING},
     },
-    judge::service::Condition,
-    model::clock::{self, Timestamp},
-    monitor::status_page::{self, Service},
+    view::DaemonView,
 };
 
 /// Most outages that go on.

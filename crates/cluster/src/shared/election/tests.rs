@@ -5,19 +5,18 @@ use std::sync::Arc;
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::*;
-use crate::{
-    agent::{LocalNode, Setup},
-    cluster::{Cluster, Config, Connection},
-    model::duration::Period,
-    monitor::{
-        checks::{CheckTable, CommandSenders, checkpoint::Checkpoint},
-        events::Log,
-    },
-    outbound::etcd::{self, testing::Etcd},
-    runtime::{metrics, tasks::Tasks},
-    store::{Store, WriteError, row::Node},
+use rollcall_agent::{LocalNode, Setup};
+use rollcall_model::duration::Period;
+use rollcall_monitor::{
+    checks::{CheckTable, CommandSenders, checkpoint::Checkpoint},
+    events::Log,
 };
+use rollcall_outbound::etcd::{self, testing::Etcd};
+use rollcall_runtime::{metrics, tasks::Tasks};
+use rollcall_store::{Store, WriteError, row::Node};
+
+use super::*;
+use crate::{Cluster, Config, Connection};
 
 const CHAT: &str = "0000000000000012";
 const PAGER: &str = "00000000000000ff";
@@ -37,7 +36,7 @@ impl Daemon {
         // No stall of the machine may end a lease.
         let config = Config { etcd, lease: Period::from_secs(60), ..Config::default() };
         let (connection, _) =
-            Connection::open(config, &crate::outbound::proxy::Proxies::default()).unwrap();
+            Connection::open(config, &rollcall_outbound::proxy::Proxies::default()).unwrap();
         let commands = CommandSenders::probed(mpsc::channel(1).0);
         let local = LocalNode {
             node: name.into(),
@@ -87,7 +86,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_oldest_candidate_leads_until_it_withdraws_stops_or_loses_its_lease() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -117,7 +116,7 @@ async fn the_oldest_candidate_leads_until_it_withdraws_stops_or_loses_its_lease(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_that_differ_from_the_candidacies_are_put_right() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let etcd = Etcd::start(1);
@@ -140,7 +139,7 @@ async fn keys_that_differ_from_the_candidacies_are_put_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_lead_after_some_seconds_without_etcd_and_one_when_it_is_back() {
-    if !crate::testing::in_own_network_with_etcd() {
+    if !rollcall_testing::in_own_network_with_etcd() {
         return;
     }
     let mut etcd = Etcd::start(1);

@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
+use rollcall_outbound::etcd::{compare, op, pb};
+
 use super::{Owner, Request};
-use crate::{
-    cluster::shared::{
-        board::{Board, Claim, Progress, encode},
-        slots::Slot,
-    },
-    outbound::etcd::{compare, op, pb},
+use crate::shared::{
+    board::{Board, Claim, Progress, encode},
+    slots::Slot,
 };
 
 /// Most slots and streaks in one transaction, well within etcd's defaults.

@@ -11,24 +11,23 @@ use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+use rollcall_agent::{publish::holds::status, survey, upkeep::maintenance::Plan};
+use rollcall_judge::{
+    Verdict,
+    policy::Evidence,
+    quorum::{self, Agreement, Vote},
+    service::State,
+};
+use rollcall_model::{Cause, Observation, Outcome, Reason, Status, Transition, clock};
+use rollcall_monitor::{checks::Check, cluster::CONFIRMATION, state::Stats};
+use rollcall_runtime::metrics::set_count;
+use rollcall_store::{CheckRef, Tables, row::Health};
+
 use super::{CHUNK, Owner, Request};
-use crate::{
-    agent::{publish::holds::status, survey, upkeep::maintenance::Plan},
-    cluster::shared::{
-        board::{self, Board, Calls, encode},
-        slots::{Holder, Slot},
-        subject::{self, Subject},
-    },
-    judge::{
-        Verdict,
-        policy::Evidence,
-        quorum::{self, Agreement, Vote},
-        service::State,
-    },
-    model::{Cause, Observation, Outcome, Reason, Status, Transition, clock},
-    monitor::{checks::Check, cluster::CONFIRMATION, state::Stats},
-    runtime::metrics::set_count,
-    store::{CheckRef, Tables, row::Health},
+use crate::shared::{
+    board::{self, Board, Calls, encode},
+    slots::{Holder, Slot},
+    subject::{self, Subject},
 };
 
 /// How long, beyond the timeout of the check, the vote of a daemon that has its lease is waited for.
@@ -258,7 +257,7 @@ impl Case {
             self.check.current_output(stats).or_else(|| stats.detail.as_deref().map(Into::into));
         let own = own.filter(|_| stats.verdict == self.agreement.agreed).unwrap_or_default();
         match self.call.as_ref().map(|call| call.tally).filter(|(_, of)| *of > 1) {
-            Some(tally) => crate::judge::tally::with_tally(&own, tally),
+            Some(tally) => rollcall_judge::tally::with_tally(&own, tally),
             None => own,
         }
     }

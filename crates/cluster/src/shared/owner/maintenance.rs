@@ -7,13 +7,12 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+use rollcall_agent::upkeep::maintenance::{Plan, Reason, Window};
+use rollcall_model::clock;
+use rollcall_store::{Tables, row::Service};
+
 use super::{Known, Owner, Request, judge::Sources};
-use crate::{
-    agent::upkeep::maintenance::{Plan, Reason, Window},
-    cluster::shared::subject::{NODE, Subject},
-    model::clock,
-    store::{Tables, row::Service},
-};
+use crate::shared::subject::{NODE, Subject};
 
 impl Owner {
     /// Has the instances looked at whose maintenance a window or the time may have changed.

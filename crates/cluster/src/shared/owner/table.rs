@@ -4,24 +4,23 @@ use std::{sync::Arc, time::Duration};
 
 use tracing::warn;
 
+use rollcall_agent::{rows, upkeep::maintenance::Plan};
+use rollcall_judge::{Streak, Verdict};
+use rollcall_model::{
+    CheckKey,
+    clock::{self, Timestamp},
+};
+use rollcall_monitor::checks::{CheckSpec, Registration, checkpoint};
+use rollcall_store::{
+    CheckRef, Deltas, Tables,
+    row::{Check, Row},
+};
+
 use super::{CHUNK, Known, Owner, Request, judge::Case};
-use crate::{
-    agent::{rows, upkeep::maintenance::Plan},
-    cluster::shared::{
-        board::Claim,
-        slots::Slot,
-        subject::{self, Configured, Definitions, NODE, Subject},
-    },
-    judge::{Streak, Verdict},
-    model::{
-        CheckKey,
-        clock::{self, Timestamp},
-    },
-    monitor::checks::{CheckSpec, Registration, checkpoint},
-    store::{
-        CheckRef, Deltas, Tables,
-        row::{Check, Row},
-    },
+use crate::shared::{
+    board::Claim,
+    slots::Slot,
+    subject::{self, Configured, Definitions, NODE, Subject},
 };
 
 /// How late the first result of an adopted check may be before its run counts as missed.

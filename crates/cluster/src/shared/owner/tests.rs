@@ -16,7 +16,7 @@ use world::{Tally, World};
 #[tokio::test(start_paused = true)]
 async fn owners_agree_whatever_befalls_them() {
     let mut all = Tally::default();
-    let (seeds, least) = crate::testing::size((10, 1), (40, 10));
+    let (seeds, least) = rollcall_testing::size((10, 1), (40, 10));
     for seed in 0..seeds {
         World::new(seed).run(&mut all).await;
     }

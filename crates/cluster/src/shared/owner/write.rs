@@ -10,36 +10,35 @@ use arcstr::ArcStr;
 use serde::Serialize;
 use tracing::debug;
 
+use rollcall_agent::{
+    output,
+    publish::{
+        self,
+        holds::{Candidate, Report},
+    },
+    rows,
+    upkeep::maintenance::Plan,
+};
+use rollcall_judge::{Verdict, policy::HeldBy};
+use rollcall_model::{CheckId, Transition, clock};
+use rollcall_monitor::{checks::Registration, state::Stats};
+use rollcall_outbound::etcd::{compare, op};
+use rollcall_store::{
+    Key, Tables, Tx, WriteError,
+    etcd::{Failure, Fence},
+    row::{Check, Health, Index, Node, Origin, Row},
+};
+
 use super::{
     CHUNK, Owner, Request,
     judge::{Case, Duty, Sources},
 };
-use crate::{
-    agent::{
-        output,
-        publish::{
-            self,
-            holds::{Candidate, Report},
-        },
-        rows,
-        upkeep::maintenance::Plan,
-    },
-    cluster::shared::{
-        Context,
-        board::{Board, encode},
-        maintenance,
-        slots::Slot,
-        subject::{self, NODE, Subject},
-    },
-    judge::{Verdict, policy::HeldBy},
-    model::{CheckId, Transition, clock},
-    monitor::{checks::Registration, state::Stats},
-    outbound::etcd::{compare, op},
-    store::{
-        Key, Tables, Tx, WriteError,
-        etcd::{Failure, Fence},
-        row::{Check, Health, Index, Node, Origin, Row},
-    },
+use crate::shared::{
+    Context,
+    board::{Board, encode},
+    maintenance,
+    slots::Slot,
+    subject::{self, NODE, Subject},
 };
 
 /// Most rows and slots in one write.
@@ -48,7 +47,7 @@ const MAX_SLOTS: usize = 60;
 
 /// The pause after a write that another daemon's has overtaken, and after one that has failed.
 const OVERTAKEN: Duration = Duration::from_millis(20);
-pub(in crate::cluster::shared) const RETRY: Duration = Duration::from_millis(250);
+pub(in crate::shared) const RETRY: Duration = Duration::from_millis(250);
 
 /// The change of one row, provided that it is still as it was.
 #[derive(Debug, Clone)]
@@ -74,7 +73,7 @@ struct Update {
 
 /// One write.
 #[derive(Debug, Default)]
-pub(in crate::cluster::shared) struct Batch {
+pub(in crate::shared) struct Batch {
     pub(super) tokens: BTreeMap<Slot, i64>,
     subjects: Vec<Subject>,
     pub(super) edits: Vec<Edit>,
@@ -82,7 +81,7 @@ pub(in crate::cluster::shared) struct Batch {
 }
 
 #[derive(Debug)]
-pub(in crate::cluster::shared) enum Outcome {
+pub(in crate::shared) enum Outcome {
     Committed,
     /// A claim has changed, or what the write was decided by.
     Overtaken,
@@ -118,11 +117,11 @@ impl Batch {
         fence
     }
 
-    pub(in crate::cluster::shared) fn transitions(&self) -> impl Iterator<Item = &Transition> {
+    pub(in crate::shared) fn transitions(&self) -> impl Iterator<Item = &Transition> {
         self.updates.iter().filter_map(|update| update.transition.as_ref())
     }
 
-    pub(in crate::cluster::shared) fn apply(&self, tx: &mut Tx<'_>) -> Result<(), Outcome> {
+    pub(in crate::shared) fn apply(&self, tx: &mut Tx<'_>) -> Result<(), Outcome> {
         let is_as_seen = |edit: &Edit| tx.row(&edit.key).map(|row| row.stamp().modify) == edit.seen;
         if !self.edits.iter().all(is_as_seen) {
             return Err(Outcome::Overtaken);

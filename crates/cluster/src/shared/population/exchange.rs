@@ -8,17 +8,16 @@ use std::collections::{BTreeMap, HashMap};
 
 use arcstr::ArcStr;
 
+use rollcall_judge::{
+    incident::{Agreement, Millis, Pages, Sample, Trace},
+    page::timing::{RELAPSE, TOGETHER},
+};
+use rollcall_model::clock;
+
 use super::own;
-use crate::{
-    cluster::shared::{
-        SharedChecks,
-        board::{Board, Report, encode},
-    },
-    judge::{
-        incident::{Agreement, Millis, Pages, Sample, Trace},
-        page::timing::{RELAPSE, TOGETHER},
-    },
-    model::clock,
+use crate::shared::{
+    SharedChecks,
+    board::{Board, Report, encode},
 };
 
 /// Most failures, places and pages in a report.

@@ -4,15 +4,14 @@ use std::sync::LazyLock;
 
 use arcstr::ArcStr;
 
-use super::{Rows, key};
-use crate::{
-    judge::{incident::sample::Failure, service::State},
-    model::{Millis, compact::Pairs},
-    monitor::{
-        checks::{NODE_INSTANCE, Part},
-        services::population::Subject,
-    },
+use rollcall_judge::{incident::sample::Failure, service::State};
+use rollcall_model::{Millis, compact::Pairs};
+use rollcall_monitor::{
+    checks::{NODE_INSTANCE, Part},
+    services::population::Subject,
 };
+
+use super::{Rows, key};
 
 pub(super) struct Node<'a> {
     rows: Rows<'a>,

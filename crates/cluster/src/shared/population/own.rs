@@ -8,20 +8,19 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
-use super::{key, location};
-use crate::{
-    cluster::shared::{SharedChecks, subject},
-    judge::{
-        incident::{Millis, Neighbour, Place, Trace, sample::Failure},
-        service::State,
-    },
-    model::{Status, compact::Pairs},
-    monitor::{
-        checks::{InstanceRef, NODE_INSTANCE, Part},
-        services::{Held, population::Subject},
-    },
-    store::{Tables, folded},
+use rollcall_judge::{
+    incident::{Millis, Neighbour, Place, Trace, sample::Failure},
+    service::State,
 };
+use rollcall_model::{Status, compact::Pairs};
+use rollcall_monitor::{
+    checks::{InstanceRef, NODE_INSTANCE, Part},
+    services::{Held, population::Subject},
+};
+use rollcall_store::{Tables, folded};
+
+use super::{key, location};
+use crate::shared::{SharedChecks, subject};
 
 /// How long after etcd's return a row may take to follow. Failures are first put to the vote.
 const CATCH_UP: Duration = Duration::from_secs(120);

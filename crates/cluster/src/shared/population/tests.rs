@@ -3,30 +3,29 @@
 use futures_util::FutureExt as _;
 use tokio::{sync::mpsc, time::sleep};
 
-use super::*;
-use crate::{
-    agent::{LocalNode, Setup},
-    cluster::{Config, shared::Context},
-    definition::external::EXTERNAL_NODE,
-    judge::{
-        Machine,
-        page::{Hold, Page},
-    },
-    model::{Observation, clock::played},
-    monitor::{
-        Monitor,
-        checks::{CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
-        events::Log,
-        incidents::Incidents,
-        services::Services,
-    },
-    runtime::metrics::Daemon,
-    source::{SourceId, testing::discovered},
-    store::{
-        Store, WriteError,
-        row::{self, CheckShape, Health, Origin, Row, ServiceShape},
-    },
+use rollcall_agent::{LocalNode, Setup};
+use rollcall_definition::external::EXTERNAL_NODE;
+use rollcall_judge::{
+    Machine,
+    page::{Hold, Page},
 };
+use rollcall_model::{Observation, clock::played};
+use rollcall_monitor::{
+    Monitor,
+    checks::{CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
+    events::Log,
+    incidents::Incidents,
+    services::Services,
+};
+use rollcall_runtime::metrics::Daemon;
+use rollcall_source::{SourceId, testing::discovered};
+use rollcall_store::{
+    Store, WriteError,
+    row::{self, CheckShape, Health, Origin, Row, ServiceShape},
+};
+
+use super::*;
+use crate::{Config, shared::Context};
 
 const WEB: &str = "web.shop";
 

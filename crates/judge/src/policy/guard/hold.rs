@@ -6,15 +6,17 @@
 
 use std::time::Duration;
 
+use rollcall_model::ServiceName;
+
 use super::Limit;
-use crate::{judge::policy::Evidence, model::ServiceName};
+use crate::policy::Evidence;
 
 /// A failure that is not published yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::judge::policy) struct Hold {
+pub(in crate::policy) struct Hold {
     pub(super) service: Option<ServiceName>,
-    pub(in crate::judge::policy) limit: Limit,
-    pub(in crate::judge::policy) since: Duration,
+    pub(in crate::policy) limit: Limit,
+    pub(in crate::policy) since: Duration,
     /// Since when the target itself has been responding with an error.
     pub(super) answers_since: Option<Duration>,
     /// Whether failures are so widespread that something else may answer in its place.

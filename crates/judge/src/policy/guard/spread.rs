@@ -4,10 +4,9 @@
 
 use std::time::Duration;
 
-use crate::{
-    judge::policy::Crowd,
-    model::{InstanceId, ServiceName},
-};
+use rollcall_model::{InstanceId, ServiceName};
+
+use crate::policy::Crowd;
 
 /// The minimum time between two counts, since each goes through all failures.
 const EVERY: Duration = Duration::from_secs(1);

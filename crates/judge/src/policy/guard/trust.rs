@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::judge::self_health::Confidence;
+use crate::self_health::Confidence;
 
 /// Since when the daemon has not doubted itself, and since when its observations are confirmed.
 #[derive(Debug)]

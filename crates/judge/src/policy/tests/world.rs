@@ -156,7 +156,7 @@ fn play(bench: &mut Bench, checker: &mut Checker, steps: &[Step]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(10, 60)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(10, 60)))]
 
     /// S4 and S5: the caps hold in every window, what is held is marked, and every hold ends.
     #[test]

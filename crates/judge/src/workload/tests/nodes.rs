@@ -1,7 +1,7 @@
 //! When a node is lost.
 
 use super::*;
-use crate::judge::workload::node::Condition::{Joining, Leaving, LongLost, Lost, Ready};
+use crate::workload::node::Condition::{Joining, Leaving, LongLost, Lost, Ready};
 
 #[test]
 fn a_silent_node_is_lost_until_it_has_been_ready_for_ten_seconds() {

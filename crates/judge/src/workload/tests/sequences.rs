@@ -87,7 +87,7 @@ fn able(world: &World) -> usize {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(48, 256)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(48, 256)))]
 
     #[test]
     fn ordinary_operation_is_always_fine(

@@ -1,7 +1,7 @@
 //! The rows of the tables of workloads and kinds, the end of a verdict, and its cause.
 
 use super::*;
-use crate::judge::workload::Run;
+use crate::workload::Run;
 
 #[test]
 fn a_workload_that_wants_no_pod_or_is_being_deleted_is_fine_at_once() {

@@ -8,12 +8,11 @@ use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::{
-    judge::incident::testing::World,
-    kubernetes::hub::{acknowledgements::Annotation, state::Store},
-    model::sync::Mutex,
-    monitor::incidents::{Incidents, acknowledgements::Keeper as _},
-};
+use rollcall_judge::incident::testing::World;
+use rollcall_model::sync::Mutex;
+use rollcall_monitor::incidents::{Incidents, acknowledgements::Keeper as _};
+
+use crate::hub::{acknowledgements::Annotation, state::Store};
 
 fn store(object: &Arc<Mutex<Value>>) -> Store {
     let object = Arc::clone(object);

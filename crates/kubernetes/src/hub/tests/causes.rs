@@ -1,7 +1,7 @@
 //! The causes that nobody has declared.
 
 use super::{cluster::Cluster, *};
-use crate::kubernetes::hub::references::{self, service_key};
+use crate::hub::references::{self, service_key};
 
 const FAILS: &str = "the only pod does not serve; the check deep fails with status 503";
 

@@ -5,19 +5,18 @@ use std::{cell::Cell, collections::BTreeMap, future::ready};
 use arcstr::ArcStr;
 use futures_util::FutureExt as _;
 
+use rollcall_judge::workload::warning::Inquiry;
+use rollcall_monitor::{hub::Report, node_report::ANNOTATION};
+use rollcall_source::{kubernetes::REPORT_LEASE, sharding::slot_of};
+
 use super::*;
 use crate::{
-    judge::workload::warning::Inquiry,
-    kubernetes::{
-        agents::Agent,
-        hub::{node_leases::NodeLease, services::Service},
-        namespaces::{Namespace, Namespaces},
-        service::Shared,
-        tests::annotated,
-        work,
-    },
-    monitor::{hub::Report, node_report::ANNOTATION},
-    source::{kubernetes::REPORT_LEASE, sharding::slot_of},
+    agents::Agent,
+    hub::{node_leases::NodeLease, services::Service},
+    namespaces::{Namespace, Namespaces},
+    service::Shared,
+    tests::annotated,
+    work,
 };
 
 pub(super) const NODES: [&str; 3] = ["node0", "node1", "node2"];

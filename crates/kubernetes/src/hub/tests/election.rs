@@ -14,14 +14,13 @@ use tokio::{
     net::TcpListener,
 };
 
+use rollcall_monitor::hub::Role::{self, LastLeader, Leader, Standby};
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
-use crate::{
-    kubernetes::hub::{
-        lease::{Election, leads},
-        state::{State, Store},
-    },
-    monitor::hub::Role::{self, LastLeader, Leader, Standby},
-    runtime::metrics::Daemon,
+use crate::hub::{
+    lease::{Election, leads},
+    state::{State, Store},
 };
 
 struct Replica {

@@ -1,7 +1,9 @@
 //! Losses that no failing pod shows: of a Service's endpoints, of a configured service, and of a Job that is gone.
 
+use rollcall_judge::service;
+
 use super::{cluster::Cluster, *};
-use crate::{judge::service, kubernetes::hub::jobs::CleanedUp};
+use crate::hub::jobs::CleanedUp;
 
 const SERVICE: &[&str] = &["web.shop.svc"];
 

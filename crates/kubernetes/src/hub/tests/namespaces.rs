@@ -4,12 +4,11 @@ use std::io::ErrorKind;
 
 use tokio::time::timeout;
 
+use rollcall_monitor::checks::{CommandSenders, checkpoint::Checkpoint};
+use rollcall_runtime::metrics::Daemon;
+
 use super::{cluster::Cluster, *};
-use crate::{
-    kubernetes::tests::api::{self, Answer, QUIET},
-    monitor::checks::{CommandSenders, checkpoint::Checkpoint},
-    runtime::metrics::Daemon,
-};
+use crate::tests::api::{self, Answer, QUIET};
 
 const WEB: &[&str] = &["web.shop"];
 

@@ -1,10 +1,11 @@
 //! DNS and the path through a Service, and the workloads that follow their failures.
 
+use rollcall_monitor::node_report::OWN_NODE;
+
 use super::{
     cluster::{Cluster, NODES},
     *,
 };
-use crate::monitor::node_report::OWN_NODE;
 
 impl Cluster {
     fn block(&mut self, path: &str, nodes: &[&str]) -> &mut Self {

@@ -6,18 +6,17 @@ use http::{Request, Response};
 use http_body_util::BodyExt as _;
 use kube::client::Body;
 
+use rollcall_judge::workload::node::Node;
+use rollcall_monitor::hub::Role;
+use rollcall_runtime::metrics::Daemon;
+
 use super::*;
 use crate::{
-    judge::workload::node::Node,
-    kubernetes::{
-        hub::{
-            node_leases::{NodeLease, Writer},
-            planner::Planned,
-        },
-        watch::Cache,
+    hub::{
+        node_leases::{NodeLease, Writer},
+        planner::Planned,
     },
-    monitor::hub::Role,
-    runtime::metrics::Daemon,
+    watch::Cache,
 };
 
 /// The requests of so many seconds, as `MILLISECOND METHOD NAME`. The work of each node changes after a minute.

@@ -7,16 +7,15 @@ use std::{
 
 use arcstr::ArcStr;
 
+use rollcall_judge::workload::node::Node;
+use rollcall_source::sharding::SLOTS;
+
 use super::{cluster::Cluster, *};
 use crate::{
-    judge::workload::node::Node,
-    kubernetes::{
-        agents::Agent,
-        hub::node_leases::NodeLease,
-        service::Shared,
-        work::{self, MAX_SIZE, Work},
-    },
-    source::sharding::SLOTS,
+    agents::Agent,
+    hub::node_leases::NodeLease,
+    service::Shared,
+    work::{self, MAX_SIZE, Work},
 };
 
 /// Nodes called `0`, `1` and so on, each with a ready agent.
@@ -218,7 +217,7 @@ fn one_agent_tells_of_an_invalid_annotation() {
 fn a_target_for_which_no_lease_has_room_is_degraded() {
     let mut fleet = Fleet::new(1, 0);
     for number in 0..300 {
-        let noise = (0..60).map(|it| format!("{:x}", crate::model::hash::mix(number * 60 + it)));
+        let noise = (0..60).map(|it| format!("{:x}", rollcall_model::hash::mix(number * 60 + it)));
         let annotations =
             json!({ "rollcall.dev/probe.http": format!(":80/{}", noise.collect::<String>()) });
         fleet.objects.shared.push(service(number.try_into().unwrap(), &annotations).into());

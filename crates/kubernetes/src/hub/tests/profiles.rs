@@ -1,11 +1,10 @@
 //! The labels, descriptions and severities of what the hub judges.
 
+use rollcall_monitor::profiles::Profile;
+use rollcall_source::{feed::Source as _, kubernetes::SERVICES};
+
 use super::{cluster::Cluster, *};
-use crate::{
-    kubernetes::tests::labelling,
-    monitor::profiles::Profile,
-    source::{feed::Source as _, kubernetes::SERVICES},
-};
+use crate::tests::labelling;
 
 const WEB: &[&str] = &["web.shop"];
 const TEAM: &str = "example.org/team";

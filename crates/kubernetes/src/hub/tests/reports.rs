@@ -1,7 +1,8 @@
 //! What the agents' reports of pods do to verdicts.
 
+use rollcall_monitor::node_report::MAX_SIZE;
+
 use super::{cluster::Cluster, *};
-use crate::monitor::node_report::MAX_SIZE;
 
 const WEB: &[&str] = &["web.shop"];
 

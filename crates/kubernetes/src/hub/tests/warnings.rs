@@ -1,10 +1,9 @@
 //! What only Events tell.
 
+use rollcall_judge::workload::warning::{Inquiry, Topic};
+
 use super::{cluster::Cluster, *};
-use crate::{
-    judge::workload::warning::{Inquiry, Topic},
-    kubernetes::hub::warnings::list,
-};
+use crate::hub::warnings::list;
 
 const MISSING: &str = r#"MountVolume.SetUp failed for volume "v" : configmap "site" not found"#;
 

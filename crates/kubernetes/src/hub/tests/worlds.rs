@@ -259,7 +259,7 @@ impl World {
 #[test]
 fn only_a_loss_pages_and_every_loss_does() {
     let one = std::env::var("WORLD_SEED").ok().map(|it| it.parse::<u64>().unwrap());
-    for seed in one.map_or(0..crate::testing::size(36, 240), |it| it..it + 1) {
+    for seed in one.map_or(0..rollcall_testing::size(36, 240), |it| it..it + 1) {
         World::new(seed).live();
     }
 }

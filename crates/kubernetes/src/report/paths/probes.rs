@@ -6,17 +6,16 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
 
-use super::{Finding, Paths};
-use crate::{
-    model::{Observation, Outcome, Reason, sync::Mutex},
-    monitor::node_report::Path,
-    probe::{
-        Endpoint, Host, Network, Probe, Prober as _, Target,
-        egress::Policy,
-        kubernetes::{Action, Destination, query_for},
-    },
-    runtime::tasks::blocking,
+use rollcall_model::{Observation, Outcome, Reason, sync::Mutex};
+use rollcall_monitor::node_report::Path;
+use rollcall_probe::{
+    Endpoint, Host, Network, Probe, Prober as _, Target,
+    egress::Policy,
+    kubernetes::{Action, Destination, query_for},
 };
+use rollcall_runtime::tasks::blocking;
+
+use super::{Finding, Paths};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
@@ -34,7 +33,7 @@ struct Probes {
 }
 
 /// The checks of this pod. `service` is `NAME.NAMESPACE`; without it, nothing is probed.
-pub(crate) async fn of_pod(service: Option<String>) -> Paths {
+pub async fn of_pod(service: Option<String>) -> Paths {
     let text = blocking(|| std::fs::read("/etc/resolv.conf")).await.unwrap_or_default();
     let probes = service.and_then(|it| Probes::new(&text, &it)).map(Arc::new);
     Paths::new(Box::new(move |path| {

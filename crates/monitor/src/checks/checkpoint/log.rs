@@ -21,15 +21,14 @@ use std::{
 
 use tokio::sync::Notify;
 
+use rollcall_judge::Streak;
+use rollcall_model::{CheckKey, Observation, Outcome, clock::Timestamp, sync::Mutex};
+use rollcall_runtime::tasks::Progress;
+
 use super::Error;
 use crate::{
-    judge::Streak,
-    model::{CheckKey, Observation, Outcome, clock::Timestamp, sync::Mutex},
-    monitor::{
-        checks::{Check, CheckTable, Command, Start},
-        state::Stats,
-    },
-    runtime::tasks::Progress,
+    checks::{Check, CheckTable, Command, Start},
+    state::Stats,
 };
 
 mod tail;
@@ -151,7 +150,7 @@ impl Recent {
     }
 
     /// Records that checks got another target, whose results are still to come.
-    pub(in crate::monitor::checks) fn begin_afresh(&self, commands: &[Command]) {
+    pub(in crate::checks) fn begin_afresh(&self, commands: &[Command]) {
         for command in commands {
             if let Command::Run(check, Start::Afresh(machine)) = command
                 && machine.streak().is_empty()
@@ -296,7 +295,7 @@ fn read(
 
 /// Calls `each` with every line about a check whose result differed from the one before, and whether it was
 /// written since the system was started. The latest line of a check comes last. Some may be damaged.
-pub(in crate::monitor::checks) fn results(
+pub(in crate::checks) fn results(
     directory: &Path,
     mut each: impl FnMut(&[u8], bool),
 ) -> Result<(), Error> {
@@ -313,7 +312,7 @@ pub(in crate::monitor::checks) fn results(
 }
 
 /// Calls `each` with the hash of a check and a result. The latest one of a check comes last.
-pub(in crate::monitor::checks) fn streaks(
+pub(in crate::checks) fn streaks(
     directory: &Path,
     mut each: impl FnMut(u64, Record),
 ) -> Result<(), Error> {
@@ -333,12 +332,12 @@ pub(in crate::monitor::checks) fn streaks(
 
 /// A result in the log of streaks.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::monitor::checks) struct Record {
-    pub(in crate::monitor::checks) started: Timestamp,
-    pub(in crate::monitor::checks) duration: Duration,
+pub(in crate::checks) struct Record {
+    pub(in crate::checks) started: Timestamp,
+    pub(in crate::checks) duration: Duration,
     /// The streak after it.
-    pub(in crate::monitor::checks) streak: Streak,
-    pub(in crate::monitor::checks) is_conclusive: bool,
+    pub(in crate::checks) streak: Streak,
+    pub(in crate::checks) is_conclusive: bool,
 }
 
 /// The weights of the parts of a streak's word above the number of results, which has 32 bits.

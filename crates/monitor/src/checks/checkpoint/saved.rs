@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use crate::{model::CheckKey, monitor::state::Stats};
+use rollcall_model::CheckKey;
+
+use crate::state::Stats;
 
 /// Number of maps. With 100,000 checks each takes 100 KiB.
 const MAPS: usize = 256;

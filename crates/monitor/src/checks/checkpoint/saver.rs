@@ -19,12 +19,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use rollcall_model::sync;
+use rollcall_runtime::{housekeeping, metrics};
+
 use super::log::Log;
-use crate::{
-    model::sync,
-    monitor::checks::CheckTable,
-    runtime::{housekeeping, metrics},
-};
+use crate::checks::CheckTable;
 
 /// How soon a status change is saved.
 const CHANGED: Duration = Duration::from_secs(5);
@@ -74,7 +73,7 @@ fn pause_after(results: usize, last: Duration) -> Duration {
 
 /// Saves the state of all checks to the data directory.
 #[derive(Debug, Clone)]
-pub(crate) struct Saver {
+pub struct Saver {
     directory: PathBuf,
     check_table: Arc<CheckTable>,
     metrics: metrics::Daemon,
@@ -86,7 +85,7 @@ pub(crate) struct Saver {
 }
 
 impl Saver {
-    pub(crate) fn new(
+    pub fn new(
         directory: &Path,
         check_table: &Arc<CheckTable>,
         metrics: &metrics::Daemon,
@@ -103,7 +102,7 @@ impl Saver {
 
     /// Saves the state a last time, at full speed, and ends [`Saver::run`] and
     /// [`Saver::log_results`].
-    pub(crate) async fn finish(&self) -> Result<(), super::Error> {
+    pub async fn finish(&self) -> Result<(), super::Error> {
         self.last.cancel();
         self.save().await
     }
@@ -134,7 +133,7 @@ impl Saver {
 
     /// Saves soon after each change, and occasionally without one, until [`Saver::finish`]. Failures
     /// are logged and retried.
-    pub(crate) async fn run(self) {
+    pub async fn run(self) {
         let mut changes = self.check_table.changes();
         let mut ticks = housekeeping::ticks(CHANGED);
         let mut saved = Instant::now();
@@ -156,7 +155,7 @@ impl Saver {
     }
 
     /// Writes results to their logs soon after each, until [`Saver::finish`].
-    pub(crate) async fn log_results(self) {
+    pub async fn log_results(self) {
         let recent = self.check_table.recent();
         recent.done();
         let (mut is_working, mut pause) = (true, PAUSE);
@@ -200,16 +199,15 @@ impl Saver {
 mod tests {
     use tokio::{sync::mpsc, time::sleep};
 
+    use rollcall_judge::Streak;
+    use rollcall_model::{Observation, Outcome, Reason, clock};
+    use rollcall_runtime::tasks::Tasks;
+
     use super::*;
-    use crate::{
-        judge::Streak,
-        model::{Observation, Outcome, Reason, clock},
-        monitor::checks::{
-            CommandSenders, Source,
-            checkpoint::Checkpoint,
-            tests::{definition, registration},
-        },
-        runtime::tasks::Tasks,
+    use crate::checks::{
+        CommandSenders, Source,
+        checkpoint::Checkpoint,
+        tests::{definition, registration},
     };
 
     #[test]

@@ -10,18 +10,17 @@ use std::{
     mem,
 };
 
+use rollcall_model::{
+    self as model, Reason, Serving,
+    clock::{self, Timestamp},
+    hash,
+};
+
 use super::{
     Arc, BTreeMap, Checkpoint, Deserialize, Duration, Maintained, Saved, Serialize, Stats, Streak,
     VERSION, Verdict, boot,
 };
-use crate::{
-    model::{
-        self, Reason, Serving,
-        clock::{self, Timestamp},
-        hash,
-    },
-    monitor::checks,
-};
+use crate::checks;
 
 /// The first line.
 #[derive(Serialize, Deserialize)]

@@ -2,8 +2,10 @@
 
 use futures_util::FutureExt as _;
 
+use rollcall_judge::incident::testing::World;
+use rollcall_model::sync::Mutex;
+
 use super::*;
-use crate::{judge::incident::testing::World, model::sync::Mutex};
 
 /// It is away while it has `None`. The answer to a read takes a moment.
 #[derive(Debug, Clone)]

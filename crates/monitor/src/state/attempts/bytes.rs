@@ -15,13 +15,12 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    model::{
-        Answer, Observation, Outcome, Phase,
-        clock::{ShortTimestamp, Timestamp},
-    },
-    monitor::state::{decode_answer, decode_outcome, encode_answer, encode_outcome},
+use rollcall_model::{
+    Answer, Observation, Outcome, Phase,
+    clock::{ShortTimestamp, Timestamp},
 };
+
+use crate::state::{decode_answer, decode_outcome, encode_answer, encode_outcome};
 
 /// The lower bits of the flags say which phases are present. The upper ones are the microseconds by
 /// which a success took longer than its phases, which are rounded down, or one of these.
@@ -288,11 +287,10 @@ fn micros(time: Duration) -> u32 {
 mod tests {
     use proptest::prelude::*;
 
+    use rollcall_model::{Phases, Reason};
+
     use super::*;
-    use crate::{
-        model::{Phases, Reason},
-        monitor::state::Attempts,
-    };
+    use crate::state::Attempts;
 
     fn any_attempt() -> impl Strategy<Value = Observation> {
         let peer = prop_oneof![

@@ -12,7 +12,7 @@ use self::Field::{
     Base32, Base64, Byte, Domain, Hex, Location, Long, Parameters, Quoted, Rest, Salt, Short,
     Strings, Time, Type, Types, UpperHex, Word,
 };
-use crate::probe::dns::quoted;
+use crate::dns::quoted;
 
 /// A part of a record's data. Those from `Strings` on reach to its end.
 #[derive(Debug, Clone, Copy)]

@@ -4,18 +4,17 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
+use rollcall_net::watched::Watched;
+
 use crate::{
-    net::watched::Watched,
-    probe::{
-        blackbox::{
-            Unusable, at_most_one,
-            file::{Http, given, path},
-            invalid, lack,
-            value::Secret,
-        },
-        http::{HeaderName, HeaderValue, Headers},
-        secrets::Secrets,
+    blackbox::{
+        Unusable, at_most_one,
+        file::{Http, given, path},
+        invalid, lack,
+        value::Secret,
     },
+    http::{HeaderName, HeaderValue, Headers},
+    secrets::Secrets,
 };
 
 /// Firewalls and logs know the exporter's requests by this prefix.
@@ -34,14 +33,14 @@ const NOT_SENT: [&str; 8] = [
 ];
 
 /// What is sent, except for the method, the URL and `Host`.
-pub(in crate::probe::blackbox) struct Contents {
-    pub(in crate::probe::blackbox) headers: Headers,
-    pub(in crate::probe::blackbox) body: String,
+pub(in crate::blackbox) struct Contents {
+    pub(in crate::blackbox) headers: Headers,
+    pub(in crate::blackbox) body: String,
 }
 
 impl Contents {
     /// Reads the files.
-    pub(in crate::probe::blackbox) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
+    pub(in crate::blackbox) fn watch(written: &Http) -> Result<Watched<Self>, Unusable> {
         let (basic, other) = (written.basic_auth.as_ref(), written.authorization.as_ref());
         let named = [
             written.body_file.as_ref(),
@@ -92,7 +91,7 @@ impl Contents {
     }
 
     /// What a message must not quote.
-    pub(in crate::probe::blackbox) fn secrets(headers: &Headers) -> Secrets {
+    pub(in crate::blackbox) fn secrets(headers: &Headers) -> Secrets {
         let mut secrets = Secrets::default();
         for (name, values) in headers {
             values.iter().for_each(|value| secrets.add_header(name.as_str(), value.as_str()));
@@ -102,7 +101,7 @@ impl Contents {
 }
 
 /// Checks header lines, which an option has given.
-pub(in crate::probe::blackbox) fn headers(
+pub(in crate::blackbox) fn headers(
     option: &str,
     lines: Vec<(String, String)>,
 ) -> Result<Headers, Unusable> {
@@ -116,7 +115,7 @@ pub(in crate::probe::blackbox) fn headers(
 }
 
 /// Checks the options for the body and for credentials.
-pub(in crate::probe::blackbox) fn validate(written: &Http) -> Result<(), Unusable> {
+pub(in crate::blackbox) fn validate(written: &Http) -> Result<(), Unusable> {
     let is_text = |secret: &Option<Secret>| secret.as_ref().is_some_and(|it| !it.0.is_empty());
     let is_file = |file: &Option<PathBuf>| path(file.as_ref()).is_some();
     let has_body = written.body.as_ref().is_some_and(|body| !body.0.is_empty());

@@ -165,7 +165,7 @@ fn any_list() -> impl Strategy<Value = Vec<Cidr>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(1000, 10_000)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(1000, 10_000)))]
 
     #[test]
     fn the_judgement_is_that_of_a_naive_one(

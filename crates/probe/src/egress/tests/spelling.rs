@@ -7,13 +7,12 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use serde_json::json;
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Endpoint, Host, Network, Probe, ProbeSpec, Prober, Target, grpc, http, parse_short, tcp,
-        testing::{PATIENCE, Server, dns::Resolver, spec, target, target_dialing, verdict},
-    },
+    Endpoint, Host, Network, Probe, ProbeSpec, Prober, Target, grpc, http, parse_short, tcp,
+    testing::{PATIENCE, Server, dns::Resolver, spec, target, target_dialing, verdict},
 };
 
 /// Denied from the start, as hosts of a configuration and of a URL.
@@ -211,7 +210,7 @@ fn every_spelling_is_read_as_an_address_that_is_denied() {
 
 #[tokio::test]
 async fn no_spelling_leads_to_what_is_denied_from_the_start() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let made: Vec<_> = KINDS.into_iter().flat_map(spellings).collect();
@@ -230,7 +229,7 @@ async fn no_spelling_leads_to_what_is_denied_from_the_start() {
 
 #[tokio::test]
 async fn no_spelling_leads_to_a_listener_that_is_denied() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
@@ -253,7 +252,7 @@ async fn no_spelling_leads_to_a_listener_that_is_denied() {
 
 #[tokio::test]
 async fn a_redirect_to_a_denied_address_contacts_nobody() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
@@ -275,7 +274,7 @@ async fn a_redirect_to_a_denied_address_contacts_nobody() {
 
 #[tokio::test]
 async fn a_name_is_judged_by_what_it_resolves_to() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let endpoint = Endpoint::new("localhost".parse().unwrap(), tripwire.address.port());
     let seen = ask(not_here(), &plain()[0], endpoint).await;
@@ -291,7 +290,7 @@ async fn a_name_is_judged_by_what_it_resolves_to() {
 
 #[tokio::test]
 async fn no_answer_of_a_resolver_leads_to_what_is_denied() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
     let tripwire = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
@@ -354,7 +353,7 @@ async fn a_request_that_may_not_be_made_is_not_made() {
 async fn a_datagram_asks_the_policy_too() {
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let port = socket.local_addr().unwrap().port();
-    let spec = ProbeSpec::Udp(crate::probe::udp::Spec::default());
+    let spec = ProbeSpec::Udp(crate::udp::Spec::default());
     for host in ["127.0.0.1", "localhost"] {
         let endpoint = Endpoint::new(host.parse().unwrap(), port);
         let seen = ask(not_here(), &spec, endpoint).await;

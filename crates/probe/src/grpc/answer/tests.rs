@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::probe::http2::{self, PADDED, PRIORITIZED, hpack};
+use crate::http2::{self, PADDED, PRIORITIZED, hpack};
 
 const OK: [u8; 7] = [0, 0, 0, 0, 2, 8, 1];
 const OPEN: &[(&str, &str)] = &[(":status", "200"), ("content-type", "application/grpc")];

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::probe::{
+use crate::{
     grpc::answer::Contents,
     http2::{GOAWAY, HEADERS},
     testing,

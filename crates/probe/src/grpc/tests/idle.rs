@@ -4,8 +4,8 @@ use futures_util::FutureExt as _;
 use tokio::{io::AsyncReadExt as _, net::TcpStream, sync::mpsc, time::timeout};
 
 use super::*;
-use crate::probe::{
-    self, Holding,
+use crate::{
+    self as probe, Holding,
     http2::{self, ACK, GOAWAY, PING},
 };
 

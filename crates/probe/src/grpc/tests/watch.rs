@@ -6,7 +6,7 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::{net::TcpStream, sync::Notify, time::timeout};
 
 use super::*;
-use crate::probe;
+use crate as probe;
 
 /// A health server with a stream, and how it behaves.
 #[derive(Debug, Clone)]

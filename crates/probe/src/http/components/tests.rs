@@ -7,7 +7,7 @@ use super::*;
 
 /// Recorded from `/actuator/health` of Spring Boot 3.3.5 with H2, `show-details=always` and Redis on
 /// a closed port; only the disk's path is changed.
-pub(in crate::probe::http) const SPRING: &str = include_str!("recorded/spring.json");
+pub(in crate::http) const SPRING: &str = include_str!("recorded/spring.json");
 
 /// The same, with `Accept: application/vnd.spring-boot.actuator.v2+json`.
 const SPRING_V2: &str = include_str!("recorded/spring-v2.json");
@@ -285,7 +285,7 @@ proptest! {
     fn a_damaged_body_names_only_printable_text(at in 0..SPRING.len(), noise in ".{0,4}") {
         let body = format!("{}{noise}{}", &SPRING[..at], &SPRING[at + 1..]);
         for line in of_text(&body) {
-            prop_assert!(crate::probe::testing::is_one_printable_line(&line), "{}", line);
+            prop_assert!(crate::testing::is_one_printable_line(&line), "{}", line);
             prop_assert!(line.contains("|DOWN"), "{}", line);
         }
     }

@@ -11,12 +11,11 @@ use serde::{
 };
 use serde_json::Value;
 
+use rollcall_model::Reason;
+
 use crate::{
-    model::Reason,
-    probe::{
-        bodies::{self, Budget, Reservation},
-        fault::Fault,
-    },
+    bodies::{self, Budget, Reservation},
+    fault::Fault,
 };
 
 /// Most bytes for a parsed body. The rest of the budget is for the body as it came, so that such a
@@ -33,7 +32,7 @@ const NODE_BYTES: usize = 640;
 const LEAST_ITEMS: usize = 4;
 
 /// Takes the memory for parsing a body, until the reservation is dropped.
-pub(in crate::probe) fn reserve(body: &[u8], budget: &Budget) -> Result<Reservation, Fault> {
+pub(crate) fn reserve(body: &[u8], budget: &Budget) -> Result<Reservation, Fault> {
     let mut reservation = budget.reserve();
     if body.len() <= bodies::FREE {
         return Ok(reservation);
@@ -151,7 +150,7 @@ mod tests {
         let body = list(r#"{"a":0}"#, 500_000);
         for body in [&body[..], &body[..body.len() - 1]] {
             let fault = reserve(body.as_bytes(), &Budget::default()).unwrap_err();
-            assert_eq!(fault.outcome, crate::model::Outcome::Failure(Reason::Body));
+            assert_eq!(fault.outcome, rollcall_model::Outcome::Failure(Reason::Body));
             assert!(fault.detail.contains("would take 329 MiB"), "{}", fault.detail);
         }
     }

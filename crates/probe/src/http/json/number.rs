@@ -7,7 +7,7 @@ use std::{cmp::Ordering, fmt, ops::Bound};
 use serde::{Deserializer, de::Error as _};
 use serde_json::{Number, Value};
 
-use crate::model::verbatim;
+use rollcall_model::verbatim;
 
 /// The numbers between two bounds, of which one may be open.
 #[derive(Debug, Clone, PartialEq)]

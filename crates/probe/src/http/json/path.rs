@@ -9,8 +9,9 @@ use std::{cell::Cell, fmt, str::FromStr};
 
 use serde_json::Value;
 
+use rollcall_model::{try_from_string, verbatim};
+
 use super::regexp;
-use crate::model::{schema::try_from_string, verbatim};
 
 /// Maximum length of a path.
 const MAX_PATH: usize = 256;

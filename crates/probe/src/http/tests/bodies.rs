@@ -8,7 +8,7 @@ use flate2::{
 };
 
 use super::*;
-use crate::probe::{bodies::is_refusal, resolve::Gate};
+use crate::{bodies::is_refusal, resolve::Gate};
 
 fn all(mut reader: impl Read) -> Vec<u8> {
     let mut bytes = Vec::new();

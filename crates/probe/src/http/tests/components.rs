@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{bodies::gzip, dialect::consul, *};
-use crate::probe::{Network, Prober, http::components::tests::SPRING};
+use crate::{Network, Prober, http::components::tests::SPRING};
 
 const REDIS: &str = ": 503 Service Unavailable; expected 200-299; \
                      reports: redis: DOWN (Unable to connect to Redis)";

@@ -266,7 +266,7 @@ async fn an_answer_broken_off_is_a_reset() {
 
 #[tokio::test]
 async fn an_answer_that_never_ends_ends_with_the_deadline() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let no_window = frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0]);
     let no_streams = frame(SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 0]);
     let post = json!({ "method": "POST", "body": "x".repeat(100_000) });

@@ -13,7 +13,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::probe::{Held, Network, Prober, egress};
+use crate::{Held, Network, Prober, egress};
 
 /// What a server was asked: the head's parts and the body.
 pub(super) type Asked = Arc<Mutex<Vec<String>>>;
@@ -263,7 +263,7 @@ fn a_path_that_has_no_place_in_a_uri_is_refused_beforehand() {
 /// The end of a connection is heard while nobody asks, also when the target says good-bye first.
 #[tokio::test]
 async fn a_kept_connection_is_the_tripwire() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::start(|stream| async move {
         drop(tokio::time::timeout(SHORT, serve(stream, Asked::default())).await);
     })

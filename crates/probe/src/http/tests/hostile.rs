@@ -6,7 +6,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::probe::testing::SLACK;
+use crate::testing::SLACK;
 
 /// What a probe of a hostile target came to.
 #[derive(Debug)]
@@ -142,7 +142,7 @@ async fn drip(stream: &mut TcpStream, text: &str) {
 
 #[tokio::test]
 async fn a_drip_does_not_outlast_the_deadline() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let long = "x".repeat(10_000);
     for (name, at_once, slowly, expected) in [
         ("a status line", "", format!("HTTP/1.1 200 {long}"), "failure timeout_response"),
@@ -174,7 +174,7 @@ async fn a_drip_does_not_outlast_the_deadline() {
 
 #[tokio::test]
 async fn a_reset_in_any_phase_is_told_as_one() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for (name, reads, says, expected) in [
         ("at once", false, "", "failure connection_reset"),
         ("after the request", true, "", "failure connection_reset"),
@@ -219,7 +219,7 @@ async fn a_target_that_does_not_take_the_request_ends_with_the_deadline() {
         drop(stream);
     })
     .await;
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let started = Instant::now();
     let suffered = suffer(spec.clone(), &deaf, SHORT).await;
     assert_eq!(suffered.verdict, "failure timeout_response");

@@ -7,11 +7,10 @@ use std::{
 
 use tokio::net::TcpStream;
 
+use rollcall_model::Observation;
+
 use super::*;
-use crate::{
-    model::Observation,
-    probe::{Held, Network, Poller, Prober, Ticket, egress, resolve},
-};
+use crate::{Held, Network, Poller, Prober, Ticket, egress, resolve};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
@@ -308,7 +307,7 @@ async fn a_failure_on_a_new_connection_or_after_an_answer_has_begun_is_the_targe
 }
 
 async fn a_second_attempt_is_within_the_same_deadline(asker: Asker) {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = scripted(|number, mut stream| async move {
         if number == 0 {
             answer_once(&mut stream).await;
@@ -328,7 +327,7 @@ async fn a_second_attempt_is_within_the_same_deadline(asker: Asker) {
 }
 
 async fn bytes_that_nobody_asked_for_end_a_kept_connection(asker: Asker) {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = scripted(|number, mut stream| async move {
         answer_once(&mut stream).await;
         if number == 0 {
@@ -419,7 +418,7 @@ async fn hold_after_a_probe(asker: &Asker, target: &Arc<Target>, life: Duration)
 }
 
 async fn the_kept_connection_is_the_tripwire_and_no_other_is_made(asker: Asker) {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for resets in [false, true] {
         let (probed, after_probe) = tokio::sync::watch::channel(());
         let server = scripted(move |_, mut stream| {
@@ -465,7 +464,7 @@ async fn nothing_is_sent_over_a_kept_connection_that_is_held(asker: Asker) {
 }
 
 async fn a_probe_may_use_the_connection_that_is_held(asker: Asker) {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = scripted(|_, mut stream| async move {
         for _ in 0..3 {
             answer_once(&mut stream).await;
@@ -502,7 +501,7 @@ async fn where_none_is_kept_nothing_is_held_until_one_is(asker: Asker) {
     assert_eq!(asker.hold(&target, testing::PATIENCE).await, Held::Expired);
     assert_eq!(server.connections(), 1);
     asker.ask(&target).await;
-    assert_eq!(target.holding(), Some(crate::probe::Holding::Shared));
+    assert_eq!(target.holding(), Some(crate::Holding::Shared));
     assert_eq!(asker.hold(&target, SHORT / 2).await, Held::Expired);
     assert_eq!(server.connections(), 2);
 }

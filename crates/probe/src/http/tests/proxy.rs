@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::probe::{Network, Prober as _, tls::testing::Authority};
+use crate::{Network, Prober as _, tls::testing::Authority};
 
 const OK: &str = "HTTP/1.1 200 OK\r\n\r\n";
 
@@ -106,7 +106,7 @@ async fn a_failure_of_the_proxy_names_it() {
 
 #[tokio::test]
 async fn the_egress_policy_judges_the_proxy_and_what_lies_behind_it() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // A name server that is down.
     let dial = json!({ "resolver": closed_port() });
     let (deny, only) = (json!({ "deny": ["127.0.0.2"] }), json!({ "only": ["127.0.0.1"] }));

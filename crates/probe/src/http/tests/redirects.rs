@@ -1,7 +1,7 @@
 //! Redirects: which are followed, and what is not sent along.
 
 use super::{dialect::consul, *};
-use crate::probe::{Network, Prober as _, tls::testing::Authority};
+use crate::{Network, Prober as _, tls::testing::Authority};
 
 #[tokio::test]
 async fn a_redirect_is_followed_only_if_asked_for() {

@@ -8,7 +8,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{check, healthy, issuer, settings, skip};
-use crate::probe::{
+use crate::{
     Network, Probe, ProbeSpec, Prober, Target,
     egress::{self, Origin},
     testing::{self, PATIENCE, Server, ask, replying, response, verdict},

@@ -3,7 +3,7 @@
 use std::os::fd::AsRawFd as _;
 
 use super::*;
-use crate::probe::permits::Permits;
+use crate::permits::Permits;
 
 #[tokio::test]
 async fn a_socket_is_used_again_if_that_is_wanted() {
@@ -43,7 +43,7 @@ async fn a_socket_is_used_again_if_that_is_wanted() {
 #[tokio::test]
 async fn a_socket_that_is_used_again_gets_a_new_sequence_number() {
     if !renumber::is_allowed() {
-        crate::testing::not_tested("needs CAP_NET_ADMIN");
+        rollcall_testing::not_tested("needs CAP_NET_ADMIN");
         return;
     }
     let server = Server::answering(OK).await;

@@ -11,18 +11,17 @@ use hickory_proto::{
 };
 use serde_json::json;
 
+use rollcall_model::Observation;
+
 use super::*;
 use crate::{
-    model::Observation,
-    probe::{
-        Network, ProbeSpec, Prober as _, Target,
-        egress::Config,
-        http,
-        testing::{
-            PATIENCE, SLACK, Server,
-            dns::{Arrival, Resolver, addresses, alias, code, data, name, with},
-            spec, target_dialing, verdict,
-        },
+    Network, ProbeSpec, Prober as _, Target,
+    egress::Config,
+    http,
+    testing::{
+        PATIENCE, SLACK, Server,
+        dns::{Arrival, Resolver, addresses, alias, code, data, name, with},
+        spec, target_dialing, verdict,
     },
 };
 
@@ -63,7 +62,7 @@ fn detail(seen: &Observation) -> &str {
 
 #[tokio::test]
 async fn the_address_that_was_judged_is_the_one_that_is_used() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (server, tripwire) = open_and_denied().await;
     // Each question has another answer, and none may be kept.
     let resolver = Resolver::start(|question, _, n| {
@@ -84,10 +83,10 @@ async fn the_address_that_was_judged_is_the_one_that_is_used() {
 
 #[tokio::test]
 async fn of_many_addresses_those_that_are_denied_are_left_out() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let (server, tripwire) = open_and_denied().await;
     let port = server.address.port();
     let all: &[&[&str]] = &[
@@ -120,7 +119,7 @@ where
 
 #[tokio::test]
 async fn aliases_are_followed_to_their_end() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let chain = |links: usize| {
         move |question: &Message, _, _| {
             let link = |n: usize| match n {
@@ -153,7 +152,7 @@ async fn aliases_are_followed_to_their_end() {
 
 #[tokio::test]
 async fn an_answer_that_was_cut_off_is_asked_for_by_tcp() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let seen = asked(|question, way, _| {
         let mut ips: Vec<String> =
             (0..1000).map(|n| format!("127.9.{}.{}", n / 256, n % 256)).collect();
@@ -180,7 +179,7 @@ async fn an_answer_that_was_cut_off_is_asked_for_by_tcp() {
 
 #[tokio::test]
 async fn an_answer_that_ends_inside_a_record_is_asked_for_by_tcp() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // With the flag at 512 bytes; without it, too long for our buffer; and without the question.
     for (is_flagged, length) in [(true, 512), (false, 4000), (true, 12)] {
         let seen = asked(move |question, way, _| {
@@ -201,7 +200,7 @@ async fn an_answer_that_ends_inside_a_record_is_asked_for_by_tcp() {
 
 #[tokio::test]
 async fn a_server_without_edns_is_asked_without() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for (reply, repeats) in [
         (ResponseCode::FormErr, true),
         (ResponseCode::FormErr, false),
@@ -224,7 +223,7 @@ async fn a_server_without_edns_is_asked_without() {
 async fn a_referral_is_not_held_against_the_target() {
     const OPEN: &str = "inconclusive dns";
     const ABSENT: &str = "failure dns";
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for (has, expected) in [
         ("ns", OPEN),
         ("ns recursive", OPEN),
@@ -257,7 +256,7 @@ async fn a_referral_is_not_held_against_the_target() {
 
 #[tokio::test]
 async fn what_answers_another_question_is_passed_over() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let seen = asked(|question, _, _| {
         let good = addresses(question, ["127.0.0.1"].into_iter());
         let wrong = || addresses(question, ["127.0.0.9"].into_iter());
@@ -275,7 +274,7 @@ async fn what_answers_another_question_is_passed_over() {
 
 #[tokio::test]
 async fn a_name_that_is_not_there_is_held_against_the_target() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let absent = |reply: ResponseCode| {
         move |question: &Message, _, _| vec![code(question, reply).to_vec().unwrap()]
     };
@@ -292,7 +291,7 @@ async fn a_name_that_is_not_there_is_held_against_the_target() {
 
 #[tokio::test]
 async fn a_resolver_that_cannot_say_is_not() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for reply in [ResponseCode::ServFail, ResponseCode::Refused, ResponseCode::NotImp] {
         let seen = asked(move |question, _, _| vec![code(question, reply).to_vec().unwrap()]).await;
         assert_eq!(verdict(&seen), "inconclusive dns", "{reply}");
@@ -312,7 +311,7 @@ async fn a_resolver_that_cannot_say_is_not() {
 
 #[tokio::test]
 async fn one_family_is_enough_where_the_other_is_not_known() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     for broken in [RecordType::A, RecordType::AAAA] {
         let seen = asked(move |question, _, _| {
             let answer = if question.queries[0].query_type() == broken {
@@ -337,7 +336,7 @@ async fn one_family_is_enough_where_the_other_is_not_known() {
 
 #[tokio::test]
 async fn the_last_good_address_serves_while_the_resolver_is_down() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let state = Arc::new(AtomicU8::new(0));
     let script = Arc::clone(&state);
@@ -394,7 +393,7 @@ async fn failing(v6: &'static str, v4: &'static str) -> (Resolver, Arc<AtomicU8>
 
 #[tokio::test]
 async fn where_each_address_counts_both_families_must_be_known() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let port = server.address.port();
     // Nobody listens at the address of the family that is not always known.
@@ -417,7 +416,7 @@ async fn where_each_address_counts_both_families_must_be_known() {
 
 #[tokio::test]
 async fn a_part_of_the_addresses_is_used_but_not_remembered_over_all() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let (resolver, state) = failing("::ffff:127.0.0.1", "127.0.0.9").await;
     let target = shop(resolver.address, server.address.port());
@@ -433,7 +432,7 @@ async fn a_part_of_the_addresses_is_used_but_not_remembered_over_all() {
 
 #[tokio::test]
 async fn only_what_our_address_can_reach_is_asked_for() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // Nothing is known of the one family that is of use.
     let resolver = Resolver::start(|question, _, _| {
         let answer = if question.queries[0].query_type() == RecordType::A {
@@ -452,10 +451,10 @@ async fn only_what_our_address_can_reach_is_asked_for() {
 
 #[tokio::test]
 async fn a_datagram_goes_to_an_address_that_this_host_has_a_way_to() {
-    if !crate::testing::in_own_network() {
+    if !rollcall_testing::in_own_network() {
         return;
     }
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     // The kernel refuses broadcasts at once.
     let resolver = Resolver::knowing(&["255.255.255.255", "127.0.0.1"]).await;
     let endpoint = Endpoint::new("dns.example".parse().unwrap(), resolver.address.port());
@@ -469,7 +468,7 @@ async fn a_datagram_goes_to_an_address_that_this_host_has_a_way_to() {
 
 #[tokio::test]
 async fn a_name_that_is_resolved_after_the_timeout_is_used_by_the_next_probe() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     // It answers only the first repetition of the two questions, which comes after 400 ms.
     let resolver = Resolver::start(|question, _, n| match n {
@@ -523,7 +522,7 @@ async fn beside_another(resolver: &Resolver, server: &Server) -> (Network, Targe
 
 #[tokio::test]
 async fn one_name_that_fails_while_others_resolve_is_held_against_the_target() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     for reply in [ResponseCode::ServFail, ResponseCode::Refused] {
         let (resolver, state) = breaking(Some(reply)).await;
@@ -541,7 +540,7 @@ async fn one_name_that_fails_while_others_resolve_is_held_against_the_target() {
 
 #[tokio::test]
 async fn so_is_one_name_that_gets_no_answer_although_no_probe_waits_that_long() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let server = Server::answering("HTTP/1.1 200 OK\r\n\r\n").await;
     let (resolver, state) = breaking(None).await;
     let (network, target) = beside_another(&resolver, &server).await;

@@ -3,7 +3,7 @@
 use std::{cell::Cell, future::ready, net::Ipv4Addr};
 
 use super::*;
-use crate::probe::dial;
+use crate::dial;
 
 fn question(name: &str) -> Question {
     Question::of(&name.into(), &dial::Spec::default())

@@ -9,7 +9,7 @@ use rustls::{
 };
 
 use super::NotNeeded;
-use crate::probe::tls::defaults::default_provider;
+use crate::tls::defaults::default_provider;
 
 /// Maximum size of the messages with their framing: twice the longest message of rustls.
 const MAX_BYTES: usize = 128 << 10;
@@ -25,7 +25,7 @@ const SERVER_HELLO_DONE: u8 = 14;
 
 /// The server's messages from `ServerHello` to `ServerHelloDone`.
 #[derive(Debug, Default)]
-pub(in crate::probe) struct Flight {
+pub(crate) struct Flight {
     /// The server's own certificate first.
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) asks_for_certificate: bool,
@@ -48,7 +48,7 @@ fn invalid(error: impl Into<Error>) -> io::Error {
 
 impl Flight {
     /// Reads on in all that was received so far. Returns whether the flight is complete.
-    pub(in crate::probe) fn advance(&mut self, received: &[u8]) -> io::Result<bool> {
+    pub(crate) fn advance(&mut self, received: &[u8]) -> io::Result<bool> {
         while let [kind, _, _, rest @ ..] = &received[self.in_records..] {
             if ![ALERT, HANDSHAKE].contains(kind) {
                 return Err(invalid(InvalidMessage::InvalidContentType));

@@ -11,19 +11,18 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
+use rollcall_model::{Certificate, Observation};
+
 use super::*;
 use crate::{
-    model::{Certificate, Observation},
-    probe::{
-        Network, ProbeSpec, Prober, Target, egress,
-        resolve::MAX_AGE,
-        testing::{self, PATIENCE, Server, ask, hold, read_request, say_and_close, verdict},
-        tls::{
-            self,
-            testing::{Authority, provider, server_config},
-        },
-        trace::Trace,
+    Network, ProbeSpec, Prober, Target, egress,
+    resolve::MAX_AGE,
+    testing::{self, PATIENCE, Server, ask, hold, read_request, say_and_close, verdict},
+    tls::{
+        self,
+        testing::{Authority, provider, server_config},
     },
+    trace::Trace,
 };
 
 /// A server over TLS, and how many handshakes of each kind it has made.
@@ -171,7 +170,7 @@ async fn the_certificate_is_checked_after_a_failure() {
 
 #[tokio::test]
 async fn whoever_does_not_want_it_has_full_handshakes() {
-    let _clock = crate::testing::stepped_clock();
+    let _clock = rollcall_testing::stepped_clock();
     let counting = Counting::start(|_| ()).await;
     let target = counting.target(&json!({ "resume": false }));
     for n in 1..4 {

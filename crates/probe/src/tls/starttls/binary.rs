@@ -1,10 +1,9 @@
 //! Binary preambles: `PostgreSQL`, LDAP, `MySQL`.
 
+use rollcall_model::Reason;
+
 use super::{Dialogue, declined, protocol, unexpected, unwell};
-use crate::{
-    model::Reason,
-    probe::fault::{Fault, printable},
-};
+use crate::fault::{Fault, printable};
 
 /// `SSLRequest`: its length and the code 80877103 (`PostgreSQL`, "Message Formats").
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];

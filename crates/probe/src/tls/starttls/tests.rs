@@ -9,15 +9,12 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
+use rollcall_model::{Observation, Phase};
+
 use crate::{
-    model::{Observation, Phase},
-    probe::{
-        ProbeSpec, Target,
-        testing::{
-            self, Server, ask, ask_within, hold, read_request, say_and_close, target, verdict,
-        },
-        tls::testing::{Authority, server_config},
-    },
+    ProbeSpec, Target,
+    testing::{self, Server, ask, ask_within, hold, read_request, say_and_close, target, verdict},
+    tls::testing::{Authority, server_config},
 };
 
 /// One turn of a script.

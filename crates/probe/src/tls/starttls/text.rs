@@ -2,8 +2,10 @@
 
 use std::net::IpAddr;
 
+use rollcall_model::Reason;
+
 use super::{Dialogue, declined, unexpected, unwell};
-use crate::{model::Reason, probe::fault::Fault};
+use crate::fault::Fault;
 
 /// RFC 3207: the greeting, `EHLO` with the list of extensions, `STARTTLS`.
 pub(super) async fn smtp(dialogue: &mut Dialogue<'_>) -> Result<(), Fault> {

@@ -10,11 +10,10 @@ use rustls::{
 };
 use tokio::io::AsyncReadExt;
 
+use rollcall_model::Certificate;
+
 use super::*;
-use crate::{
-    model::Certificate,
-    probe::tls::testing::{provider, serve, server_config},
-};
+use crate::tls::testing::{provider, serve, server_config};
 
 const fn date(seconds: i64) -> Timestamp {
     Timestamp::from_seconds(seconds)

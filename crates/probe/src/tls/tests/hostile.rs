@@ -6,7 +6,7 @@ use rcgen::CustomExtension;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::*;
-use crate::probe::tls::testing::{provider, serve, server_config};
+use crate::tls::testing::{provider, serve, server_config};
 
 /// A target that reads the beginning of the hello, says this, and waits.
 async fn saying(bytes: &[u8]) -> Server {
@@ -80,11 +80,11 @@ async fn a_long_chain_is_no_trouble_and_an_overlong_one_is_refused() {
     let observation = ask_within(&https(&trust, server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "success 200", Some(EXPIRY), "");
     // Nobody who knows none of a hundred authorities searches them for long.
-    let limit = crate::testing::cpu_time() + Duration::from_secs(2);
+    let limit = rollcall_testing::cpu_time() + Duration::from_secs(2);
     let observation =
         ask_within(&https(&json!({}), server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "failure tls_untrusted", Some(EXPIRY), "");
-    assert!(crate::testing::cpu_time() < limit);
+    assert!(rollcall_testing::cpu_time() < limit);
     let server = chain_of(&authority, 400).await;
     let observation = ask_within(&https(&trust, server.endpoint()), Duration::from_secs(2)).await;
     check(&observation, "failure tls_other", None, "");

@@ -3,13 +3,12 @@
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use rollcall_model::{Validity, clock};
+
 use super::*;
-use crate::{
-    model::{Validity, clock},
-    probe::tls::{
-        chain_validity,
-        testing::{serve, server_config},
-    },
+use crate::tls::{
+    chain_validity,
+    testing::{serve, server_config},
 };
 
 const DAY: i64 = 86_400;

@@ -14,7 +14,7 @@ use rustls::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::probe::tls::testing::{provider, server_config};
+use crate::tls::testing::{provider, server_config};
 
 #[derive(Debug)]
 struct Switch([Arc<CertifiedKey>; 2], AtomicBool);

@@ -6,7 +6,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::probe::{Network, Prober as _, testing::PATIENCE};
+use crate::{Network, Prober as _, testing::PATIENCE};
 
 const WELL: &[u8] = b"HTTP/1.1 200 OK\r\n\r\nwell";
 

@@ -10,7 +10,7 @@ use std::{
 use tokio::io::AsyncReadExt as _;
 
 use super::*;
-use crate::probe::{Network, Prober as _, testing::PATIENCE};
+use crate::{Network, Prober as _, testing::PATIENCE};
 
 const CBC: &str = "-tls1_2 -cipher ECDHE-RSA-AES128-SHA:ECDHE-ECDSA-AES128-SHA:@SECLEVEL=0";
 const LAX: &str = "-cipher DEFAULT:@SECLEVEL=0";
@@ -120,7 +120,7 @@ async fn fetch(tls: &Value, server: &OpenSsl, expected: &str, detail: &str) -> O
 
 #[tokio::test]
 async fn p521_and_sha512_are_verified() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -132,7 +132,7 @@ async fn p521_and_sha512_are_verified() {
 
 #[tokio::test]
 async fn without_verification_any_certificate_will_do() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -164,7 +164,7 @@ async fn without_verification_any_certificate_will_do() {
 
 #[tokio::test]
 async fn a_server_with_cbc_only_is_verified_like_any_other() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -191,7 +191,7 @@ async fn a_server_with_cbc_only_is_verified_like_any_other() {
 
 #[tokio::test]
 async fn what_is_too_old_is_named() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -204,7 +204,7 @@ async fn what_is_too_old_is_named() {
 
 #[tokio::test]
 async fn a_certificate_check_passes_where_ours_is_demanded() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -252,7 +252,7 @@ async fn relay(plan: &Arc<Mutex<Relay>>) -> Server {
 
 #[tokio::test]
 async fn only_the_first_probe_of_a_server_with_cbc_takes_two_connections() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -284,7 +284,7 @@ async fn only_the_first_probe_of_a_server_with_cbc_takes_two_connections() {
 
 #[tokio::test]
 async fn a_server_that_lacks_the_key_of_its_certificate_is_refused() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();
@@ -331,7 +331,7 @@ async fn forge(client: &mut TcpStream, server: &mut TcpStream) {
 
 #[tokio::test]
 async fn a_redirect_from_a_modern_server_reaches_one_with_cbc_only() {
-    if !crate::testing::is_installed(&["openssl"]) {
+    if !rollcall_testing::is_installed(&["openssl"]) {
         return;
     }
     let keys = Keys::new();

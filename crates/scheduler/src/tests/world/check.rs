@@ -21,11 +21,12 @@
 //! - guard: Holds follow the rules under "Mass failures" in docs/reference/guard.md. When the network is
 //!   back, no recovered instance is replaced by another.
 
+use rollcall_model::{Outcome, Reason, Status};
+
 use super::{
     history::{Given, History},
     plan::{Kind, Ms, Subject, World},
 };
-use crate::model::{Outcome, Reason, Status};
 
 mod judged;
 mod pacing;

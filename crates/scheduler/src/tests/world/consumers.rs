@@ -2,19 +2,18 @@
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
+use rollcall_agent::survey::{self, Surveyor};
+use rollcall_judge::{
+    Verdict,
+    policy::{Crowd, Evidence, Groups, Input, Policy, damping, guard, survey::Context},
+    self_health::Confidence,
+};
+use rollcall_model::{CheckKey, Outcome, duration::Period, share::Share};
+use rollcall_monitor::checks::CheckTable;
+
 use super::{
     history::Told,
     plan::{Figures, Ms, Subject, World},
-};
-use crate::{
-    agent::survey::{self, Surveyor},
-    judge::{
-        Verdict,
-        policy::{Crowd, Evidence, Groups, Input, Policy, damping, guard, survey::Context},
-        self_health::Confidence,
-    },
-    model::{CheckKey, Outcome, duration::Period, share::Share},
-    monitor::checks::CheckTable,
 };
 
 /// Who tells consumers.

@@ -2,11 +2,10 @@
 
 use std::hash::{Hash as _, Hasher};
 
+use rollcall_judge::{Verdict, policy::HeldBy};
+use rollcall_model::{Outcome, Status};
+
 use super::plan::Ms;
-use crate::{
-    judge::{Verdict, policy::HeldBy},
-    model::{Outcome, Status},
-};
 
 /// A probe was started.
 #[derive(Debug, Clone, Copy, Hash)]

@@ -1,17 +1,17 @@
 //! From a seed to a world: who is there, how they behave over time, and what befalls us. Pure; the
 //! same seed is the same world on every machine. All times are milliseconds since it began.
 
-use crate::model::Tripwire;
+use rollcall_model::Tripwire;
 
 /// Milliseconds since the world began.
 pub(super) type Ms = u64;
 
 /// `SplitMix64` (Steele, Lea, Flood, 2014): small, and good enough to make up worlds.
 #[derive(Debug, Clone)]
-pub(in crate::scheduler::tests) struct Dice(u64);
+pub(in crate::tests) struct Dice(u64);
 
 impl Dice {
-    pub(in crate::scheduler::tests) const fn new(seed: u64) -> Self {
+    pub(in crate::tests) const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
@@ -24,7 +24,7 @@ impl Dice {
     }
 
     /// From `low` to `high`, both included.
-    pub(in crate::scheduler::tests) const fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub(in crate::tests) const fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.next() % (high - low + 1)
     }
 
@@ -32,7 +32,7 @@ impl Dice {
         self.next().is_multiple_of(n)
     }
 
-    pub(in crate::scheduler::tests) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+    pub(in crate::tests) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         let index = self.between(0, from.len() as u64 - 1);
         from[usize::try_from(index).unwrap()]
     }

@@ -9,6 +9,26 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use rollcall_judge::{
+    Thresholds, Verdict,
+    self_health::{Reachability, Seen, SelfHealth},
+};
+use rollcall_model::{
+    Cause, CheckKey, Pace, Schedule,
+    clock::{self, Anchor, Timestamp, played},
+};
+use rollcall_monitor::{
+    Monitor,
+    checks::{
+        CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
+        checkpoint::Checkpoint,
+    },
+    events::Log,
+    state::Kept,
+};
+use rollcall_probe::{Endpoint, Probe, ProbeSpec, http};
+use rollcall_runtime::{metrics::Daemon, tasks::Tasks};
+
 use super::{
     consumers::{Publisher, service_of},
     history::{Changed, History, Noted},
@@ -16,29 +36,8 @@ use super::{
     targets::{self, Stage},
 };
 use crate::{
-    judge::{
-        Thresholds, Verdict,
-        self_health::{Reachability, Seen, SelfHealth},
-    },
-    model::{
-        Cause, CheckKey, Pace, Schedule,
-        clock::{self, Anchor, Timestamp, played},
-    },
-    monitor::{
-        Monitor,
-        checks::{
-            CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
-            checkpoint::Checkpoint,
-        },
-        events::Log,
-        state::Kept,
-    },
-    probe::{Endpoint, Probe, ProbeSpec, http},
-    runtime::{metrics::Daemon, tasks::Tasks},
-    scheduler::{
-        deal, pulse,
-        shard::{Partners, Settings, Shard},
-    },
+    deal, pulse,
+    shard::{Partners, Settings, Shard},
 };
 
 /// From one look at ourselves to the next.
@@ -208,7 +207,7 @@ impl Daemonette {
 }
 
 fn changes(events: &Log) -> Vec<Changed> {
-    let changed = |event: &Arc<crate::monitor::events::Event>| {
+    let changed = |event: &Arc<rollcall_monitor::events::Event>| {
         let transition = &event.transition;
         let Cause::Probe { observation, .. } = &transition.cause else {
             panic!("{transition:?} is by no probe")

@@ -9,13 +9,12 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
+use rollcall_model::{Observation, Outcome, Reason, clock};
+use rollcall_probe::{Held, Prober, Target};
+
 use super::{
     history::{Given, Start},
     plan::{Dice, Ms, State, Subject, World},
-};
-use crate::{
-    model::{Observation, Outcome, Reason, clock},
-    probe::{Held, Prober, Target},
 };
 
 /// Plays a world.

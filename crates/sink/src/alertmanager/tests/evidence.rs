@@ -1,7 +1,8 @@
 //! A page waits until the failures behind it have been probed again.
 
+use rollcall_monitor::notices::{THROTTLED, Topic};
+
 use super::*;
-use crate::monitor::notices::{THROTTLED, Topic};
 
 impl Rig {
     /// What is sent within a second of a result and its sample.
@@ -74,7 +75,7 @@ async fn no_alert_begins_before_a_sample_has_shown_that_no_window_mutes_it() {
         let rig = Rig::new(folder.path(), &["a"]).without_samples();
         rig.observe("a", FAILS);
         if is_muted {
-            rig.alerter.incidents.mutes.set(vec![crate::monitor::mutes::Selector::default()]);
+            rig.alerter.incidents.mutes.set(vec![rollcall_monitor::mutes::Selector::default()]);
         }
         rig.run(async {
             assert_eq!(rig.sent_within(30_000).await, "");

@@ -4,19 +4,18 @@ use std::{cell::RefCell, future::pending};
 
 use arcstr::ArcStr;
 
-use super::*;
-use crate::{
-    judge::{incident::sample::Failure, service::State},
-    model::{Millis, compact::Pairs, hash},
-    monitor::{
-        hub::Report,
-        services::{
-            Local, Services, Workloads,
-            population::{Population, Subject},
-        },
+use rollcall_judge::{incident::sample::Failure, service::State};
+use rollcall_model::{Millis, compact::Pairs, hash};
+use rollcall_monitor::{
+    hub::Report,
+    services::{
+        Local, Services, Workloads,
+        population::{Population, Subject},
     },
-    runtime::metrics::Daemon,
 };
+use rollcall_runtime::metrics::Daemon;
+
+use super::*;
 
 /// A data directory. While it exists, the wall clock follows paused time.
 pub(super) struct Folder {

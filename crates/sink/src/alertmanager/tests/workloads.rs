@@ -1,13 +1,12 @@
 //! The alerts of a hub, and those that an agent leaves to it.
 
-use super::*;
-use crate::{
-    judge::workload::{Condition, Evidence, Verdict, node},
-    monitor::{
-        checks::{Source, discovered},
-        hub::{self, Report, Subject},
-    },
+use rollcall_judge::workload::{Condition, Evidence, Verdict, node};
+use rollcall_monitor::{
+    checks::{Source, discovered},
+    hub::{self, Report, Subject},
 };
+
+use super::*;
 
 impl Rig {
     /// Registers an instance with this further metadata.
@@ -30,7 +29,7 @@ impl Rig {
             tags: Vec::new(),
             notify_after: None,
             depends_on: None,
-            profile: crate::monitor::profiles::Profile::default(),
+            profile: rollcall_monitor::profiles::Profile::default(),
         });
         let evidence = Evidence { pods: vec!["web-1".into()], failing: 1, ..Evidence::default() };
         let verdict = Verdict { condition, evidence, ..Verdict::default() };
@@ -157,7 +156,7 @@ async fn a_leader_ends_its_own_page_that_nobody_repeats_once_the_workload_is_bac
         rig.world.observed.check_table.change_hub(|hub| hub.role = hub::Role::Leader);
         let client = Client::for_notifications(
             AlertingConfig::default().destination(&url).unwrap(),
-            &crate::outbound::Outbound::direct(&rig.world.metrics),
+            &rollcall_outbound::Outbound::direct(&rig.world.metrics),
         );
         let peer =
             Peer::open(client, rig.alerter.timing(), folder.path(), &rig.world.metrics).await;

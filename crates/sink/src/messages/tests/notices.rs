@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
-use crate::{
-    judge::incident::testing::DAY,
-    monitor::{
-        notices::{Notice, Topic},
-        profiles::{Profile, Profiles},
-    },
+use rollcall_judge::incident::testing::DAY;
+use rollcall_monitor::{
+    notices::{Notice, Topic},
+    profiles::{Profile, Profiles},
 };
+
+use super::*;
 
 const EXPIRY: i64 = 20_005 * DAY;
 

@@ -1,7 +1,9 @@
 //! Receivers that have their own services, delays and acknowledgements.
 
+use rollcall_judge::incident::sample::Routing;
+use rollcall_monitor::profiles::Profile;
+
 use super::*;
-use crate::{judge::incident::sample::Routing, monitor::profiles::Profile};
 
 /// `db` belongs to the team `data`, and the rest to `shop`.
 fn fleet() -> World {

@@ -1,7 +1,8 @@
 //! What the first line says, and what the others add.
 
+use rollcall_model::Reason;
+
 use super::*;
-use crate::model::Reason;
 
 /// The title and the lines of the first message.
 fn said(rig: &mut Rig) -> Vec<String> {

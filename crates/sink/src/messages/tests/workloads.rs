@@ -1,10 +1,11 @@
 //! The messages of a hub, and those that an agent leaves to it.
 
-use super::*;
-use crate::judge::workload::{
+use rollcall_judge::workload::{
     Condition::{self, Degraded, Down},
     Evidence, Link, Verdict,
 };
+
+use super::*;
 
 impl Rig {
     /// One pod of the service fails beside so many that serve, for a cause that may name the node `n3`.

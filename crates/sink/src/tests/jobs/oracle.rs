@@ -1,7 +1,7 @@
 //! Says from a script alone when a job's page must be open, and when it may ring. It uses nothing of the daemon.
 
 use super::{GRACE, Kind, LENGTH, PERIOD, Script, TTL};
-use crate::sink::tests::{
+use crate::tests::{
     play::{Heard, Page, Receiver},
     script::{MINUTE, Ms, SECOND, Span},
 };

@@ -13,36 +13,35 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use rollcall_agent::{
+    Agent, LocalNode, Setup,
+    jobs::{Due, Job, Jobs, Outcome, Report, Timetable},
+    passive::Engine,
+    upkeep::maintenance::{Planner, Window},
+};
+use rollcall_model::clock::{Timestamp, played};
+use rollcall_monitor::{
+    Monitor,
+    checks::{
+        CheckSpec, CheckTable, CommandSenders, Instance, Registration, checkpoint::Checkpoint,
+    },
+    events::Log,
+    incidents::Incidents,
+    services::{Local, Services},
+};
+use rollcall_probe::Endpoint;
+use rollcall_runtime::{metrics::Daemon, tasks::Tasks};
+use rollcall_store::Store;
+
 use super::{GRACE, Kind, LENGTH, Script, TTL};
 use crate::{
-    agent::{
-        Agent, LocalNode, Setup,
-        jobs::{Due, Job, Jobs, Outcome, Report, Timetable},
-        passive::Engine,
-        upkeep::maintenance::{Planner, Window},
+    alertmanager::testing::run_posting,
+    messages::{Audience, Severity, testing::run_messages},
+    observed::Observed,
+    tests::{
+        play::{Heard, duration},
+        script::{MINUTE, Ms, Span},
     },
-    model::clock::{Timestamp, played},
-    monitor::{
-        Monitor,
-        checks::{
-            CheckSpec, CheckTable, CommandSenders, Instance, Registration, checkpoint::Checkpoint,
-        },
-        events::Log,
-        incidents::Incidents,
-        services::{Local, Services},
-    },
-    probe::Endpoint,
-    runtime::{metrics::Daemon, tasks::Tasks},
-    sink::{
-        alertmanager::testing::run_posting,
-        messages::{Audience, Severity, testing::run_messages},
-        observed::Observed,
-        tests::{
-            play::{Heard, duration},
-            script::{MINUTE, Ms, Span},
-        },
-    },
-    store::Store,
 };
 
 /// A midnight in UTC.

@@ -289,7 +289,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(crate::testing::size(50, 200)))]
+    #![proptest_config(ProptestConfig::with_cases(rollcall_testing::size(50, 200)))]
 
     #[test]
     fn it_is_a_list_that_survives(steps in prop::collection::vec(step(), 1..60)) {

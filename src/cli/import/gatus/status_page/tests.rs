@@ -4,11 +4,10 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
+use rollcall_model::section::Section as _;
+
 use super::{Import, NO_LOGO, PRIVATE, PUBLIC, StatusPage};
-use crate::{
-    cli::import::gatus::{convert, parse},
-    model::section::Section as _,
-};
+use crate::cli::import::gatus::{convert, parse};
 
 const ONE: &str = "endpoints: [{ name: a, url: 'tcp://a:1' }]";
 

@@ -3,33 +3,32 @@
 use futures_util::FutureExt as _;
 use tokio::sync::mpsc;
 
+use rollcall_agent::{LocalNode, Setup};
+use rollcall_judge::{
+    Machine, Maintenance,
+    policy::{damping, guard},
+    quorum::Vote,
+};
+use rollcall_model::{self as model, Observation, Reason, clock};
+use rollcall_monitor::{
+    Monitor,
+    checks::{Check, CheckTable, CommandSenders, Intake, checkpoint::Checkpoint},
+    events::Log,
+};
+use rollcall_outbound::etcd::{Listing, Update, op};
+use rollcall_runtime::metrics;
+use rollcall_store::{Store, Subscription};
+
 use super::{
     etcd::{self, Etcd},
     *,
 };
 use crate::{
-    agent::{LocalNode, Setup},
-    cluster::{
-        Config,
-        shared::{
-            announcer::Announcer,
-            board::{Ballot, Votes},
-        },
+    Config,
+    shared::{
+        announcer::Announcer,
+        board::{Ballot, Votes},
     },
-    judge::{
-        Machine, Maintenance,
-        policy::{damping, guard},
-        quorum::Vote,
-    },
-    model::{self, Observation, Reason, clock},
-    monitor::{
-        Monitor,
-        checks::{Check, CheckTable, CommandSenders, Intake, checkpoint::Checkpoint},
-        events::Log,
-    },
-    outbound::etcd::{Listing, Update, op},
-    runtime::metrics,
-    store::{Store, Subscription},
 };
 
 /// All instances of a world are in the first slots, and owners look at no others.
@@ -177,7 +176,7 @@ impl Daemon {
     pub(super) fn outvoted(&self) -> usize {
         let cases =
             self.owner.slots.iter().flat_map(|it| it.instances.values()).flat_map(|it| &it.cases);
-        let is_passing = |case: &&Case| case.agreement.agreed == crate::judge::Verdict::Passing;
+        let is_passing = |case: &&Case| case.agreement.agreed == rollcall_judge::Verdict::Passing;
         cases
             .filter(is_passing)
             .filter(|case| case.call.as_ref().is_some_and(|call| call.tally.0 == 1))

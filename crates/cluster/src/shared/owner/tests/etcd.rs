@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, HashMap};
 use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
-use super::super::write::{Batch, Edit, Outcome};
-use crate::{
-    outbound::etcd::pb::{
-        self,
-        compare::{CompareResult, TargetUnion},
-        event::EventType,
-        request_op::Request,
-    },
-    store::{Store, WriteError, etcd::Fence, row::Node},
+use rollcall_outbound::etcd::pb::{
+    self,
+    compare::{CompareResult, TargetUnion},
+    event::EventType,
+    request_op::Request,
 };
+use rollcall_store::{Store, WriteError, etcd::Fence, row::Node};
+
+use super::super::write::{Batch, Edit, Outcome};
 
 pub(super) struct Etcd {
     pub(super) keys: BTreeMap<Vec<u8>, pb::KeyValue>,
@@ -109,7 +108,7 @@ impl Etcd {
         self.leases.retain(|_, end| *end > Instant::now());
         let gone = self.keys.values().filter(|kv| !self.leases.contains_key(&kv.lease));
         let ops: Vec<_> =
-            gone.map(|kv| crate::outbound::etcd::op::delete(kv.key.clone())).collect();
+            gone.map(|kv| rollcall_outbound::etcd::op::delete(kv.key.clone())).collect();
         if !ops.is_empty() {
             self.txn(&[], ops);
         }

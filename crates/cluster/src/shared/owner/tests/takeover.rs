@@ -9,25 +9,24 @@ use futures_util::{
 };
 use tempfile::TempDir;
 
+use rollcall_model::clock::{self, Timestamp, played};
+use rollcall_monitor::{
+    checks::Command,
+    incidents::{Incidents, rechecks},
+    services::Services,
+};
+use rollcall_outbound::etcd::{self, Update};
+use rollcall_runtime::metrics;
+use rollcall_sink::{alertmanager::testing::run_alerts, observed::Observed};
+use rollcall_source::{SourceId, testing::discovered};
+use rollcall_store::{WriteError, etcd::Failure};
+
 use super::{
     daemon::{Daemon, SLOTS},
     etcd::Etcd,
     *,
 };
-use crate::{
-    cluster::shared::{Catalog, SharedChecks, subject::NODE},
-    model::clock::{self, Timestamp, played},
-    monitor::{
-        checks::Command,
-        incidents::{Incidents, rechecks},
-        services::Services,
-    },
-    outbound::etcd::{self, Update},
-    runtime::metrics,
-    sink::{alertmanager::testing::run_alerts, observed::Observed},
-    source::{SourceId, testing::discovered},
-    store::{WriteError, etcd::Failure},
-};
+use crate::shared::{Catalog, SharedChecks, subject::NODE};
 
 const TICKS_A_SECOND: u32 = 4;
 const TICK: Duration = Duration::from_millis(1000 / TICKS_A_SECOND as u64);
@@ -317,7 +316,7 @@ impl Scene {
 /// have begun once.
 async fn assert_one_page(scripts: impl IntoIterator<Item = Script>) {
     let mut wrong = Vec::new();
-    for script in scripts.into_iter().step_by(crate::testing::size(3, 1)) {
+    for script in scripts.into_iter().step_by(rollcall_testing::size(3, 1)) {
         let pages = Scene::play(&script).await;
         if pages != vec![(1, script.outage.end > script.end); script.targets + 1] {
             wrong.push(format!("{script:?}: {pages:?}"));

@@ -2,21 +2,20 @@
 
 use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 
+use rollcall_judge::Verdict;
+use rollcall_model::clock::{Timestamp, played};
+use rollcall_outbound::etcd::{self, Update};
+use rollcall_source::{SourceId, testing::discovered};
+use rollcall_store::{WriteError, etcd::Failure};
+
 use super::{
     daemon::{Daemon, SLOTS},
     etcd::Etcd,
     *,
 };
-use crate::{
-    cluster::shared::{
-        board::Keys,
-        subject::{self, NODE},
-    },
-    judge::Verdict,
-    model::clock::{Timestamp, played},
-    outbound::etcd::{self, Update},
-    source::{SourceId, testing::discovered},
-    store::{WriteError, etcd::Failure},
+use crate::shared::{
+    board::Keys,
+    subject::{self, NODE},
 };
 
 const TICK: Duration = Duration::from_millis(200);

@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
+use rollcall_model::hash;
+use rollcall_monitor::node_report::ANNOTATION;
+
 use super::super::*;
 use crate::{
-    kubernetes::{
-        hub::{node_leases::NodeLease, services::Service},
-        namespaces::{Namespace, Namespaces},
-    },
-    model::hash,
-    monitor::node_report::ANNOTATION,
+    hub::{node_leases::NodeLease, services::Service},
+    namespaces::{Namespace, Namespaces},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

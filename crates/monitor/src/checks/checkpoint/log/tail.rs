@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::monitor::checks::checkpoint::Error;
+use crate::checks::checkpoint::Error;
 
 /// The longest file, in bytes. It gets this long only if the state cannot be saved: with a million
 /// checks every minute it grows by 70 MB during a save, and contains the results of two.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use rollcall_testing::cpu_time;
+
 use super::*;
-use crate::testing::cpu_time;
 
 /// The example of RFC 9535, 1.5, as its tables use it.
 fn bookstore() -> Value {

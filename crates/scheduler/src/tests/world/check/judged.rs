@@ -1,15 +1,14 @@
 //! What is made of results.
 
+use rollcall_model::Tripwire;
+
 use super::{
     Finding, History, Kind, Ms, Outcome, Status, Subject, World, broken, is_failure, is_overtaken,
     is_untroubled,
 };
-use crate::{
-    model::Tripwire,
-    scheduler::tests::world::{
-        history::Changed,
-        plan::{Loss, State},
-    },
+use crate::tests::world::{
+    history::Changed,
+    plan::{Loss, State},
 };
 
 /// Longer than this no probe may go unjudged.

@@ -4,7 +4,7 @@ use super::{
     Finding, History, Ms, Outcome, Status, Subject, TIMEOUT, World, broken, is_failure,
     is_overtaken, is_untroubled,
 };
-use crate::scheduler::tests::world::plan::State;
+use crate::tests::world::plan::State;
 
 /// What a start may be late by itself: ticks of 5 ms, and rounding.
 const TICKS: Ms = 20;

@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rollcall_judge::{Verdict, policy::HeldBy};
+use rollcall_model::{Outcome, Reason};
+
 use super::{Finding, History, Kind, Ms, World, broken};
-use crate::{
-    judge::{Verdict, policy::HeldBy},
-    model::{Outcome, Reason},
-    scheduler::tests::world::{
-        history::Told,
-        plan::{Loss, Subject},
-    },
+use crate::tests::world::{
+    history::Told,
+    plan::{Loss, Subject},
 };
 
 const fn is_critical(verdict: Verdict) -> bool {

@@ -21,7 +21,7 @@ use super::{
 
 /// The members, which end when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Etcd {
+pub struct Etcd {
     members: Vec<Member>,
     /// Further arguments of every member.
     flags: Vec<String>,
@@ -51,18 +51,18 @@ impl Drop for Etcd {
 
 impl Etcd {
     /// Starts a cluster and waits until it serves.
-    pub(crate) fn start(members: usize) -> Self {
+    pub fn start(members: usize) -> Self {
         Self::start_with(members, &[])
     }
 
     /// The same with further arguments for every member.
-    pub(crate) fn start_with(members: usize, flags: &[&str]) -> Self {
+    pub fn start_with(members: usize, flags: &[&str]) -> Self {
         let flags = flags.iter().map(ToString::to_string).collect();
         Self::launch(members, "http", flags, Vec::new())
     }
 
     /// Starts one member that speaks TLS, and wants a client certificate of the same authority.
-    pub(crate) fn start_tls(authority: &Authority, flags: &[&str]) -> Self {
+    pub fn start_tls(authority: &Authority, flags: &[&str]) -> Self {
         let Pair { cert, key } = authority.issue("etcd", Authority::UNTIL);
         let (ca, cert, key) = (authority.file.display(), cert.display(), key.display());
         let mut all = vec![
@@ -93,21 +93,21 @@ impl Etcd {
     }
 
     /// The members' client URLs.
-    pub(crate) fn endpoints(&self) -> Vec<String> {
+    pub fn endpoints(&self) -> Vec<String> {
         self.members.iter().map(|member| member.client.clone()).collect()
     }
 
     /// Has the members' data and logs.
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    pub(crate) fn kill(&mut self, member: usize) {
+    pub fn kill(&mut self, member: usize) {
         self.members[member].process = None;
     }
 
     /// Starts a member with the data that it has, and does not wait for it.
-    pub(crate) fn restart(&mut self, member: usize) {
+    pub fn restart(&mut self, member: usize) {
         self.kill(member);
         let peers =
             self.members.iter().enumerate().map(|(n, one)| format!("etcd-{n}={}", one.peer));
@@ -122,13 +122,13 @@ impl Etcd {
         self.members[member].process = Some(Process::start(self.folder.path(), &name, &command));
     }
 
-    pub(crate) fn signal(&self, member: usize, signal: Signal) {
+    pub fn signal(&self, member: usize, signal: Signal) {
         self.members[member].process.as_ref().expect("the member runs").signal(signal);
     }
 
     /// Waits until every member that has not been killed answers a linearizable read.
     #[track_caller]
-    pub(crate) fn wait_ready(&self) {
+    pub fn wait_ready(&self) {
         for member in self.members.iter().filter(|member| member.process.is_some()) {
             let read = || self.try_ctl(&member.client, &["get", "ready"], b"");
             poll(TIMEOUT, INTERVAL * 5, read).expect("etcd serves");
@@ -136,7 +136,7 @@ impl Etcd {
     }
 
     /// The number of the member that leads.
-    pub(crate) fn leader(&self) -> usize {
+    pub fn leader(&self) -> usize {
         let leads = |member: &Member| {
             let status = self.try_ctl(&member.client, &["endpoint", "status", "-w", "json"], b"");
             let status = status.ok().and_then(|json| serde_json::from_str::<Value>(&json).ok());
@@ -150,31 +150,31 @@ impl Etcd {
 
     /// Runs `etcdctl` against the members that have not been killed, and returns its output.
     #[track_caller]
-    pub(crate) fn ctl(&self, arguments: &[&str]) -> String {
+    pub fn ctl(&self, arguments: &[&str]) -> String {
         self.ctl_with_input(arguments, b"")
     }
 
     /// The same with a standard input, from which `put` takes a value.
     #[track_caller]
-    pub(crate) fn ctl_with_input(&self, arguments: &[&str], input: &[u8]) -> String {
+    pub fn ctl_with_input(&self, arguments: &[&str], input: &[u8]) -> String {
         let running = self.members.iter().filter(|member| member.process.is_some());
         let endpoints: Vec<&str> = running.map(|member| member.client.as_str()).collect();
         self.try_ctl(&endpoints.join(","), arguments, input).expect("etcdctl succeeds")
     }
 
-    pub(crate) fn revision(&self) -> i64 {
+    pub fn revision(&self) -> i64 {
         let answer: Value = serde_json::from_str(&self.ctl(&["get", "ready", "-w", "json"]))
             .expect("etcdctl prints JSON");
         answer["header"]["revision"].as_i64().expect("an answer has a revision")
     }
 
     /// Drops all history.
-    pub(crate) fn compact(&self) {
+    pub fn compact(&self) {
         self.ctl(&["compact", "--physical", &self.revision().to_string()]);
     }
 
     /// Turns authentication on, with a user who may read and write the keys with a prefix.
-    pub(crate) fn require_login(&mut self, user: &str, password: &str, prefix: &str) {
+    pub fn require_login(&mut self, user: &str, password: &str, prefix: &str) {
         self.ctl(&["user", "add", "root:root"]);
         self.ctl(&["user", "add", &format!("{user}:{password}")]);
         self.ctl(&["role", "add", user]);

@@ -22,7 +22,7 @@ const TAIL: usize = 30;
 
 /// A running program; killed when dropped.
 #[derive(Debug)]
-pub(crate) struct Process {
+pub struct Process {
     name: String,
     child: Child,
     output: Output,
@@ -38,12 +38,12 @@ enum Output {
 
 impl Process {
     /// Starts a command as it is.
-    pub(crate) fn spawn(name: &str, command: &mut Command) -> io::Result<Self> {
+    pub fn spawn(name: &str, command: &mut Command) -> io::Result<Self> {
         Ok(Self { name: name.to_owned(), child: command.spawn()?, output: Output::Nowhere })
     }
 
     /// Starts a command with its output appended to a file.
-    pub(crate) fn spawn_logged(name: &str, command: &mut Command, log: &Path) -> io::Result<Self> {
+    pub fn spawn_logged(name: &str, command: &mut Command, log: &Path) -> io::Result<Self> {
         let file = File::options().create(true).append(true).open(log)?;
         let mut process = Self::spawn(name, command.stderr(file.try_clone()?).stdout(file))?;
         process.output = Output::File(log.to_owned());
@@ -51,7 +51,7 @@ impl Process {
     }
 
     /// Starts a server in a folder, by [`ending_with_parent`], with its output in `<name>.log`.
-    pub(crate) fn start(folder: &Path, name: &str, command: &Command) -> Self {
+    pub fn start(folder: &Path, name: &str, command: &Command) -> Self {
         let mut wrapped = ending_with_parent();
         wrapped.arg(command.get_program()).args(command.get_args());
         wrapped.current_dir(folder).stdin(Stdio::null());
@@ -61,7 +61,7 @@ impl Process {
 
     /// Reads its piped standard error into memory. The lines also go to the receiver, as long as
     /// that exists, and the whole log goes to `at_end`.
-    pub(super) fn capture_stderr(&mut self, at_end: fn(&str)) -> mpsc::Receiver<String> {
+    pub fn capture_stderr(&mut self, at_end: fn(&str)) -> mpsc::Receiver<String> {
         let stderr = BufReader::new(self.child.stderr.take().expect("stderr is a pipe"));
         let log = Arc::new(Mutex::new(String::new()));
         self.output = Output::Memory(Arc::clone(&log));
@@ -76,12 +76,12 @@ impl Process {
         receiver
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// Its output so far; empty unless that is kept. A line can arrive after the effect that it reports, so wait for it.
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         match &self.output {
             Output::Nowhere => String::new(),
             Output::Memory(log) => log.lock().expect("no holder panics").clone(),
@@ -92,7 +92,7 @@ impl Process {
     }
 
     /// An error about this program, with the end of its log.
-    pub(super) fn failure(&self, what: &str) -> Failure {
+    pub fn failure(&self, what: &str) -> Failure {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         let tail = lines[lines.len().saturating_sub(TAIL)..].join("\n");
@@ -101,7 +101,7 @@ impl Process {
     }
 
     /// Fails if the program has exited.
-    pub(crate) fn check_running(&mut self) -> Result<(), Failure> {
+    pub fn check_running(&mut self) -> Result<(), Failure> {
         match self.child.try_wait()? {
             Some(status) => Err(self.failure(&format!("has ended early: {status}"))),
             None => Ok(()),
@@ -109,7 +109,7 @@ impl Process {
     }
 
     /// Repeats an attempt until it yields something. Fails at once if the program exits.
-    pub(crate) fn poll_ready<T>(
+    pub fn poll_ready<T>(
         &mut self,
         interval: Duration,
         mut attempt: impl FnMut() -> Option<T>,
@@ -123,7 +123,7 @@ impl Process {
 
     /// Waits until `ready` says so; panics at once if the program exits.
     #[track_caller]
-    pub(crate) fn wait_ready(&mut self, mut ready: impl FnMut() -> bool) {
+    pub fn wait_ready(&mut self, mut ready: impl FnMut() -> bool) {
         if let Err(error) = self.poll_ready(INTERVAL, || ready().then_some(())) {
             panic!("{error}");
         }
@@ -131,7 +131,7 @@ impl Process {
 
     /// Waits for the program to exit by itself, and for the rest of its log.
     #[track_caller]
-    pub(crate) fn wait_end(&mut self, timeout: Duration) -> ExitStatus {
+    pub fn wait_end(&mut self, timeout: Duration) -> ExitStatus {
         let exited = || self.child.try_wait().expect("it is our child").ok_or(());
         let Ok(status) = poll(timeout, INTERVAL, exited) else {
             panic!("{}", self.failure(&format!("is still running after {timeout:?}")));
@@ -145,7 +145,7 @@ impl Process {
 
     /// After `SIGSTOP`, waits until the program has stopped: its threads run on for a moment, and may
     /// still answer a request.
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("it is our child");
         if signal == Signal::STOP {
             let has_stopped = || self.is_stopped().then_some(()).ok_or(());
@@ -162,14 +162,14 @@ impl Process {
     }
 
     /// Sets its limit of open files.
-    pub(crate) fn limit_files(&self, files: u64) {
+    pub fn limit_files(&self, files: u64) {
         let limit = Rlimit { current: Some(files), maximum: Some(files) };
         prlimit(Some(Pid::from_child(&self.child)), Resource::Nofile, limit)
             .expect("a limit can be lowered");
     }
 
     /// Sends `SIGKILL` and waits until the program is gone.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         // Both fail only if it has exited already.
         drop(self.child.kill());
         drop(self.child.wait());
@@ -183,14 +183,14 @@ impl Drop for Process {
 }
 
 /// A command that runs its arguments so that the kernel ends them even if the test is killed.
-pub(crate) fn ending_with_parent() -> Command {
+pub fn ending_with_parent() -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]);
     command
 }
 
 /// Raises the limit of open files as far as possible, for this process and those it starts.
-pub(crate) fn raise_file_limit() {
+pub fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     // If this fails, opening files will report it.

@@ -6,22 +6,21 @@ use arcstr::ArcStr;
 use tokio::{net::TcpListener, sync::watch};
 use tokio_util::sync::CancellationToken;
 
+use rollcall_agent::{
+    Agent,
+    jobs::Jobs,
+    upkeep::{TagExpiry, maintenance::Planner, tag_expiry},
+};
+use rollcall_judge::self_health::SelfHealth;
+use rollcall_model::clock::Timestamp;
+use rollcall_monitor::{checks::CheckTable, events, incidents::Incidents};
+use rollcall_runtime::{log::Streams, metrics};
+use rollcall_store::{Store, expiry::Renewer};
+
 use crate::{
-    agent::{
-        Agent,
-        jobs::Jobs,
-        upkeep::{TagExpiry, maintenance::Planner, tag_expiry},
-    },
-    api::{
-        DaemonView, Limits, OnDemand, Readiness, ReloadHandle, auth,
-        router::router,
-        serve::{Listener, grpc_on, http_on},
-    },
-    judge::self_health::SelfHealth,
-    model::clock::Timestamp,
-    monitor::{checks::CheckTable, events, incidents::Incidents},
-    runtime::{log::Streams, metrics},
-    store::{Store, expiry::Renewer},
+    DaemonView, Limits, OnDemand, Readiness, ReloadHandle, auth,
+    router::router,
+    serve::{Listener, grpc_on, http_on},
 };
 
 /// The state the API serves: handles to data that other modules own.
@@ -61,7 +60,7 @@ pub struct View {
     /// Who may do what.
     pub access: auth::Access,
     /// Traces requests, if traces are on.
-    pub tracer: Option<crate::outbound::traces::Tracer>,
+    pub tracer: Option<rollcall_outbound::traces::Tracer>,
     /// When the daemon started.
     pub started: Timestamp,
 }

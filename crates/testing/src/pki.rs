@@ -12,28 +12,28 @@ use rcgen::{
 
 /// An authority whose certificate is `<name>.pem` in a folder.
 #[derive(Debug)]
-pub(crate) struct Authority {
+pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
-    pub(crate) file: PathBuf,
+    pub file: PathBuf,
 }
 
 /// The files of a certificate and its key.
 #[derive(Debug, Clone)]
-pub(crate) struct Pair {
-    pub(crate) cert: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct Pair {
+    pub cert: PathBuf,
+    pub key: PathBuf,
 }
 
 /// When a certificate that was issued until this year expires, in seconds since the Unix epoch.
-pub(crate) fn expiry(year: i32) -> i64 {
+pub fn expiry(year: i32) -> i64 {
     date_time_ymd(year, 1, 1).unix_timestamp()
 }
 
 impl Authority {
     /// The year in which its own certificate expires.
-    pub(crate) const UNTIL: i32 = 2200;
+    pub const UNTIL: i32 = 2200;
 
-    pub(crate) fn new(folder: &Path, name: &str) -> Self {
+    pub fn new(folder: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -48,7 +48,7 @@ impl Authority {
 
     /// Writes `<name>.pem` and `<name>.key` beside its own file: a certificate with this common
     /// name for 127.0.0.1, which expires when the year begins.
-    pub(crate) fn issue(&self, name: &str, until: i32) -> Pair {
+    pub fn issue(&self, name: &str, until: i32) -> Pair {
         let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
         params.distinguished_name.push(DnType::CommonName, name);
         params.not_after = date_time_ymd(until, 1, 1);
@@ -62,7 +62,7 @@ impl Authority {
         pair
     }
 
-    pub(crate) fn pem(&self) -> String {
+    pub fn pem(&self) -> String {
         self.issuer.pem()
     }
 }

@@ -5,13 +5,13 @@ use std::{thread, time::Duration};
 use tokio::time::Instant;
 
 /// How long to wait for what must happen, however busy the machine is.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause between two attempts, where nothing depends on it.
-pub(crate) const INTERVAL: Duration = Duration::from_millis(20);
+pub const INTERVAL: Duration = Duration::from_millis(20);
 
 /// Repeats an attempt until it succeeds. After `timeout`, returns its last error.
-pub(crate) fn poll<T, E>(
+pub fn poll<T, E>(
     timeout: Duration,
     interval: Duration,
     mut attempt: impl FnMut() -> Result<T, E>,
@@ -28,7 +28,7 @@ pub(crate) fn poll<T, E>(
 
 /// Waits until a condition holds; panics after [`TIMEOUT`].
 #[track_caller]
-pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
+pub fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
     let result = poll(TIMEOUT, INTERVAL, || holds().then_some(()).ok_or(()));
     assert!(result.is_ok(), "waited in vain until {what}");
 }
