@@ -11,6 +11,8 @@
 //!   alive. Another reads at half the limit; its p99 is compared with that without the flood.
 //! - Token: the CPU time per health read of a daemon with `auth`, over that of one without.
 
+#![warn(clippy::cognitive_complexity)]
+
 #[path = "common/lib.rs"]
 mod common;
 #[path = "../tests/support/lib.rs"]

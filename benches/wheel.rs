@@ -9,6 +9,8 @@
 //! 5 %, as the scheduler does. The time covers the whole run, including steps at which nothing fires.
 //! Memory is the growth of the process in the first round, before there is any to use again.
 
+#![warn(clippy::cognitive_complexity)]
+
 #[path = "common/lib.rs"]
 mod common;
 #[expect(unused_imports, reason = "its own tests, which are not run here, need them")]

@@ -1,7 +1,8 @@
 //! What programs outside this crate were written against, and the daemon does not use any more.
 //!
-//! Here are old paths and method names, and the released shapes of types that have gone on to grow
-//! under other names. Each is re-exported where it was. An old path is never reused for something else.
+//! Here are old paths, and the released shapes of types that have gone on to grow under other names.
+//! Old methods, and the shapes that they take, are in the module `compat` of their type's crate. Each
+//! is re-exported where it was. An old path is never reused for something else.
 //!
 //! New settings go into the daemon's own types:
 //!
@@ -10,7 +11,7 @@
 //!   setting.
 //! - Of a check: `CheckEntry`, and its `over` if `check_defaults` may have them. The running daemon
 //!   gets them in the probe's `CommonSettings`, like `critical_latency`.
-//! - Of a check or service in Consul's form: the types of `crate::definition`.
+//! - Of a check or service in Consul's form: the types of `rollcall_definition`.
 //! - Of a probe: `HttpSpec`, `GrpcSpec`; of credentials: `AuthSpec`. Their errors have no front.
 //! - Of a receiver: `WebhookConfig`, `AlertingConfig`; of `/metrics`: `runtime::metrics::Settings`.
 //! - Of the whole file: the list in `daemon/config/settings.rs`; of what the API serves:

@@ -19,14 +19,6 @@
 //! `rollcall-*`, which promise nothing: depend only on this one.
 
 #![warn(missing_debug_implementations, missing_docs)]
-#![cfg_attr(
-    feature = "kubernetes",
-    allow(
-        clippy::cognitive_complexity,
-        reason = "kube turns on a feature of `tracing` with which each line logged counts many \
-                  times; tests/run.sh also lints without it"
-    )
-)]
 
 pub mod cli;
 mod compat;

@@ -54,17 +54,26 @@ installs() {
     echo "ok    installed from $1, it runs the README's example"
 }
 
-cargo package --locked --package rollcall --allow-dirty --no-verify
+# From here on cargo is offline for the packages, so that it cannot ask a registry for a crate of ours.
+cargo fetch --locked
+rm -f "$CARGO_TARGET_DIR"/package/*.crate
+cargo package --locked --offline --workspace --allow-dirty --no-verify
 version=$(cargo pkgid --package rollcall)
-name=rollcall-${version##*[#@]}
-crate=$CARGO_TARGET_DIR/package/$name.crate
-size=$(stat -c %s "$crate")
-((size < 4000000)) || die "the package has $size bytes"
-# Cargo goes by modification times, and those in a package never change.
-tar --extract --touch --file "$crate" --directory "$work"
-[[ ! -e $work/$name/tests ]] || die "the package holds tests/"
-echo "ok    the package has $size bytes"
-installs package "$work/$name" --path "$work/$name"
+version=${version##*[#@]}
+size=0 patches=()
+for package in "$CARGO_TARGET_DIR"/package/*.crate; do
+    size=$((size + $(stat -c %s "$package")))
+    # Cargo goes by modification times, and those in a package never change.
+    tar --extract --touch --file "$package" --directory "$work"
+done
+for folder in crates/*; do
+    name=rollcall-${folder#crates/}
+    patches+=(--config "patch.crates-io.$name.path='$work/$name-$version'")
+done
+((size < 4000000)) || die "the packages have $size bytes"
+[[ ! -e $work/rollcall-$version/tests ]] || die "the package holds tests/"
+echo "ok    the packages have $size bytes"
+installs packages "$work/rollcall-$version" --offline --path "$work/rollcall-$version" "${patches[@]}"
 
 repository=$work/repository
 git init --quiet "$repository"

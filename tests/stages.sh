@@ -44,7 +44,7 @@ lint          1 format          -      cargo fmt
 lint          1 scripts         -      shellcheck, ruff, mypy, actionlint
 lint          1 mutants         -      the planted bugs still apply
 lint          1 clippy          -      lints, with Kubernetes and without
-lint          2 docs            -      rustdoc, and the client's examples in it
+lint          2 docs            -      rustdoc, the items that it shows, and the client's examples in it
 lint          2 deny            -      licences, sources and bans of dependencies
 pages         1 drill           build  the notifications that each kind of outage gives
 pages         2 verdicts        build  one table of outages: pages, incidents, chats, pagers, alerts and rules agree
@@ -229,11 +229,13 @@ stage_scripts() {
 # `--all-targets` would leave out the test programs with `test = false`. `--benches` has the unit tests.
 stage_clippy() {
     step lint clippy --locked --lib --bins --examples --benches --test '*' --keep-going -- -D warnings
-    step lint clippy --locked --package rollcall --no-default-features -- -D warnings
+    # Only here, since kube turns on a feature of `tracing` with which each line logged counts many times.
+    step lint clippy --locked --package rollcall --no-default-features -- -D warnings -D clippy::cognitive_complexity
 }
 
 stage_docs() {
     RUSTDOCFLAGS='-D warnings' step lint doc --locked --no-deps
+    step tests/compat/rust-items.py --check target/doc/rollcall
     step cargo test --locked --doc client/src
 }
 

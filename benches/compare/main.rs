@@ -29,6 +29,7 @@
 //! With `--unprivileged`, rollcall has no capabilities, as in its unit and its image. With
 //! `--new-sockets`, it opens a socket for each probe, as it then does for all but 4,096 targets.
 
+#![warn(clippy::cognitive_complexity)]
 #![expect(clippy::print_stderr, reason = "a program for people")]
 
 mod arms;

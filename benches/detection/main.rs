@@ -21,6 +21,8 @@
 //! (v1 or v2). Trials that are not possible are reported as skipped. Only addresses in
 //! `127.64.0.0/12` are affected.
 
+#![warn(clippy::cognitive_complexity)]
+
 mod blackhole;
 mod cgroup;
 mod config;

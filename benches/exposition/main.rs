@@ -14,6 +14,8 @@
 //! must appear in rollcall's text with the same labels and value, and these families must have no
 //! other samples.
 
+#![warn(clippy::cognitive_complexity)]
+
 #[path = "../common/lib.rs"]
 mod common;
 mod compare;

@@ -16,6 +16,8 @@
 //!   30 % of them (iptables, so this needs root). Measures lateness, skipped runs, and how often
 //!   the other targets are probed.
 
+#![warn(clippy::cognitive_complexity)]
+
 #[path = "../common/lib.rs"]
 mod common;
 mod config;

@@ -21,6 +21,8 @@
 //! Arms run on one CPU and the responder on the other. The responder keeps its CPU busy, because
 //! the kernel would charge the cost of waking it to the sender.
 
+#![warn(clippy::cognitive_complexity)]
+
 mod arm;
 #[path = "../common/lib.rs"]
 mod common;

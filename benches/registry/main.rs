@@ -24,6 +24,8 @@
 //!   sent, so they include its own acknowledgement.
 //! - `expire`: 100,000 TTL checks, each without a heartbeat for 30 seconds. Needs `CAP_SYS_NICE`.
 
+#![warn(clippy::cognitive_complexity)]
+
 #[path = "../common/lib.rs"]
 mod common;
 mod etcd;

@@ -22,7 +22,7 @@
 //! # }
 //! ```
 
-#![warn(missing_debug_implementations, missing_docs)]
+#![warn(missing_debug_implementations, missing_docs, clippy::cognitive_complexity)]
 
 mod backoff;
 mod balancer;

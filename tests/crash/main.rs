@@ -14,6 +14,7 @@
 //! the same with power cuts in the place of kills, by `CRASH_CUT`: a program that is called with
 //! `cut`, cuts when it reads a line, and is called with `restore` once the daemon is gone.
 
+#![warn(clippy::cognitive_complexity)]
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,

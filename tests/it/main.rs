@@ -1,5 +1,6 @@
 //! Tests of the whole crate from outside.
 
+#![warn(clippy::cognitive_complexity)]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
 mod access;

@@ -12,6 +12,7 @@
 //! `tests/run.sh live etcd consul` installs the programs that are needed and runs this; by hand it is
 //! `cargo test --test live MODULE:: -- --nocapture`.
 
+#![warn(clippy::cognitive_complexity)]
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,

@@ -5,6 +5,7 @@
 //! cargo build --examples && cargo test --test timed -- --test-threads 1
 //! ```
 
+#![warn(clippy::cognitive_complexity)]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
 
 mod balancing;

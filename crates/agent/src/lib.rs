@@ -9,6 +9,8 @@
 //! `Reconciler` turns rows into checks, `Publisher` results into rows, `Heartbeats` takes pushed
 //! results, and `upkeep` has the periodic ones. Whoever probes some of the instances in the agent's
 //! place joins as a `Delegate`.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::{num::NonZeroU32, sync::Arc};
 
@@ -46,12 +48,13 @@ use rollcall_judge::self_health::SelfHealth;
 use rollcall_source::SourceId;
 
 pub use self::{
-    admission::Admission, delegate::Delegate, local::LocalNode, reconcile::Reconciler,
-    rows::NODE_INSTANCE,
-};
-pub use self::{
+    admission::Admission,
+    delegate::Delegate,
     files::FileDefinitions,
+    local::LocalNode,
     publish::holds::{Hold, Standing},
+    reconcile::Reconciler,
+    rows::NODE_INSTANCE,
 };
 use self::{
     history::History,

@@ -41,11 +41,11 @@ pub(super) use self::{audit::AuditLine, caller::Denied, role::Resource};
 pub use self::{
     browser::AllowedHost,
     config::{ClientCertificate, Config, RoleConfig, Token},
-    policy::Policy,
+    dns::Permitted,
+    policy::{Policy, validate_name},
     role::{Grants, Level},
     token::Digest,
 };
-pub use self::{dns::Permitted, policy::validate_name};
 
 use self::{audit::Audit, identities::Identities};
 

@@ -6,6 +6,8 @@
 //! daemon's own controls ([`ReloadHandle`], `DaemonView::leave`).
 //!
 //! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 mod accept;
 pub mod auth;

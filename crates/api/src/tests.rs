@@ -38,8 +38,7 @@ use rollcall_runtime::{log::Streams, tasks::Tasks};
 use rollcall_store::{Store, WriteError, row::Note};
 
 use self::backend::Member;
-use super::compat::view::View;
-use super::*;
+use super::{compat::view::View, *};
 
 mod accepted;
 mod access;

@@ -2,6 +2,8 @@
 //!
 //! The agent keeps working on its local store, with or without etcd. [`member`] tells who is there,
 //! and `sync` copies the rows of the own node to the catalog.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 

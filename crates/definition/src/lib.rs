@@ -9,6 +9,8 @@
 //! Field names are in snake case. Readers of definitions accept keys in any case, with or without
 //! underscores ([`same_key`]), ignore unknown keys, and treat `null` as absent; [`decode_json`]
 //! does so for request bodies.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 mod ask;
 mod assign;
@@ -31,20 +33,14 @@ mod unknown;
 use std::borrow::Cow;
 
 pub use self::{
-    ask::CheckTls,
+    ask::{CheckTls, Context},
     assign::{Naming, Programs, add, numbered},
-    check::{InvalidCheck, Kind, Status},
-    json::{DecodeError, decode_json, same_key},
+    check::{CheckDefinition, InvalidCheck, Kind, Status, consul_type},
+    json::{DecodeError, Decoded, decode_json, same_key},
     meta::validate as validate_meta,
     scalar::Time,
-    service::{ServiceAddress, Weights},
+    service::{ServiceAddress, ServiceDefinition, Weights},
     sidecar::sidecar_id,
-};
-pub use self::{
-    ask::Context,
-    check::{CheckDefinition, consul_type},
-    json::Decoded,
-    service::ServiceDefinition,
     unique::UniqueIds,
     unknown::UnknownKey,
 };

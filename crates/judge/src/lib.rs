@@ -24,6 +24,8 @@
 //!
 //! [`policy`] decides which statuses are published, and [`self_health`] how far the daemon trusts its
 //! own observations.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::num::NonZeroU32;
 

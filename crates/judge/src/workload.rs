@@ -25,8 +25,7 @@ pub mod warning;
 
 use rollcall_model::{Millis, closed_set};
 
-pub use self::circumstances::Need;
-pub use self::circumstances::Ties;
+pub use self::circumstances::{Need, Ties};
 use self::{
     baseline::Baseline,
     circumstances::Circumstances,

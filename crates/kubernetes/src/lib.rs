@@ -9,6 +9,8 @@
 //!
 //! An agent writes back in two ways: `report` tells the hub what it has found, and `readiness_gate` sets a
 //! condition of its pods.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 // An agent keeps its last list until it has a complete new one. `rollcall_discovery_up` turns 0
 // within about 45 seconds if the API server is silent. A 429 or a broken connection is first

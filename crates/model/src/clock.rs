@@ -199,7 +199,7 @@ pub mod played {
 
     pub(super) fn now() -> Option<Timestamp> {
         let (since, wall) = CLOCK.get()?;
-        let passed = i64::try_from(since.elapsed().as_millis()).unwrap();
+        let passed = i64::try_from(since.elapsed().as_millis()).expect("no test is that long");
         Some(Timestamp(wall + passed))
     }
 

@@ -5,6 +5,8 @@
 //! formats, so that none of them ties down the domain types. [`Reason`] and [`Status`] are closed
 //! sets whose names ([`Reason::as_str`], [`Status::as_str`]) are the same in metrics, events, the
 //! API and logs.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 mod certificate;
 pub mod clock;
@@ -28,8 +30,7 @@ use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
 
-pub use self::certificate::Certificate;
-pub use self::certificate::Validity;
+pub use self::certificate::{Certificate, Validity};
 use crate::clock::Timestamp;
 
 /// A moment in milliseconds since the Unix epoch, or a time in milliseconds.

@@ -7,6 +7,8 @@
 //!
 //! What is observed is held in [`checks`] (which checks there are), [`state`] (their results) and
 //! [`events`] (their transitions).
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::{sync::Arc, time::Duration};
 

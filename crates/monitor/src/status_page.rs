@@ -15,8 +15,7 @@ use rollcall_judge::{incident::FailingServices, service::Condition};
 use rollcall_model::{ServiceName, clock::Timestamp};
 use rollcall_runtime::files::StateFile;
 
-pub use self::config::StatusPage;
-pub use self::config::{Detail, MAX_GROUPS};
+pub use self::config::{Detail, MAX_GROUPS, StatusPage};
 use self::{history::OutageHistory, messages::Messages};
 use super::services::Services;
 

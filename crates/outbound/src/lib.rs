@@ -1,4 +1,6 @@
 //! The daemon's own calls to other systems. Probes do not go through here.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::ops::Deref;
 

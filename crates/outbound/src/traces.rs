@@ -33,8 +33,10 @@ use rollcall_probe::http::Ids;
 use rollcall_runtime::build;
 
 use self::config::Settings;
-pub use self::config::{Config, Transport};
-pub use self::export::start;
+pub use self::{
+    config::{Config, Transport},
+    export::start,
+};
 
 /// Decides what is traced, and queues spans for export. Clones share the limits and the queue.
 #[derive(Debug, Clone)]

@@ -56,21 +56,17 @@ use tracing::debug;
 use rollcall_model::{Answer, Phase, Reason};
 
 pub use self::{
-    auth::{AuthError, Basic, User},
+    auth::{AuthError, AuthSpec, Basic, User, read_secret},
+    excluded::Excluded,
     expected::{AnswerHeader, HeaderExpectation},
     field::{Authority, FieldError, HeaderName, HeaderValue, HeaderValues, Method, Path},
     json::{JsonExpectation, JsonPath, JsonPathError},
     proxy::Proxy,
-    status::{StatusSet, StatusSetError},
-    traceparent::Traceparent,
-    version::{Version, VersionError},
-};
-pub use self::{
-    auth::{AuthSpec, read_secret},
-    excluded::Excluded,
     redirect::Redirects,
     reported::{components_first, reported_components},
-    traceparent::Ids,
+    status::{StatusSet, StatusSetError},
+    traceparent::{Ids, Traceparent},
+    version::{Version, VersionError},
 };
 pub(super) use self::{
     auth::{CredentialSource, Credentials},

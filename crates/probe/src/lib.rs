@@ -7,6 +7,8 @@
 //!
 //! One deadline covers a whole probe, including name resolution. What a probe has learned so far is
 //! recorded in a `trace::Trace`, which outlives the future that the deadline may cancel.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 pub mod blackbox;
 pub mod bodies;
@@ -65,29 +67,23 @@ use std::{future::Future, io, sync::Arc, time::Duration};
 
 use rollcall_model::Observation;
 
-use self::types::Kind;
-pub use self::types::{ProbeSpec, ProbeType, parse_short};
 pub(crate) use self::types::{Traits, Transport};
 pub use self::{
     dialect::Dialect,
     endpoint::{Endpoint, Host, HostError},
-    hold::Held,
+    hold::{Held, Holding},
+    latency::LatencyBounds,
     malformed::Malformed,
     network::Network,
     passive::{Alias, Passive},
-    pattern::{Pattern, PatternError},
+    pattern::{Pattern, PatternBudget, PatternError},
     poller::{Detour, Poller, ReuseSockets, Ticket},
     prepare::PrepareError,
-    resolve::Close,
+    resolve::{Close, ResolverOutage, TestZone, ephemeral_ports},
+    types::{ProbeSpec, ProbeType, parse_short},
     url::{HttpUrl, UrlError},
 };
-use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace};
-pub use self::{
-    hold::Holding,
-    latency::LatencyBounds,
-    pattern::PatternBudget,
-    resolve::{ResolverOutage, TestZone, ephemeral_ports},
-};
+use self::{egress::Origin, fault::Fault, target_cache::TargetCache, trace::Trace, types::Kind};
 pub use crate::compat::{Protocol, Spec, parse_url};
 
 /// Runs probes. Tests substitute their own implementation.

@@ -55,8 +55,6 @@ use tokio_rustls::TlsConnector;
 
 use rollcall_model::{Phase, Reason, try_from_string};
 
-pub use self::chain::chain_validity;
-pub use self::starttls::Starttls;
 pub(super) use self::{
     chain::Chain,
     explain::alert,
@@ -66,6 +64,7 @@ pub(super) use self::{
     session::{FULL_EVERY, Session},
     stream::Stream,
 };
+pub use self::{chain::chain_validity, starttls::Starttls};
 use self::{
     defaults::default_provider,
     fallback::{Libraries, Library, Peer},

@@ -1,4 +1,6 @@
 //! What every part of a running daemon relies on: supervised tasks, the log and metrics.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 pub mod build;
 pub mod cpu;

@@ -44,8 +44,10 @@ use rollcall_model::{
 use rollcall_probe::{Prober, Target};
 use rollcall_runtime::metrics;
 
-pub use self::anchor::{Anchor, AnchorError};
-pub use self::lookout::Lookout;
+pub use self::{
+    anchor::{Anchor, AnchorError},
+    lookout::Lookout,
+};
 
 /// The interval between reviews.
 const REVIEW: Duration = Duration::from_secs(1);

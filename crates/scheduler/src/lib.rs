@@ -4,6 +4,8 @@
 //! own runtime with a single loop (`shard`), which owns a timing wheel (`wheel`). This way neither
 //! the API nor a scrape delays probes, and probes do not delay the API. When a run is due is pure
 //! arithmetic (`plan`). Runs that are few and far between start together (`slots`).
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},

@@ -1,5 +1,7 @@
 //! One prober thread as a task, for tests of what follows from probes.
 
+#![allow(clippy::wildcard_imports, reason = "only tests use this")]
+
 use super::*;
 
 /// Probes with the default limits, until the tasks are dropped.

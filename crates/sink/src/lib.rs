@@ -3,6 +3,8 @@
 //!
 //! `alertmanager` and `webhook` decide what a receiver has to be told, from the present state in
 //! `observed`, and `messages` from the incidents. `delivery` keeps that on disk until the receiver has it.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 pub mod alertmanager;
 mod config;

@@ -104,7 +104,8 @@ impl fmt::Display for Recipient {
 impl Recipients {
     /// Those of these webhooks, which are written without their addresses.
     pub fn among(webhooks: serde_json::Value, has_alertmanager: bool) -> Self {
-        let webhooks: Vec<WebhookConfig> = serde_json::from_value(webhooks).unwrap();
+        let webhooks: Vec<WebhookConfig> =
+            serde_json::from_value(webhooks).expect("they are valid");
         Self::new(&webhooks, has_alertmanager, true)
     }
 }

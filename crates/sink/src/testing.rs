@@ -1,5 +1,6 @@
 //! A daemon's checks and a receiver, for the tests of the sinks.
 
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
 #![cfg_attr(not(test), allow(dead_code, reason = "other crates use only a part of this"))]
 
 use std::{

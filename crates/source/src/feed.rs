@@ -247,8 +247,7 @@ mod tests {
     use rollcall_runtime::tasks::Tasks;
 
     use super::*;
-    use crate::sharding::Sharding;
-    use crate::testing::discovered;
+    use crate::{sharding::Sharding, testing::discovered};
 
     const ID: SourceId = SourceId("test");
 

@@ -2,6 +2,8 @@
 //!
 //! A `feed::Source` lists what exists, and its `Feed` turns the lists into `Change`s for the agent.
 //! A source owns its instances: no other source, and no reload of the configuration, removes them.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::collections::BTreeMap;
 

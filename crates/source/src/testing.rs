@@ -1,5 +1,7 @@
 //! Discovered instances for tests.
 
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
+
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use rollcall_judge::{Thresholds, Verdict};

@@ -11,6 +11,8 @@
 //! its revisions, a write to a transaction that compares what it has read, deltas to a watch, and
 //! sessions to leases. `tests/live/backend.rs` holds the store to that. In a cluster, the catalog
 //! is a second store that mirrors etcd: see `etcd`.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
 
 use std::{
     error::Error,
@@ -54,7 +56,6 @@ use rollcall_model::{
     sync::{Mutex, RwLock},
 };
 
-pub use self::veto::with_veto;
 use self::{
     counts::Counts,
     history::History,
@@ -68,6 +69,7 @@ pub use self::{
     tables::{Change, CheckRef, Checked, PackedCheck, Rows, Seen, Tables, Tally, folded},
     topic::{Listener, Topic},
     tx::Tx,
+    veto::with_veto,
 };
 
 /// The lowest index of a new store, as in Consul.

@@ -1,5 +1,9 @@
 //! What makes a test independent of its machine: a network namespace of its own, a clock that load
 //! does not affect, and notices of what it has to skip. Its modules start programs, such as etcd.
+//!
+//! This crate is internal to `rollcall`, and promises nothing to other programs.
+
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
 
 pub mod etcd;
 pub mod pki;

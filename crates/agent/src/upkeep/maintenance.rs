@@ -30,10 +30,10 @@ mod reason;
 mod replica;
 mod window;
 
-pub use self::replica::instance_of;
 pub use self::{
     plan::Plan,
     reason::{End, Reason, Requester},
+    replica::instance_of,
     window::{MAX_WINDOWS, Window, Zone},
 };
 

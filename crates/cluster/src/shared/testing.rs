@@ -1,5 +1,7 @@
 //! A cluster without etcd.
 
+#![allow(clippy::unwrap_used, clippy::wildcard_imports, reason = "only tests use this")]
+
 use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::FutureExt as _;

@@ -1,5 +1,7 @@
 //! Outages that are played second by second.
 
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
+
 use std::collections::BTreeMap;
 
 use rollcall_model::Reason;

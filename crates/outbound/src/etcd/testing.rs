@@ -1,5 +1,7 @@
 //! Real etcd members for unit tests.
 
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
+
 pub use rollcall_testing::{etcd::Etcd, pki};
 
 use super::{Client, Config};

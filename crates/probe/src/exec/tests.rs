@@ -9,7 +9,7 @@ use rollcall_model::{Answer, Observation, Outcome};
 
 use super::*;
 use crate::{
-    self as probe, Endpoint, Network, ProbeSpec as AnySpec, Prober as _, Target,
+    Endpoint, Network, ProbeSpec as AnySpec, Prober as _, Target,
     testing::{self, PATIENCE, SLACK},
 };
 
@@ -305,7 +305,7 @@ fn a_program_must_be_named_clearly() {
         (json!(["check", "a\0b"]), "`args` contains a NUL byte"),
     ] {
         let spec = AnySpec::Exec(testing::spec(json!({ "args": args })));
-        assert_eq!(probe::Probe::new(&spec).unwrap_err().to_string(), rule);
+        assert_eq!(crate::Probe::new(&spec).unwrap_err().to_string(), rule);
     }
 }
 

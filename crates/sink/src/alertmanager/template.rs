@@ -13,11 +13,13 @@ use rollcall_monitor::{
     profiles::LabelKeys,
 };
 
-use super::alert::{
-    Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST, NOW_DOWN,
-    OF_PROBE, SEVERITIES, TARGET_DOWN,
+use super::{
+    alert::{
+        Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST,
+        NOW_DOWN, OF_PROBE, SEVERITIES, TARGET_DOWN,
+    },
+    blind_spots,
 };
-use super::blind_spots;
 use crate::{AlertingConfig, links::Links};
 
 /// The settings that all alerts of a daemon are made with.

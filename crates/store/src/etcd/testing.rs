@@ -1,5 +1,7 @@
 //! A mirror of a real etcd for unit tests.
 
+#![allow(clippy::unwrap_used, reason = "only tests use this")]
+
 use std::{
     future::poll_fn,
     sync::{Arc, Mutex, mpsc},

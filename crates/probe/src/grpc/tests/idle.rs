@@ -5,7 +5,7 @@ use tokio::{io::AsyncReadExt as _, net::TcpStream, sync::mpsc, time::timeout};
 
 use super::*;
 use crate::{
-    self as probe, Holding,
+    Holding,
     http2::{self, ACK, GOAWAY, PING},
 };
 
@@ -91,7 +91,7 @@ async fn the_kept_connection_is_the_tripwire_also_after_further_probes() {
     }
     cut.send_replace(());
     let held = held.await;
-    assert!(matches!(held, probe::Held::Cut(_)), "{held:?}");
+    assert!(matches!(held, crate::Held::Cut(_)), "{held:?}");
     assert_eq!((server.connections(), fake.calls.load(Ordering::Relaxed)), (1, 3));
 }
 

@@ -6,7 +6,6 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::{net::TcpStream, sync::Notify, time::timeout};
 
 use super::*;
-use crate as probe;
 
 /// A health server with a stream, and how it behaves.
 #[derive(Debug, Clone)]
@@ -224,7 +223,7 @@ async fn a_target_without_a_stream_is_held_as_any_other() {
     let network = Network::default();
     assert_eq!(watched.ask().await, "success SERVING");
     let held = network.hold(&watched.target, PATIENCE, PATIENCE).await;
-    assert_eq!(held, probe::Held::Expired, "the stream was refused");
+    assert_eq!(held, crate::Held::Expired, "the stream was refused");
     assert!(!watched.target.is_listened_to());
     let before = watched.server.connections();
     let held = network.hold(&watched.target, PATIENCE, PATIENCE);
@@ -235,7 +234,7 @@ async fn a_target_without_a_stream_is_held_as_any_other() {
         watched.cut.send_replace(());
     };
     let (held, ()) = tokio::join!(held, cuts);
-    assert!(matches!(held, probe::Held::Cut(_)), "{held:?}");
+    assert!(matches!(held, crate::Held::Cut(_)), "{held:?}");
 }
 
 #[tokio::test]
