@@ -22,6 +22,7 @@
 pub(crate) mod file;
 pub(crate) mod moved;
 
+#[doc(hidden)]
 pub use crate::{
     daemon::config,
     model::{clock, compact, duration, share, spelling},
@@ -31,7 +32,7 @@ pub use crate::{
 
 pub mod consul {
     pub use self::validate_meta as vet_meta;
-    pub use crate::compat::moved::consul::*;
+    pub use crate::{compat::moved::consul::*, source::consul::mesh};
 }
 
 pub mod dns {

@@ -18,7 +18,7 @@
 //! This crate has the daemon and the command line. The other modules come from the inner crates
 //! `rollcall-*`, which promise nothing: depend only on this one.
 
-#![warn(missing_debug_implementations, missing_docs)]
+#![warn(missing_debug_implementations, missing_docs, rustdoc::private_intra_doc_links)]
 
 pub mod cli;
 mod compat;

@@ -313,10 +313,12 @@ pub mod monitor {
 pub mod store {
     pub use rollcall_store::{
         COMMIT_BUCKETS, Change, CheckRef, Checked, Closed, Commits, Compacted, Delta, Deltas,
-        Index, Key, Listener, OpenError, PackedCheck, Row, Rows, Seen, Store, Subscription, Tables,
-        TakenBack, Tally, Topic, Totals, Tx, WriteError, Writer, folded,
+        Listener, OpenError, PackedCheck, Rows, Seen, Store, Subscription, Tables, TakenBack,
+        Tally, Topic, Totals, Tx, WriteError, Writer, folded,
     };
 
+    #[doc(no_inline)]
+    pub use self::row::{Index, Key, Row};
     #[doc(hidden)]
     pub use self::{Compacted as Gone, WriteError as Unwritten, Writer as Keeper};
 
@@ -371,6 +373,11 @@ pub mod source {
 
         #[doc(hidden)]
         pub use crate::compat::moved::consul::*;
+
+        /// Service mesh settings, which mean nothing here but are shown to clients.
+        pub mod mesh {
+            pub use rollcall_definition::mesh::{connect, locality, proxy, shown};
+        }
     }
 
     /// Kubernetes as a source: the pods of this node, annotated Services, Ingresses and routes, and some

@@ -22,7 +22,12 @@
 //! # }
 //! ```
 
-#![warn(missing_debug_implementations, missing_docs, clippy::cognitive_complexity)]
+#![warn(
+    missing_debug_implementations,
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    clippy::cognitive_complexity
+)]
 
 mod backoff;
 mod balancer;
@@ -37,7 +42,12 @@ mod tls;
 
 /// The generated code of `rollcall.v1`, for calling the daemon directly.
 #[allow(clippy::all, clippy::pedantic, clippy::restriction, reason = "generated")]
-#[allow(missing_docs, unused_qualifications, reason = "generated")]
+#[allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    unused_qualifications,
+    reason = "generated"
+)]
 pub mod proto {
     tonic::include_proto!("rollcall.v1");
 }

@@ -4,6 +4,7 @@ pub(crate) mod agent {
     pub use rollcall_cluster::Config as ClusterConfig;
     pub use rollcall_outbound::datacenters::DATACENTER;
 
+    #[doc(hidden)]
     pub use crate::agent::{Hold as Standstill, passive as pushed};
 
     pub mod sweep {
@@ -29,10 +30,6 @@ pub(crate) mod consul {
 
     pub mod catalog {
         pub use rollcall_source::consul::Config;
-    }
-
-    pub mod mesh {
-        pub use rollcall_definition::mesh::{connect, locality, proxy, shown};
     }
 }
 

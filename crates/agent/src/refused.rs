@@ -75,6 +75,7 @@ pub enum Refused {
     Forgettable(WriteError),
 }
 
+#[doc(hidden)]
 impl From<Exceeded> for Refused {
     fn from(exceeded: Exceeded) -> Self {
         Self::Invalid(exceeded.to_string())

@@ -5,7 +5,7 @@
 //! (registrations with this daemon), the store (entries that others are responsible for) and the
 //! daemon's own controls ([`ReloadHandle`], `DaemonView::leave`).
 //!
-//! [`serve::http`] and [`serve::grpc`] each run one listener until told to stop.
+//! [`serve::http_on`] and [`serve::grpc_on`] each run one listener until told to stop.
 //!
 //! This crate is internal to `rollcall`, and promises nothing to other programs.
 

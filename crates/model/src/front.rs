@@ -16,6 +16,7 @@ macro_rules! front {
         $(#[$meta])*
         pub struct $name { $($vis $field: $type,)+ }
 
+        #[doc(hidden)]
         impl From<$own> for $name {
             fn from(own: $own) -> Self {
                 Self { $($field: $($crate::front::$convert)?(own.$field),)+ }
@@ -28,6 +29,7 @@ macro_rules! front {
         $($crate::front!(@$trait $name $own $fields);)*
     };
     (@Into $name:ident $own:ident { $($field:ident $($convert:ident)?,)+ }) => {
+        #[doc(hidden)]
         impl From<$name> for $own {
             #[allow(clippy::needless_update, reason = "it is for the fields to come")]
             fn from(front: $name) -> Self {

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt::Display};
 
 /// Settings with rules that their types do not express.
+#[doc(hidden)]
 pub trait Section {
     fn problems(&self) -> Vec<Flaw>;
 }

@@ -145,6 +145,7 @@ impl super::Probe {
     }
 
     /// Whether a result says only that a certificate which is still valid will expire.
+    #[doc(hidden)]
     pub fn is_forecast(&self, observation: &Observation) -> bool {
         match (observation.outcome, self.certificate(), &observation.certificate) {
             (Outcome::Warning(Reason::TlsExpired), Some(_), _) => true,
@@ -158,11 +159,13 @@ impl super::Probe {
     }
 
     /// Whether it warns of an expiry by itself.
+    #[doc(hidden)]
     pub fn judges_expiry(&self) -> bool {
         self.certificate().is_some()
     }
 
     /// Whether consumers are not told of its forecasts.
+    #[doc(hidden)]
     pub fn withholds_forecasts(&self) -> bool {
         self.certificate().is_some_and(|spec| is_unset(&spec.warning_before))
     }

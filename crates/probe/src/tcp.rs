@@ -100,6 +100,7 @@ struct Written {
     close: Option<Close>,
 }
 
+#[doc(hidden)]
 impl From<Written> for Spec {
     fn from(written: Written) -> Self {
         let Written { tls, starttls, send, expect, expect_matches, dialogue, close } = written;

@@ -116,6 +116,7 @@ macro_rules! probe_types {
         }
 
         impl Probe {
+            #[doc(hidden)]
             pub fn probe_type(&self) -> ProbeType {
                 match &self.0 {
                     $(Kind::$variant(_) => ProbeType::$variant,)+
@@ -127,6 +128,7 @@ macro_rules! probe_types {
             }
 
             /// The configuration this was prepared from; for a blackbox module, only its probe type.
+            #[doc(hidden)]
             pub fn to_spec(&self) -> ProbeSpec {
                 match &self.0 {
                     $(Kind::$variant(probe) => ProbeSpec::$variant(probe.spec().clone()),)+

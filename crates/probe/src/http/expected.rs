@@ -127,6 +127,7 @@ impl fmt::Display for HeaderExpectation {
     }
 }
 
+#[doc(hidden)]
 impl TryFrom<Written> for HeaderExpectation {
     type Error = &'static str;
 

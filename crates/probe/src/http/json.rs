@@ -214,6 +214,7 @@ impl fmt::Display for Want {
     }
 }
 
+#[doc(hidden)]
 impl TryFrom<Written> for JsonExpectation {
     type Error = &'static str;
 
