@@ -20,12 +20,14 @@ const IMPURE: &[(&str, &[&str])] = &[
     ("crates/model/src", &["async", "tokio", "tracing", "Serialize", "std::fs"]),
 ];
 
-/// The parts of the pure modules that read the clock, share state or are read from files.
+/// The parts of the pure modules that read the clock, share state, are read from files, or write such
+/// code for other crates.
 const NOT_PURE: &[&str] = &[
     "crates/judge/src/self_health",
     "crates/model/src/clock",
     "crates/model/src/compact",
     "crates/model/src/duration",
+    "crates/model/src/front",
     "crates/model/src/share",
 ];
 
@@ -89,7 +91,7 @@ fn product_files(module: &str) -> Vec<PathBuf> {
 /// The files that the daemon runs, without those that only keep released items.
 fn daemon_files() -> Vec<PathBuf> {
     let mut paths = ["src/cli", "src/daemon", "crates"].map(product_files).concat();
-    paths.retain(|path| !path.ends_with("compat.rs"));
+    paths.retain(|path| !path.with_extension("").iter().any(|part| part == "compat"));
     paths
 }
 
