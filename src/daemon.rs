@@ -251,7 +251,7 @@ impl Daemon {
         let saver = saver.map_err(Fault::Saved)?;
         tasks.spawn("results", saver.clone().log_results());
         core.resume(&config.data_dir, (&stops, &mut tasks)).await?;
-        tasks.spawn("grpc", api::serve::grpc_on(grpc, view, limits, end()));
+        tasks.spawn("grpc", api::serve::grpc_on(grpc, view, &limits, end()));
         tasks.spawn("saver", saver.clone().run());
         tasks.spawn("watchdog", systemd::watchdog(pulse, end()));
         let grace = config.grace_period;

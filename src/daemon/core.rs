@@ -189,7 +189,12 @@ impl Core {
         let (monitor, metrics) = (self.monitor(), self.metrics.clone());
         let doubt = self.self_health.clone();
         Scheduler { prober: self.network.clone(), monitor, metrics, doubt }
-            .start(&config.scheduler, commands, (stops.probing.clone(), &stops.cut), tasks)
+            .start_on_network(
+                &config.scheduler,
+                commands,
+                (stops.probing.clone(), &stops.cut),
+                tasks,
+            )
             .map(|pulse| self.pulse.get_or_init(|| pulse).clone())
             .map_err(Fault::Thread)
     }

@@ -8,11 +8,7 @@ use tokio_util::sync::CancellationToken;
 use rollcall_api::{
     Binding,
     auth::Permitted,
-    dns::{
-        Zone,
-        registry::Registered,
-        serve::{self, Responder},
-    },
+    dns::{Zone, registry::Registered, serve::Responder},
 };
 use rollcall_runtime::tasks::Tasks;
 
@@ -63,8 +59,8 @@ impl Sockets {
         tasks: &mut Tasks,
         stop: &CancellationToken,
     ) {
-        tasks.spawn("dns udp", serve::udp(self.udp, responder.clone(), stop.clone()));
-        tasks.spawn("dns tcp", serve::tcp(self.tcp, responder, connections, stop.clone()));
+        tasks.spawn("dns udp", responder.clone().over_udp(self.udp, stop.clone()));
+        tasks.spawn("dns tcp", responder.over_tcp(self.tcp, connections, stop.clone()));
     }
 }
 

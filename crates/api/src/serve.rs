@@ -20,7 +20,7 @@ use std::{
 
 use axum::Router;
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use http::{Request, Response};
 use http_body::Body;
 use hyper::body::Incoming;
@@ -132,7 +132,13 @@ async fn refuse_all_but_health(
     Ok(next.run(request).await)
 }
 
-async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: CancellationToken) {
+/// The future is boxed so that it is compiled in this crate, which the profile `fast` optimises for speed.
+fn http1(
+    listener: Listener,
+    room: ConnectionLimit,
+    router: Router,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
     let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
     builder
         .http1()
@@ -146,19 +152,20 @@ async fn http1(listener: Listener, room: ConnectionLimit, router: Router, stop: 
         }
         None => Server { builder, plain: Some(router), tls: None, stop },
     };
-    run(listener.socket, room, server).await;
+    Box::pin(run(listener.socket, room, server))
 }
 
-/// Serves the gRPC services until `stop`, and then until the last call has ended.
-pub async fn grpc_on(
+/// Serves the gRPC services until `stop`, and then until the last call has ended. The future is boxed for
+/// the same reason as that of `http1`.
+pub fn grpc_on(
     listener: Listener,
     view: DaemonView,
-    limits: Limits,
+    limits: &Limits,
     stop: CancellationToken,
-) {
-    let room = ConnectionLimit::new(&limits, &view.metrics, b"");
+) -> BoxFuture<'static, ()> {
+    let room = ConnectionLimit::new(limits, &view.metrics, b"");
     let (tracer, metrics) = (view.tracer.clone(), view.metrics.clone());
-    let calls = grpc::Calls::new(view, &limits, stop.clone());
+    let calls = grpc::Calls::new(view, limits, stop.clone());
     let service = super::reflection::routes(stop.clone())
         .add_service(grpc::service(Arc::clone(&calls)))
         .add_service(grpc::registry::service(calls))
@@ -180,7 +187,7 @@ pub async fn grpc_on(
         Some(tls) => Server { builder, plain: None, tls: Some((tls, service)), stop },
         None => Server { builder, plain: Some(service), tls: None, stop },
     };
-    run(listener.socket, room, server).await;
+    Box::pin(run(listener.socket, room, server))
 }
 
 /// What the connections of a listener share.

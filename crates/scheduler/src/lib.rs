@@ -30,7 +30,7 @@ use rollcall_monitor::{
     Monitor,
     checks::{Command, Intake},
 };
-use rollcall_probe::{Prober, ReuseSockets};
+use rollcall_probe::{Network, Prober, ReuseSockets};
 use rollcall_runtime::{
     metrics::Daemon,
     tasks::{self, Tasks},
@@ -206,6 +206,21 @@ impl<P: Prober> Scheduler<P> {
         }
         tasks.spawn("dealer", deal(commands, shards, stop));
         Ok(pulse)
+    }
+}
+
+impl Scheduler<Network> {
+    /// Calls [`Scheduler::start`]. A generic function is compiled in the crate that calls it, so this keeps
+    /// the path of a probe in a crate that the profile `fast` optimises for speed.
+    #[doc(hidden)]
+    pub fn start_on_network(
+        self,
+        config: &Config,
+        commands: mpsc::Receiver<Vec<Command>>,
+        stops: (CancellationToken, &CancellationToken),
+        tasks: &mut Tasks,
+    ) -> std::io::Result<Pulse> {
+        self.start(config, commands, stops, tasks)
     }
 }
 

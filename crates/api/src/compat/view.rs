@@ -112,5 +112,5 @@ pub async fn http(listener: TcpListener, view: View, limits: Limits, stop: Cance
 
 /// Serves the gRPC services until `stop`, and then until the last call has ended.
 pub async fn grpc(listener: TcpListener, view: View, limits: Limits, stop: CancellationToken) {
-    grpc_on(Listener { socket: listener, tls: None }, view.into(), limits, stop).await;
+    grpc_on(Listener { socket: listener, tls: None }, view.into(), &limits, stop).await;
 }

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream, UdpSocket},
@@ -80,6 +80,23 @@ impl Responder {
         let remotes = || Arc::new(Remotes::new(&self.zone, Arc::clone(all), access));
         let remotes = (!all.others.is_empty()).then(remotes);
         Self { remotes, ..self }
+    }
+
+    /// Runs [`udp`], compiled in this crate, which the profile `fast` optimises for speed.
+    #[doc(hidden)]
+    pub fn over_udp(self, socket: UdpSocket, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(udp(socket, self, stop))
+    }
+
+    /// Runs [`tcp`], compiled in this crate as well.
+    #[doc(hidden)]
+    pub fn over_tcp(
+        self,
+        listener: TcpListener,
+        connections: usize,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(tcp(listener, self, connections, stop))
     }
 
     /// Answers one query and counts it.

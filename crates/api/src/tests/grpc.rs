@@ -21,7 +21,7 @@ async fn served(rig: Rig) -> Served {
     let mut tasks = JoinSet::new();
     let (view, limits) = (rig.view.clone(), rig.limits.clone());
     let listener = super::super::serve::Listener { socket: listener, tls: None };
-    tasks.spawn(super::super::serve::grpc_on(listener, view, limits, rig.stop.clone()));
+    tasks.spawn(super::super::serve::grpc_on(listener, view, &limits, rig.stop.clone()));
     let channel = Channel::from_shared(format!("http://{address}")).unwrap();
     let channel = channel.connect().await.unwrap();
     Served { rig, client: HealthClient::new(channel.clone()), channel, tasks }
