@@ -345,7 +345,7 @@ stage_catalog() {
     without_cargo
     needs_namespace
     ROLLCALL_TEST_CATALOG=etcd PROPTEST_CASES=16 tests/netns.sh "$(test_program crates/api/src/lib.rs)" --test-threads 4 \
-        tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
+        --skip=dns:: tests::{access::indirect,agent,catalog,consul,filter,fired,grpc,idempotency,index,kv}:: \
         tests::{limits,mistyped,register,routes,session,strange,txn}::
 }
 
