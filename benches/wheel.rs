@@ -2,7 +2,7 @@
 //! for three intervals.
 //!
 //! ```text
-//! cargo bench --profile fast --bench wheel [-- --quick]
+//! cargo bench --profile fast --config profile.fast.package.rollcall.opt-level=3 --bench wheel [-- --quick]
 //! ```
 //!
 //! An operation is one check that fires and is reinserted an interval later, shifted by a jitter of

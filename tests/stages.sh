@@ -164,6 +164,7 @@ unit_tests_but() {
     local source crate name skips
     for crate in crates/*; do
         crate=${crate#crates/} skips=()
+        [[ $crate != testing ]] || continue
         for name; do
             [[ $name != "$crate"::* ]] || skips+=("--skip=${name#*::}")
         done
@@ -229,6 +230,8 @@ stage_scripts() {
 # `--all-targets` would leave out the test programs with `test = false`. `--benches` has the unit tests.
 stage_clippy() {
     step lint clippy --locked --lib --bins --examples --benches --test '*' --keep-going -- -D warnings
+    # As it is shipped: the tests turn on helpers in the crates that the daemon must do without.
+    step lint clippy --locked --package rollcall -- -D warnings
     # Only here, since kube turns on a feature of `tracing` with which each line logged counts many times.
     step lint clippy --locked --package rollcall --no-default-features -- -D warnings -D clippy::cognitive_complexity
 }

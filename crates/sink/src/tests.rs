@@ -4,7 +4,7 @@
 //! their own. In the worlds of `blind_spots`, it is the daemon that fails.
 //!
 //! ```text
-//! WORLD_SEEDS=1000 cargo test -p rollcall-sink tests
+//! WORLD_SEEDS=1000 cargo test -p rollcall-sink -- tests:: --skip ::tests::
 //! WORLD_SEED=123   cargo test -p rollcall-sink tests::no_world
 //! ```
 
