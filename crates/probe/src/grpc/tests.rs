@@ -226,7 +226,8 @@ async fn a_server_that_takes_no_new_connections_fails_although_it_serves_its_old
             target(&AnySpec::Grpc(spec), testing::endpoint(listener.local_addr().unwrap()));
         let _serving = testing::spawn(async move {
             let (stream, _) = listener.accept().await.unwrap();
-            drop(listener);
+            // Closing is not enough: a process that another test is just starting has a copy of the socket.
+            socket2::SockRef::from(&listener).shutdown(std::net::Shutdown::Read).unwrap();
             let service = TowerToHyperService::new(HealthServer::new(Fake::default()));
             let serving = hyper::server::conn::http2::Builder::new(TokioExecutor::new())
                 .serve_connection(TokioIo::new(stream), service);
