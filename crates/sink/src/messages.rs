@@ -25,7 +25,7 @@ mod sample;
 mod standby;
 mod successors;
 mod template;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;

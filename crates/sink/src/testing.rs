@@ -4,12 +4,15 @@
 #![cfg_attr(not(test), allow(dead_code, reason = "other crates use only a part of this"))]
 
 use std::{
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use http::StatusCode;
+use serde_json::Value;
 use tokio::{sync::mpsc, time::sleep};
+use tokio_util::sync::CancellationToken;
 
 use rollcall_judge::{Machine, Maintenance};
 use rollcall_model::{CheckKey, Observation, Outcome, Reason, ServiceName, Status, clock};
@@ -18,6 +21,7 @@ use rollcall_monitor::{
     checks::{Check, CheckTable, CommandSenders, Registration, Source, checkpoint::Checkpoint},
     cluster::{ClusterChecks, SharedCheck},
     events::Log,
+    incidents::Incidents,
     posts::Posts,
 };
 use rollcall_outbound::http::Error;
@@ -25,7 +29,12 @@ use rollcall_probe::{Probe, parse_short};
 use rollcall_runtime::metrics::{Daemon, outbound::Outbound};
 use rollcall_source::{SourceId, testing::discovered};
 
-use super::{delivery::Receiver, observed::Observed};
+use super::{
+    alertmanager::testing::run_posting,
+    delivery::Receiver,
+    messages::{Audience, Severity, testing::run_messages},
+    observed::Observed,
+};
 
 pub const FAILS: Outcome = Outcome::Failure(Reason::ConnectionRefused);
 
@@ -117,6 +126,30 @@ impl World {
         observation.detail = (outcome == FAILS).then(|| "refused".into());
         self.monitor.observe(&check, &mut machine, observation);
     }
+}
+
+/// Runs a `chat`, a `pager` and direct alerts with their default settings, and never returns. `post` gets each
+/// notification with the name of its receiver; that of an alert is `alert` or `alert-end`.
+pub async fn run_receivers(
+    observed: Observed,
+    incidents: &Incidents,
+    folder: &Path,
+    post: impl Fn(&'static str, Value) + Sync,
+) {
+    let (stop, events) = (CancellationToken::new(), Log::new(1));
+    let pager =
+        Audience { min_severity: Severity::Critical, is_pager: true, ..Audience::default() };
+    let messages = async |name, audience| {
+        let post = |message| post(name, message);
+        run_messages((incidents.clone(), audience), folder.join(name), &stop, post).await;
+    };
+    let alerts = run_posting(
+        (observed, events.follow(0).1),
+        (incidents.clone(), folder.to_owned()),
+        &stop,
+        |alert, fires| post(if fires { "alert" } else { "alert-end" }, alert),
+    );
+    tokio::join!(biased; messages("chat", Audience::default()), messages("pager", pager), alerts);
 }
 
 /// A cluster in which each of these targets has the status, and something has always changed.

@@ -9,6 +9,7 @@ pub mod etcd;
 pub mod pki;
 pub mod ports;
 pub mod process;
+pub mod record;
 pub mod wait;
 
 use std::{

@@ -8,6 +8,7 @@ mod losses;
 mod namespaces;
 mod networks;
 mod node_leases;
+mod notifications;
 mod planner;
 mod profiles;
 mod reports;

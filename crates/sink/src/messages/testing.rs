@@ -1,9 +1,14 @@
 //! The messages of a daemon without HTTP, for tests of all that leads to them.
 
-use rollcall_runtime::metrics::Daemon;
+use std::{path::PathBuf, sync::Arc};
 
-use super::*;
-use crate::testing::Fake;
+use tokio_util::sync::CancellationToken;
+
+use rollcall_monitor::incidents::Incidents;
+use rollcall_runtime::metrics::{Daemon, outbound::Outbound as Metrics};
+
+use super::{Announcer, Audience, Message};
+use crate::{delivery::Delivery, testing::Fake};
 
 /// Runs a webhook until `stop`, with its outbox in `file`. `post` gets each message as templates do.
 pub(crate) async fn run_messages(

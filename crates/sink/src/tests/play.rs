@@ -26,6 +26,7 @@ use rollcall_judge::{Thresholds, Verdict};
 use rollcall_model::{
     Answer, Certificate, Observation, Outcome, Pace, Reason, Schedule,
     clock::{self, Timestamp, played},
+    hash,
 };
 use rollcall_monitor::{
     Monitor,
@@ -105,6 +106,8 @@ pub(super) struct Heard {
     pub(super) last_verdict: Ms,
     pub(super) proxy: ProxyState,
     pub(super) log: Vec<String>,
+    /// Every message and alert, whole, with its time and its receiver.
+    record: Vec<String>,
     /// What the chat and the pager of each team have heard.
     pub(super) teams: BTreeMap<&'static str, Self>,
     /// The labels of the alerts that fire, by their group.
@@ -180,6 +183,7 @@ impl Heard {
     }
 
     pub(super) fn alert(&mut self, alert: &Value, fires: bool, at: Ms) {
+        self.record.push(format!("{at} {} {alert}", if fires { "alert" } else { "alert-end" }));
         let labels = &alert["labels"];
         let service = labels["service_name"].as_str().unwrap();
         let key = labels["incident"].as_str().unwrap_or(service);
@@ -346,7 +350,11 @@ pub(super) fn play(script: &Script) -> Heard {
             world.keep_daemon(operator, folder.path().join(daemon.to_string()))
         });
         join_all(daemons).await;
-        std::mem::take(&mut *world.heard.lock().unwrap())
+        let heard = std::mem::take(&mut *world.heard.lock().unwrap());
+        // Several tests make different scripts from one seed.
+        let name = format!("daemon-{}-{:x}", script.seed, hash::check("", &format!("{script:?}")));
+        rollcall_testing::record::write(&name, &heard.record);
+        heard
     })
 }
 
@@ -447,9 +455,11 @@ impl World {
             ..chat.clone()
         };
         let run = async |kind: &str, audience, hear: fn(&mut Heard, &Value, Ms)| {
-            let file = folder.join(format!("{kind}{}", team.map_or("", |it| it.name)));
+            let name = format!("{kind}{}", team.map_or("", |team| team.name));
+            let file = folder.join(&name);
             let post = |message: Value| {
                 let all = &mut *self.heard.lock().unwrap();
+                all.record.push(format!("{} {name} {message}", self.now()));
                 let own = match team {
                     Some(team) => all.teams.entry(team.name).or_default(),
                     None => all,

@@ -39,6 +39,8 @@ pub(super) struct Cluster {
     pub(super) texts: BTreeMap<&'static str, String>,
     /// When a further node was lost, if one has been.
     pub(super) node_lost: Option<Millis>,
+    /// When each of the [`NODES`] was lost that has been.
+    pub(super) silent_nodes: BTreeMap<&'static str, Millis>,
     pub(super) outage_ended: Option<Millis>,
     pub(super) flaws: Vec<Flaw>,
     pub(super) verdicts: Verdicts,
@@ -54,7 +56,7 @@ pub(super) struct Cluster {
     pub(super) is_writer_stuck: bool,
     /// The nodes of each target, by its UID.
     probers: BTreeMap<String, Vec<String>>,
-    reports: Reports,
+    pub(super) reports: Reports,
 }
 
 fn metadata(name: &str, uid: &str) -> Value {
@@ -81,6 +83,7 @@ impl Cluster {
             entries: BTreeMap::new(),
             texts: BTreeMap::new(),
             node_lost: None,
+            silent_nodes: BTreeMap::new(),
             outage_ended: None,
             flaws: Vec::new(),
             verdicts: Verdicts::default(),
@@ -225,14 +228,17 @@ impl Cluster {
         }
         let config = &self.config;
         let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
-        let nodes = NODES.map(|it| json!({ "metadata": metadata(it, it), "status": ready }));
-        let lost = self.node_lost.map(|at| {
+        let lost_node = |name: &str, at: Millis| {
             let since = Timestamp::from_millis(at).to_string();
             let silent =
                 json!({ "type": "Ready", "status": "Unknown", "lastTransitionTime": since });
-            let name = format!("lost{at}");
-            json!({ "metadata": metadata(&name, &name), "status": { "conditions": [silent] } })
+            json!({ "metadata": metadata(name, name), "status": { "conditions": [silent] } })
+        };
+        let nodes = NODES.map(|name| match self.silent_nodes.get(name) {
+            Some(at) => lost_node(name, *at),
+            None => json!({ "metadata": metadata(name, name), "status": ready }),
         });
+        let lost = self.node_lost.map(|at| lost_node(&format!("lost{at}"), at));
         let agents = self.agents.iter().map(|(node, uid)| {
             let container = json!({ "name": "agent", "env": [{ "name": REPORT_LEASE }] });
             let spec = json!({ "nodeName": node, "containers": [container] });
