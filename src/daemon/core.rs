@@ -68,6 +68,8 @@ pub(super) struct Core {
     /// From then on.
     pub(super) cluster: Option<Cluster>,
     pub(super) shared: Option<Arc<SharedChecks>>,
+    /// Present if the daemon is a Kubernetes hub.
+    pub(super) hub: Option<rollcall_monitor::hub::Handle>,
     pub(super) agent: Arc<Agent>,
     tag_expiry: Arc<TagExpiry>,
     pub(super) maintenance: Arc<Planner>,
@@ -109,9 +111,10 @@ impl Core {
         let (probed, commands) = mpsc::channel(COMMAND_DEPTH);
         let (pushed, passive) = mpsc::channel(COMMAND_DEPTH);
         let check_table = Arc::new(CheckTable::new(remembered, CommandSenders { probed, pushed }));
-        if config.kubernetes.is_hub() {
-            check_table.change_hub(|_| {});
-        }
+        let hub = config
+            .kubernetes
+            .is_hub()
+            .then(|| rollcall_monitor::hub::Handle::new(Arc::clone(&check_table)));
         let (metrics, events) = (metrics::Daemon::new(), events::Log::new(config.event_history));
         let outbound = Outbound::new(&config.outbound, &metrics).map_err(Fault::of("outbound"))?;
         let node = config.node_name.as_str().into();
@@ -134,6 +137,7 @@ impl Core {
         let maintenance = Arc::new(Planner::new(&agent, windows, has_pods));
         let agent = Arc::new(agent);
         let core = Self {
+            hub,
             services: Arc::default(),
             pulse: Arc::default(),
             notices: watch::Sender::default(),
@@ -295,6 +299,7 @@ impl Core {
     pub(super) fn reloaded(&self) -> Reloaded {
         Reloaded {
             unread_sources: self.unread_sources.clone(),
+            hub: self.hub.clone(),
             agent: Arc::clone(&self.agent),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
@@ -314,6 +319,7 @@ impl Core {
             datacenters: Arc::clone(&self.datacenters),
             cluster: self.cluster.clone(),
             shared: self.shared.clone(),
+            hub: self.hub.clone(),
             tag_expiry: Arc::clone(&self.tag_expiry),
             maintenance: Arc::clone(&self.maintenance),
             jobs: Arc::clone(&self.jobs),

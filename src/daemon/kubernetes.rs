@@ -18,7 +18,7 @@ use rollcall_monitor::node_report::Coverage;
 use rollcall_runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks};
 use rollcall_source::feed::Feed;
 
-use super::{Fault, sources::Sources};
+use super::{Fault, hub, sources::Sources};
 use crate::daemon::config::Settings;
 
 /// Starts discovery once the configuration has been applied, and the readiness gate and reports if they are on.
@@ -33,9 +33,9 @@ pub(super) async fn start(
         name: "kubernetes",
         said: format!("`kubernetes.enabled` is set, but no cluster was found: {error}"),
     })?;
-    if let Some(own) = &config.kubernetes.hub {
-        core.check_table.change_hub(|hub| hub.id = cluster.hub(&own.name));
-        super::hub::start(sources, (config, own), (client, peer_port), tasks);
+    if let (Some(own), Some(published)) = (&config.kubernetes.hub, core.hub.clone()) {
+        published.change(|hub| hub.id = cluster.hub(&own.name));
+        hub::start(sources, config, hub::Setup { own, published, client, port: peer_port }, tasks);
         return Ok(());
     }
     if peer_port.is_none() && config.kubernetes.peers > 0 {

@@ -210,13 +210,21 @@ pub(super) struct Receivers {
     outbound: Outbound,
     data_dir: PathBuf,
     node_name: String,
-    /// Whether the daemon knows of all instances of its services.
-    sees_all: bool,
-    /// Whether a hub tells people of its notices.
-    reports_to_hub: bool,
+    scope: Scope,
     /// Whether there are outboxes without a receiver, which are dropped after a while.
     has_orphans: bool,
     stop: CancellationToken,
+}
+
+/// What the daemon sees, and so has to tell.
+#[derive(Debug)]
+struct Scope {
+    /// Whether it knows of all instances of its services.
+    sees_all: bool,
+    /// Whether the targets are its own, and not those of its agents.
+    probes_targets: bool,
+    /// Whether a hub tells people of its notices.
+    reports_to_hub: bool,
 }
 
 #[derive(Debug)]
@@ -253,8 +261,11 @@ impl Receivers {
             outbound: core.outbound.clone(),
             data_dir: config.data_dir.clone(),
             node_name: config.node_name.clone(),
-            sees_all: !config.kubernetes.enabled || config.kubernetes.is_hub(),
-            reports_to_hub: config.kubernetes.report_lease.is_some(),
+            scope: Scope {
+                sees_all: !config.kubernetes.enabled || config.kubernetes.is_hub(),
+                probes_targets: !config.kubernetes.is_hub(),
+                reports_to_hub: config.kubernetes.report_lease.is_some(),
+            },
             has_orphans: false,
             stop,
         }
@@ -413,22 +424,23 @@ impl Receivers {
         let name = format!("{:016x}", hash::check(&hook.url, &hook.config.identity(same)));
         let elections = self.elections.clone().filter(|_| sees_all);
         let standby = elections.map(|(elections, lease)| Standby::new(elections, name, lease));
-        let observed = (!self.reports_to_hub).then(|| Arc::clone(&self.observed));
+        let observed = (!self.scope.reports_to_hub).then(|| Arc::clone(&self.observed));
         Announcer { incidents: self.incidents.clone(), observed, audience, standby }
     }
 
     fn alerter(&self, config: &AlertingConfig) -> Alerter {
         let place = Place {
             node_name: &self.node_name,
-            sees_all: self.sees_all,
+            sees_all: self.scope.sees_all,
             is_in_cluster: self.observed.is_in_cluster(),
+            probes_targets: self.scope.probes_targets,
             exempt: kubernetes::PEERS,
         };
         Alerter {
             rules: Rules::new(config, place),
             observed: Arc::clone(&self.observed),
             incidents: self.incidents.clone(),
-            reports_to_hub: self.reports_to_hub,
+            reports_to_hub: self.scope.reports_to_hub,
             resend_interval: config.resend_interval.get(),
             lease: self.elections.as_ref().map_or(Duration::ZERO, |(_, lease)| *lease),
             folder: self.data_dir.clone(),

@@ -35,7 +35,7 @@ use rollcall_model::clock;
 use rollcall_monitor::{
     blind_spots::{BlindSpots, Cause, State},
     checks::{Difference, Registration},
-    hub::Role,
+    hub::{self, Role},
     services::Services,
 };
 use rollcall_outbound::Outbound;
@@ -97,6 +97,7 @@ pub(super) struct Reloaded {
     pub(super) maintenance: Arc<Planner>,
     pub(super) jobs: Arc<Jobs>,
     pub(super) unread_sources: TaskTracker,
+    pub(super) hub: Option<hub::Handle>,
 }
 
 impl Reloaded {
@@ -247,7 +248,7 @@ impl Reloader {
     /// Tells the `former` receivers if a reload has left nobody to tell. A hub's leader speaks for its agents.
     fn say_farewell(&mut self, former: Option<Arc<Samples>>, config: &Settings, parts: &Reloaded) {
         let is_left = self.samples.load().as_ref().is_none_or(|it| it.reaches_people());
-        let hub = parts.agent.local.check_table.hub();
+        let hub = parts.hub.as_ref().map(hub::Handle::present);
         let speaks = hub.map_or(!config.kubernetes.has_hub, |hub| hub.role != Role::Standby);
         if let Some(former) = former.filter(|it| it.reaches_people() && !is_left && speaks) {
             warn!("The configuration has no receivers any more; nobody is told of an outage");

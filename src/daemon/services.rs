@@ -8,8 +8,9 @@ use tokio_util::sync::CancellationToken;
 use rollcall_api::Readiness;
 use rollcall_cluster::{acknowledgements::Key, shared::Catalog};
 use rollcall_monitor::{
+    hub::Workloads,
     incidents::rechecks,
-    services::{Local, Workloads, population::Population},
+    services::{Local, population::Population},
 };
 use rollcall_runtime::tasks::Tasks;
 
@@ -35,7 +36,10 @@ pub(super) async fn start(
         Arc::new(Catalog::new(Arc::clone(shared)))
     } else {
         let local = Local::new(Arc::clone(&core.check_table)).awaiting(core.unread_sources.clone());
-        if config.kubernetes.is_hub() { Arc::new(Workloads(local)) } else { Arc::new(local) }
+        match core.hub.clone() {
+            Some(hub) => Arc::new(Workloads { local, hub }),
+            None => Arc::new(local),
+        }
     };
     let (check_table, metrics) = (Arc::clone(&core.check_table), core.metrics.incidents.clone());
     let (mut readiness, mut events) = (core.readiness.subscribe(), core.events.follow(u64::MAX).1);

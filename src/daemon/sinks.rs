@@ -62,7 +62,8 @@ fn observe(core: &Core, stop: &CancellationToken, tasks: &mut Tasks) -> Arc<Obse
     };
     tasks.spawn_until(stop, "blind spots", watch.run());
     let cluster = core.shared.clone().map(|shared| shared as Arc<dyn ClusterChecks>);
-    let observed = Observed::new(Arc::clone(&core.check_table), cluster);
+    let observed = Observed::new(Arc::clone(&core.check_table), cluster)
+        .with_authority(core.hub.clone().map(|hub| Arc::new(hub) as _));
     let observed = Arc::new(observed.publishing(core.notices.clone()));
     let (own, mut readiness) = (Arc::clone(&observed), core.readiness.subscribe());
     let unread = core.unread_sources.clone();

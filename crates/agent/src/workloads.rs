@@ -9,7 +9,7 @@ use rollcall_judge::workload::Condition;
 use rollcall_model::{CheckKey, Status};
 use rollcall_monitor::{
     checks::Check,
-    hub::{CHECK, Report},
+    hub::{self, CHECK, Report},
 };
 use rollcall_store::row::Health;
 
@@ -25,9 +25,9 @@ const AT_REST: Duration = Duration::from_secs(5);
 const AT_ONCE: usize = 256;
 
 /// Never returns. What cannot be recorded, as for an instance that is not registered yet, is left to the next round.
-pub async fn follow(agent: Arc<Agent>) {
+pub async fn follow(agent: Arc<Agent>, handle: hub::Handle) {
     loop {
-        let hub = agent.local.check_table.hub().unwrap_or_default();
+        let hub = handle.present();
         let (mut due, mut is_settled) = (Vec::new(), true);
         for report in hub.all() {
             let check = check_of(&agent, report);
@@ -42,7 +42,7 @@ pub async fn follow(agent: Arc<Agent>) {
         };
         stream::iter(due).for_each_concurrent(AT_ONCE, record).await;
         sleep(EVERY).await;
-        let is_same = || agent.local.check_table.hub().is_some_and(|it| Arc::ptr_eq(&it, &hub));
+        let is_same = || Arc::ptr_eq(&handle.present(), &hub);
         while Instant::now() < end && is_same() {
             sleep(EVERY).await;
         }

@@ -13,6 +13,7 @@ use crate::exposition::Scrape;
 impl Scrape {
     /// Starts a scrape of the current targets.
     pub fn new(registry: &CheckTable, store: Arc<Store>, daemon: Daemon, config: &Config) -> Self {
-        Self::start(registry, store, daemon, &Settings::from(config.clone()), Format::Text)
+        let sources = crate::exposition::Sources { registry, store, daemon, hub: None };
+        Self::start(sources, &Settings::from(config.clone()), Format::Text)
     }
 }

@@ -153,16 +153,19 @@ struct Opened {
     text: String,
 }
 
+/// What a scrape reads.
+pub(crate) struct Sources<'a> {
+    pub(crate) registry: &'a CheckTable,
+    pub(crate) store: Arc<Store>,
+    pub(crate) daemon: Daemon,
+    pub(crate) hub: Option<Arc<rollcall_monitor::hub::Hub>>,
+}
+
 impl Scrape {
     /// Starts a scrape of the current targets. Protobuf needs native histograms to be on.
-    pub(crate) fn start(
-        registry: &CheckTable,
-        store: Arc<Store>,
-        daemon: Daemon,
-        config: &Settings,
-        format: Format,
-    ) -> Self {
-        let hub = hub::Series::of(registry);
+    pub(crate) fn start(sources: Sources<'_>, config: &Settings, format: Format) -> Self {
+        let Sources { registry, store, daemon, hub } = sources;
+        let hub = hub.map(|hub| hub::Series::new(hub, registry));
         let (rows, checks) = match config.per_target {
             _ if hub.is_some() => (Vec::new(), Vec::new()),
             PerTarget::Off => (class::rows(registry.walk().flatten()), Vec::new()),

@@ -199,7 +199,7 @@ async fn index(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
 async fn ready(State(app): State<Arc<App>>) -> Response {
     let unready = |text| ApiError::unavailable(text).into_response();
     let readiness = *app.view.readiness.borrow();
-    let hub = app.view.check_table.hub().unwrap_or_default();
+    let hub = app.view.hub().unwrap_or_default();
     if let Some(why) = hub.obstacle() {
         return ApiError::unavailable(format!("{why}\n")).into_response();
     }

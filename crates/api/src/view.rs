@@ -15,7 +15,14 @@ use rollcall_agent::{
 use rollcall_cluster::{Cluster, shared::SharedChecks};
 use rollcall_judge::self_health::SelfHealth;
 use rollcall_model::clock::Timestamp;
-use rollcall_monitor::{checks::CheckTable, events, incidents::Incidents, services::Services};
+use rollcall_monitor::{
+    blind_spots::{self, Statement},
+    checks::CheckTable,
+    events,
+    hub::{self, Hub},
+    incidents::Incidents,
+    services::Services,
+};
 use rollcall_outbound::datacenters::Datacenters;
 use rollcall_runtime::{log::Streams, metrics};
 use rollcall_store::{Store, Tables, expiry::Renewer};
@@ -70,12 +77,24 @@ pub struct DaemonView {
     /// `None` if the daemon is alone.
     pub cluster: Option<Cluster>,
     pub shared: Option<Arc<SharedChecks>>,
+    /// Present if the daemon is a Kubernetes hub.
+    pub hub: Option<hub::Handle>,
     pub tag_expiry: Arc<TagExpiry>,
     pub maintenance: Arc<Planner>,
     pub jobs: Arc<Jobs>,
 }
 
 impl DaemonView {
+    /// The present verdicts on workloads and nodes, if the daemon is a hub.
+    pub(crate) fn hub(&self) -> Option<Arc<Hub>> {
+        self.hub.as_ref().map(hub::Handle::present)
+    }
+
+    /// What is to be said of the blind spots of the daemon and, at a hub, of its agents.
+    pub(crate) fn blind_spots(&self) -> Vec<Statement> {
+        blind_spots::statements(&self.check_table, self.hub().and_then(|hub| hub.notices.clone()))
+    }
+
     /// What consumers see, with keys and sessions: a mirror of etcd in a cluster, otherwise
     /// [`DaemonView::store`].
     pub(crate) const fn catalog(&self) -> &Arc<Store> {

@@ -32,6 +32,7 @@ use std::num::NonZeroU32;
 use rollcall_model::{Outcome, Status, closed_set};
 
 mod ahead;
+pub mod alarm;
 pub mod canary_analysis;
 pub mod error_rate;
 pub mod incident;

@@ -1,27 +1,37 @@
-//! Whether the page of a service is open, and if not, why.
+//! Whether the page of a service is open, and if not, why. Nothing else holds a page, apart from a webhook's `delay`.
 //!
 //! ```text
 //! Quiet ──verdict pages──▶ Held ──no hold left──▶ Open ──verdict ends──▶ Closing ──▶ Quiet
 //!                                                   ▲───────relapse─────────┘
 //! ```
 //!
-//! A [`Tracker`] is part of a stored incident: a new field needs a default.
+//! A [`Tracker`] is in one of these states. `hold` has the reasons for which a page is held, [`timing`] their limits, and
+//! `record` the form in which a tracker is stored.
 
 use serde::{Deserialize, Serialize};
 
+mod downtime;
+mod hold;
+mod record;
 #[cfg(test)]
 mod tests;
 pub mod timing;
 
-use rollcall_model::{Millis, closed_set};
+use rollcall_model::Millis;
 
-use self::timing::{CLOSING, LOOK_AROUND, PROBE, PROBE_IF_DOWN, RELAPSE, has_passed};
-use super::service::{Condition, Counts};
+pub use self::hold::Hold;
+pub(crate) use self::hold::Inputs;
+use self::{
+    downtime::Downtime,
+    hold::Wait,
+    record::Record,
+    timing::{CLOSING, RELAPSE, has_passed},
+};
 
 /// So many pages, each opened while the last was closing, are a crash loop.
 const CRASH_LOOP: u32 = 3;
 
-/// In the order of urgency.
+/// The state of a page as receivers see it, in the order of urgency.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Page {
     #[default]
@@ -38,28 +48,6 @@ pub enum Page {
     Open,
 }
 
-closed_set! {
-    /// Why a page does not open.
-    #[derive(Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    pub Hold {
-        Muted = "muted",
-        /// Its latest probes have passed, though not enough of them to change the verdict.
-        Recovering = "recovering",
-        /// The verdict has not paged for as long as is demanded.
-        Delayed = "delayed",
-        /// It is only known to have failed before the daemon restarted.
-        Unconfirmed = "unconfirmed",
-        /// The failing instances are probed again. An instance stays critical until its next probe, so in a rolling
-        /// restart those that are back count together with the one that is away.
-        Verifying = "verifying",
-        /// Its dependencies, or other instances at its place, are probed, since they may show the cause.
-        LookingAround = "looking_around",
-        /// It follows the outage of a dependency, whose page stands for its own and has not opened.
-        Dependency = "dependency",
-    }
-}
-
 impl Page {
     /// Whether a pager has it open.
     pub const fn is_firing(self) -> bool {
@@ -67,205 +55,145 @@ impl Page {
     }
 }
 
-/// What a sample says about a failing service.
-#[derive(Debug, Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
-pub(crate) struct Inputs {
-    pub(crate) counts: Counts,
-    /// Whether the verdict pages even without the failures that are fading.
-    pub(crate) is_current: bool,
-    /// When the instance failed that has just tipped the verdict, if one has.
-    pub(crate) tipped_at: Option<Millis>,
-    /// Each failing instance has been seen to fail at this moment or later.
-    pub(crate) oldest_evidence: Millis,
-    pub(crate) delay: Millis,
-    pub(crate) is_muted: bool,
-    pub(crate) is_unconfirmed: bool,
-    pub(crate) awaits_cause: bool,
-    pub(crate) awaits_dependency: bool,
-}
-
 /// The page of a service, from one sample to the next.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(from = "Record", into = "Record")]
 pub struct Tracker {
-    #[serde(rename = "page")]
-    phase: Phase,
+    state: State,
     downtime: Downtime,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hold: Option<(Hold, Option<Millis>)>,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Phase {
-    #[default]
-    NotDue,
-    Delayed,
-    /// It has waited for probes `since` then. Each failing instance has to fail one that starts `after` this.
-    Verifying {
-        since: Millis,
-        after: Millis,
-        /// Whether each has done so once already.
-        #[serde(default)]
-        is_repeated: bool,
-    },
-    Due,
-}
-
-/// For how long the verdict has paged, over the relapses of a crash loop.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-struct Downtime {
-    /// Since when it pages, if it does.
-    since: Option<Millis>,
-    /// The sum of the spells before, and the end of the last.
-    earlier: Millis,
-    ended: Option<Millis>,
-    /// When the page last began to close, and the last of the failures that have kept it from that since.
-    page_ended: Option<Millis>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_error: Option<Millis>,
-    /// How often it has opened without having closed.
-    pages: u32,
-    #[serde(rename = "is_confirmed")]
-    is_firing: bool,
-    /// Whether a probe has failed while it was closing.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    /// The end of the outage behind the last page. It is kept after that has closed.
+    recovery: Option<Recovery>,
+    /// How often the page has opened without having closed in between.
+    openings: u32,
+    /// Whether a probe has failed while the page was closing.
     has_relapsed: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Quiet,
+    Held(Wait),
+    Open,
+    /// A relapse is held like a first failure, and the page goes on closing meanwhile.
+    Closing {
+        relapse: Option<Wait>,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Recovery {
+    /// When the page began to close.
+    began: Millis,
+    /// The last of the repeated failures that have put off its closing since.
+    last_error: Option<Millis>,
 }
 
 impl Tracker {
     pub fn page(&self) -> Page {
-        match (self.downtime.is_firing, self.phase, self.recovered()) {
-            (true, Phase::Due, _) => Page::Open,
-            (true, _, Some(recovered)) => Page::Closing { until: recovered + CLOSING },
-            _ => self.hold.map_or(Page::Quiet, |(reason, until)| Page::Held { reason, until }),
+        match self.state {
+            State::Quiet => Page::Quiet,
+            State::Held(Wait { reason, until, .. }) => Page::Held { reason, until },
+            State::Open => Page::Open,
+            State::Closing { .. } => {
+                Page::Closing { until: self.recovered().unwrap_or_default() + CLOSING }
+            }
         }
     }
 
     /// Applies a sample in which the service fails.
     pub(crate) fn step(&mut self, inputs: &Inputs, now: Millis) {
-        let left = inputs.delay - self.downtime.follow(inputs.is_current, now);
-        let (phase, hold) = match self.page() {
-            Page::Open if inputs.counts.may_page() => (Phase::Due, None),
-            _ if !inputs.counts.pages() => (Phase::NotDue, None),
-            _ if inputs.is_muted => (Phase::NotDue, Some((Hold::Muted, None))),
-            _ if !inputs.is_current => (Phase::NotDue, Some((Hold::Recovering, None))),
-            _ if left > 0 => (Phase::Delayed, Some((Hold::Delayed, Some(now + left)))),
-            Page::Quiet | Page::Held { .. } | Page::Closing { .. } | Page::Open => {
-                self.await_probes(inputs, now)
-            }
-        };
-        self.enter(phase, now);
-        self.hold = hold;
-    }
-
-    fn await_probes(
-        &self,
-        inputs: &Inputs,
-        now: Millis,
-    ) -> (Phase, Option<(Hold, Option<Millis>)>) {
-        let (since, mut after, mut is_repeated) = match self.phase {
-            Phase::Verifying { since, after, is_repeated } => (since, after, is_repeated),
-            Phase::Delayed => (now, now, false),
-            // The failure that has tipped the verdict counts as such a probe.
-            Phase::NotDue | Phase::Due => (now, inputs.tipped_at.unwrap_or(now), false),
-        };
-        let is_down = inputs.counts.verdict().condition == Condition::Down;
-        // In a rolling restart, an instance that is back may fail one probe by chance.
-        if !is_down && !is_repeated && inputs.oldest_evidence >= after {
-            (after, is_repeated) = (now, true);
+        self.downtime.follow(inputs.is_current, now);
+        // An instance whose result is pending may well fail too, and lack of news is no recovery.
+        if self.state == State::Open && inputs.health.may_page() {
+            return;
         }
-        let is_verified = inputs.oldest_evidence >= after || inputs.counts.errors().is_some();
-        let holds = [
-            (!is_verified, Hold::Verifying, Some(if is_down { PROBE_IF_DOWN } else { PROBE })),
-            (inputs.is_unconfirmed, Hold::Unconfirmed, None),
-            // The cause of a relapse has been told.
-            (
-                inputs.awaits_cause && !self.downtime.is_firing,
-                Hold::LookingAround,
-                Some(LOOK_AROUND),
-            ),
-            (inputs.awaits_dependency && !self.downtime.is_firing, Hold::Dependency, None),
-        ];
-        let first = holds.into_iter().find(|(applies, _, limit)| {
-            *applies && limit.is_none_or(|limit| !has_passed(since, limit, now))
-        });
-        first.map_or((Phase::Due, None), |(_, reason, limit)| {
-            (
-                Phase::Verifying { since, after, is_repeated },
-                Some((reason, limit.map(|limit| since + limit))),
-            )
-        })
-    }
-
-    fn enter(&mut self, phase: Phase, now: Millis) {
-        let (was_open, past) = (self.page() == Page::Open, &mut self.downtime);
-        if phase == Phase::Due && !was_open {
-            past.pages = if past.is_firing { past.pages.saturating_add(1) } else { 1 };
-            (past.has_relapsed, past.is_firing) = (past.is_firing, true);
-        } else if phase != Phase::Due && was_open {
-            (past.page_ended, past.last_error) = (Some(now), None);
+        if !inputs.health.pages() {
+            return self.stand_down(None, now);
         }
-        self.phase = phase;
+        match Wait::next(self, inputs, now) {
+            Some(wait) => self.stand_down(Some(wait), now),
+            None => self.open(),
+        }
     }
 
     /// Applies the sample in which the service has ceased to fail.
     pub(crate) fn end(&mut self, now: Millis) {
         self.downtime.follow(false, now);
-        self.enter(Phase::NotDue, now);
-        self.hold = None;
+        self.stand_down(None, now);
     }
 
-    /// Takes in a failed probe, although it may have changed no status. It puts a recovery in doubt, and one that
-    /// `is_repeated` puts it off, though not for ever.
+    fn open(&mut self) {
+        self.has_relapsed = self.is_closing();
+        self.openings = if self.has_relapsed { self.openings.saturating_add(1) } else { 1 };
+        self.state = State::Open;
+    }
+
+    /// Enters the state for a page that is not to be open, because it is held by `wait` or is not due.
+    fn stand_down(&mut self, wait: Option<Wait>, now: Millis) {
+        if self.state == State::Open {
+            self.recovery = Some(Recovery { began: now, last_error: None });
+        }
+        self.state = match self.state {
+            State::Open | State::Closing { .. } => State::Closing { relapse: wait },
+            State::Quiet | State::Held(_) => wait.map_or(State::Quiet, State::Held),
+        };
+    }
+
+    /// Takes in a failed probe, although it may have changed no status. That puts a recovery in doubt.
     pub(crate) fn note_failure(&mut self, at: Millis, is_repeated: bool) {
-        let is_closing = matches!(self.page(), Page::Closing { .. });
-        let past = &mut self.downtime;
-        if let Some(ended) = past.page_ended.filter(|ended| is_closing && at >= *ended) {
-            past.has_relapsed = true;
-            past.last_error =
-                past.last_error.max(is_repeated.then(|| at.min(ended + RELAPSE - CLOSING)));
+        let is_closing = self.is_closing();
+        let Some(recovery) =
+            self.recovery.as_mut().filter(|recovery| is_closing && at >= recovery.began)
+        else {
+            return;
+        };
+        self.has_relapsed = true;
+        // Repeated failures put off the closing, but not beyond the time in which a relapse is the same incident.
+        if is_repeated {
+            let latest = recovery.began + RELAPSE - CLOSING;
+            recovery.last_error = recovery.last_error.max(Some(at.min(latest)));
         }
     }
 
-    /// Closes the page if its time has come, or if its service `is_out` of service. Call it for every sample.
-    pub(crate) fn expire(&mut self, is_out: bool, now: Millis) {
-        let is_over = is_out || self.recovered().is_none_or(|at| has_passed(at, CLOSING, now));
-        self.downtime.is_firing &= self.phase != Phase::NotDue || !is_over;
+    /// Closes the page if its time has come, or if its service is out of service. Call it for every sample.
+    pub(crate) fn expire(&mut self, is_out_of_service: bool, now: Millis) {
+        let State::Closing { relapse } = self.state else { return };
+        let has_expired = self.recovered().is_none_or(|at| has_passed(at, CLOSING, now));
+        // A relapse that is about to open it again would otherwise ring anew.
+        if (has_expired || is_out_of_service) && !self.is_due() {
+            self.state = relapse.map_or(State::Quiet, State::Held);
+        }
     }
 
     /// When the outage behind the last page ended.
     pub fn recovered(&self) -> Option<Millis> {
-        self.downtime.last_error.or(self.downtime.page_ended)
+        self.recovery.map(|recovery| recovery.last_error.unwrap_or(recovery.began))
     }
 
-    /// Whether the page is closing, and a recovery before has not lasted.
-    pub const fn is_recovery_in_doubt(&self) -> bool {
-        self.downtime.is_firing && self.downtime.has_relapsed
+    /// Whether the page fires, and a recovery before has not lasted.
+    pub fn is_recovery_in_doubt(&self) -> bool {
+        self.has_relapsed && self.page().is_firing()
     }
 
     pub(crate) const fn is_crash_loop(&self) -> bool {
-        self.downtime.pages >= CRASH_LOOP
+        self.openings >= CRASH_LOOP
     }
 
-    /// Whether the page is open, or on its way.
+    /// Whether the page is open, or will be if the service only goes on failing.
     pub(crate) fn is_due(&self) -> bool {
-        self.phase != Phase::NotDue
+        self.state == State::Open || self.hold().is_some_and(Hold::is_temporary)
     }
 
     /// What keeps the page from opening, also while an earlier one is closing.
     pub(crate) fn hold(&self) -> Option<Hold> {
-        self.hold.map(|(reason, _)| reason)
+        self.wait().map(|wait| wait.reason)
     }
 
     /// Since when the failing instances have to be probed again, if they do.
-    pub(crate) const fn awaits_probes_since(&self) -> Option<Millis> {
-        match (self.phase, self.hold) {
-            (Phase::Verifying { after, .. }, Some((Hold::Verifying, _))) => Some(after),
-            _ => None,
-        }
+    pub(crate) fn awaits_probes_since(&self) -> Option<Millis> {
+        let wait = self.wait().filter(|wait| wait.reason == Hold::Verifying)?;
+        Some(wait.probing?.verify_after)
     }
 
     /// When the verdict last ceased to page.
@@ -278,22 +206,16 @@ impl Tracker {
         let Downtime { since, ended, .. } = self.downtime;
         since.is_some() || ended.is_some_and(|ended| !has_passed(ended, CLOSING, now))
     }
-}
 
-impl Downtime {
-    /// Takes in whether the verdict pages. Returns for how long it has done so.
-    fn follow(&mut self, pages: bool, now: Millis) -> Millis {
-        if pages && self.since.is_none() {
-            self.since = Some(now);
-            if self.ended.is_none_or(|ended| has_passed(ended, RELAPSE, now)) {
-                self.earlier = 0;
-            }
+    const fn is_closing(&self) -> bool {
+        matches!(self.state, State::Closing { .. })
+    }
+
+    const fn wait(&self) -> Option<Wait> {
+        match self.state {
+            State::Held(wait) => Some(wait),
+            State::Closing { relapse } => relapse,
+            State::Quiet | State::Open => None,
         }
-        // A clock that is set back must not prolong a delay.
-        let total = self.earlier + self.since.map_or(0, |since| (now - since).abs());
-        if !pages && self.since.take().is_some() {
-            (self.earlier, self.ended) = (total, Some(now));
-        }
-        total
     }
 }

@@ -1,11 +1,15 @@
-//! How a service is doing, from the numbers of its instances in each [`State`].
+//! How a service is doing: by the numbers of its instances in each [`State`], unless its [`Health`] is stated.
 //!
 //! Pages, badges, availability and incidents all read this one [`Verdict`], and `docs/reference/verdicts.md` has the table. The
 //! shipped rules repeat [`Counts::pages`] for the services that no daemon sees whole.
 
 use serde::{Deserialize, Serialize};
 
+mod health;
+
 use rollcall_model::{Status, closed_set};
+
+pub use self::health::Health;
 
 closed_set! {
     /// What a check or an instance contributes to the verdict. An instance has the last of its checks' states.
@@ -99,8 +103,6 @@ pub struct Counts {
     states: [u32; State::COUNT],
     /// The percentage of intermittent errors at those that serve; zero unless `error_rate` has found them.
     errors: u8,
-    /// Whether `workload` has found these failures to be no outage, from more than their number.
-    is_minor: bool,
 }
 
 impl Counts {
@@ -117,10 +119,6 @@ impl Counts {
         let mut counts = Self::default();
         counts.count(state);
         counts
-    }
-
-    pub(crate) const fn without_page(self) -> Self {
-        Self { is_minor: true, ..self }
     }
 
     pub const fn count(&mut self, state: State) {
@@ -175,7 +173,7 @@ impl Counts {
     pub(crate) fn pages_without(&self, recovered: usize) -> bool {
         let is_outnumbered =
             self.failing().saturating_sub(recovered) > self.may_serve() + recovered;
-        self.errors > 0 || (is_outnumbered && !self.is_minor)
+        self.errors > 0 || is_outnumbered
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -185,7 +183,6 @@ impl Counts {
             (true, false) if bad == 0 => Condition::Up,
             (true, _) => Condition::Degraded,
             (false, true) => Condition::Down,
-            (false, false) if self.is_minor => Condition::Degraded,
             _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
                 Condition::Maintenance
             }
@@ -195,15 +192,6 @@ impl Counts {
         let impaired = bad * 100 / (bad + self.sum(&[State::Passing])).max(1);
         let impaired = u8::try_from(impaired).unwrap_or(100).max(self.errors);
         Verdict { condition, pages, impaired }
-    }
-
-    /// The verdict for the public, who count the same instances as `public`. An announced window may hide
-    /// from them the instances that serve.
-    pub fn public_verdict(&self, public: &Self) -> Verdict {
-        let Verdict { condition, impaired, .. } = public.verdict();
-        let own = self.verdict();
-        let is_overstated = condition == Condition::Down && own.condition != Condition::Down;
-        if is_overstated { own } else { Verdict { condition, impaired, ..own } }
     }
 
     pub fn sum(&self, states: &[State]) -> usize {
@@ -273,7 +261,7 @@ mod tests {
     #[test]
     fn a_window_over_the_instances_that_serve_does_not_take_the_service_down() {
         let public = counts("maintenance maintenance critical");
-        let reads = |states| counts(states).public_verdict(&public).condition;
+        let reads = |states| Health::from(counts(states)).public_verdict(public.into()).condition;
         assert_eq!(reads("passing passing critical"), Degraded);
         assert_eq!(reads("critical critical critical"), Down);
     }
@@ -282,7 +270,7 @@ mod tests {
         #[test]
         fn what_the_public_reads_as_down_pages(own: [u8; 8], public: [u8; 8]) {
             let [own, public] = [own, public].map(|all| Counts { states: all.map(|n| u32::from(n % 3)), ..Counts::default() });
-            let verdict = own.public_verdict(&public);
+            let verdict = Health::from(own).public_verdict(public.into());
             prop_assert!(verdict.condition != Down || own.verdict().pages);
         }
     }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 mod baseline;
 mod cause;
 mod circumstances;
+mod handover;
 pub mod node;
 pub mod pod;
 pub mod probe;
@@ -35,7 +36,6 @@ use self::{
     survey::Survey,
     warning::{Inquiry, Warning},
 };
-use super::service::{self, Counts};
 
 pub const MINUTE: Millis = 60_000;
 
@@ -254,27 +254,6 @@ pub struct Memory {
 impl Tally {
     const fn troubled(&self) -> usize {
         self.failing + self.blocked
-    }
-}
-
-impl Verdict {
-    /// The counts by which it is shown, and its availability is measured.
-    pub fn shown_counts(&self) -> Counts {
-        let wanted = self.pods.wanted;
-        if self.is_interrupted { Counts::failing_of(wanted, wanted) } else { self.counts() }
-    }
-
-    /// The same verdict for those who count instances.
-    pub(crate) fn counts(&self) -> Counts {
-        let Evidence { serving, failing, .. } = self.evidence;
-        match self.condition {
-            Condition::Down => Counts::failing_of(failing, failing + serving),
-            Condition::Degraded => Counts::failing_of(failing, failing + serving).without_page(),
-            Condition::Fine if self.pods.serving > 0 => Counts::failing_of(0, self.pods.serving),
-            Condition::Fine if self.is_scaled_to_zero => Counts::of(service::State::Maintenance),
-            Condition::Fine if self.pods.wanted > 0 => Counts::of(service::State::Starting),
-            Condition::Fine => Counts::of(service::State::Passing),
-        }
     }
 }
 

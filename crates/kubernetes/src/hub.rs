@@ -48,7 +48,7 @@ use rollcall_model::{clock, sync::Mutex};
 use rollcall_monitor::{
     blind_spots::{Cause, State},
     checks::CheckTable,
-    hub::{Reports, Subject},
+    hub::{Handle, Reports, Subject},
     node_report::Flaw,
 };
 use rollcall_runtime::{
@@ -89,8 +89,10 @@ pub struct Hub {
     pub own: HubConfig,
     pub client: Client,
     pub metrics: Metrics,
-    /// Gets the reports.
+    /// Gets the blind spots.
     pub check_table: Arc<CheckTable>,
+    /// Gets the reports.
+    pub published: Handle,
     /// `None` until the state of the last leader has been read.
     pub verdicts: Arc<Mutex<Option<Verdicts>>>,
     pub contact: watch::Receiver<Contact>,
@@ -229,7 +231,7 @@ impl Hub {
             let is_frozen = has_judged && freeze.since.is_some();
             self.report_blind_spots(is_frozen, contact.is_recent(), refusal.as_deref());
             let notices = reports.is_some().then(|| Arc::new(caches.notices()));
-            self.check_table.change_hub(|hub| {
+            self.published.change(|hub| {
                 hub.notices = notices.or(hub.notices.take());
                 hub.refusal.clone_from(&refusal);
                 hub.is_outdated = freeze.is_long();

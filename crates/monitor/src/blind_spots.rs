@@ -21,7 +21,7 @@ use rollcall_model::{Reason, closed_set, sync::Mutex};
 pub use self::{watch::Watch, wording::Statement};
 use super::{
     checks::CheckTable,
-    notices::{CUT_OFF, Notice, Notices, Topic},
+    notices::{CUT_OFF, Latest, Notice, Notices, Topic},
 };
 
 /// Most restarts, reloads and changes of a route take less.
@@ -154,9 +154,8 @@ impl BlindSpots {
     }
 }
 
-/// What is to be said of the blind spots of this daemon and, at a hub, of its agents.
-pub fn statements(check_table: &CheckTable) -> Vec<Statement> {
-    let of_agents = check_table.hub().and_then(|hub| hub.notices.clone());
+/// What is to be said of the blind spots of this daemon, and of those among the notices of its agents.
+pub fn statements(check_table: &CheckTable, of_agents: Latest) -> Vec<Statement> {
     let (own, of_agents) = (check_table.blind_spots().due(), of_agents.unwrap_or_default());
     let all: Notices = own.iter().chain(of_agents.due.values()).collect();
     all.due.values().filter_map(|it| Statement::of(it, "")).collect()

@@ -39,7 +39,7 @@ use rollcall_model::{
 use rollcall_probe::{Endpoint, Probe, ProbeSpec};
 
 use crate::{
-    blind_spots::BlindSpots, checks::checkpoint::log::Recent, hub::Hub, latency::Latencies,
+    blind_spots::BlindSpots, checks::checkpoint::log::Recent, latency::Latencies,
     recording::Recorder, state::ClassState, uplink::Uplink,
 };
 use arcstr::ArcStr;
@@ -246,7 +246,6 @@ pub struct CheckTable {
     follow_ups: Mutex<HashSet<CheckKey>>,
     uplink: Uplink,
     blind_spots: BlindSpots,
-    hub: Mutex<Option<Arc<Hub>>>,
     outbox: Outbox,
     latencies: Latencies,
     recorder: Recorder,
@@ -268,7 +267,6 @@ impl CheckTable {
             follow_ups: Mutex::default(),
             uplink: Uplink::default(),
             blind_spots: BlindSpots::default(),
-            hub: Mutex::default(),
             outbox: Outbox::new(commands),
             latencies: Latencies::default(),
             recorder: Recorder::default(),
@@ -459,23 +457,6 @@ impl CheckTable {
     #[doc(hidden)]
     pub const fn blind_spots(&self) -> &BlindSpots {
         &self.blind_spots
-    }
-
-    /// The verdicts on workloads and nodes, if this daemon is a hub.
-    #[doc(hidden)]
-    pub fn hub(&self) -> Option<Arc<Hub>> {
-        self.hub.lock().clone()
-    }
-
-    #[doc(hidden)]
-    pub fn change_hub(&self, change: impl FnOnce(&mut Hub)) {
-        let mut hub = self.hub.lock();
-        let mut next = hub.as_deref().cloned().unwrap_or_default();
-        change(&mut next);
-        if hub.as_deref() != Some(&next) {
-            *hub = Some(Arc::new(next));
-            self.changed.notify();
-        }
     }
 
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. This

@@ -1,23 +1,38 @@
 //! What the Kubernetes hub has found: a verdict on every workload, node and probed target.
 //!
 //! Each is an instance of the check table, with the one check [`CHECK`]. That gives it a place in the registry, and
-//! lets it be put into maintenance. Incidents, alerts and metrics read the verdict itself, which says more.
+//! lets it be put into maintenance. Metrics and the web page read the verdict itself, which says more, and `handover` passes
+//! it on to incidents and alerts.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use rollcall_judge::workload::{Condition, Example, Tally, Verdict, node};
-use rollcall_model::{InstanceId, ServiceName};
+mod handover;
 
-use super::{notices::Latest, profiles::Profile};
+use rollcall_judge::workload::{Condition, Example, Tally, Verdict, node};
+use rollcall_model::{InstanceId, ServiceName, sync::Mutex};
+
+pub use self::handover::Workloads;
+use super::{
+    checks::{CheckTable, discovered},
+    notices::Latest,
+    profiles::Profile,
+};
 
 /// The source of these instances, and the id of their check.
-pub const SOURCE: &str = "kubernetes-workloads";
-pub const CHECK: &str = "available";
+pub const SOURCE: &str = discovered::STATED_SOURCE;
+pub const CHECK: &str = discovered::STATED_CHECK;
 
 /// The verdicts by service, each with the worst first. Workloads of different kinds may have the same name.
 pub type Reports = BTreeMap<ArcStr, Vec<Report>>;
+
+/// Where a hub keeps its present state. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Handle {
+    present: Arc<Mutex<Arc<Hub>>>,
+    check_table: Arc<CheckTable>,
+}
 
 /// A hub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -72,6 +87,28 @@ pub struct Report {
     pub node: Option<node::Condition>,
     /// For a target, the services behind it whose outages explain its own.
     pub follows: Vec<ArcStr>,
+}
+
+impl Handle {
+    /// `check_table` has the hub's instances.
+    pub fn new(check_table: Arc<CheckTable>) -> Self {
+        Self { present: Arc::default(), check_table }
+    }
+
+    pub fn present(&self) -> Arc<Hub> {
+        Arc::clone(&self.present.lock())
+    }
+
+    pub fn change(&self, change: impl FnOnce(&mut Hub)) {
+        let mut present = self.present.lock();
+        let mut next = Hub::clone(&present);
+        change(&mut next);
+        if **present != next {
+            *present = Arc::new(next);
+            // A verdict is the status of its instance, so those who follow the check table have to look again.
+            self.check_table.touch();
+        }
+    }
 }
 
 impl Hub {

@@ -3,8 +3,7 @@
 //! They are derived by `judge::incident` from the samples that `services` takes. Whoever tells people of
 //! incidents reads [`Incidents::present`], and waits on [`Incidents::changes`].
 //!
-//! Direct alerts, messages and, by way of metrics, the rules all take from it the page of each service, and from its
-//! `FailingService` the cause.
+//! Direct alerts, messages and, by way of metrics, the rules all take from it the `ServiceState` of each service.
 //!
 //! The checks of nodes count as the service `_node`. Incidents are saved
 //! within 5 seconds of a change. For a minute after a start, a service without a status does not
@@ -23,7 +22,7 @@ mod standby;
 
 use rollcall_judge::{
     incident::{
-        Acknowledgement, Coverage, FailingServices, History, Incident, Pages, Sample,
+        Acknowledgement, Coverage, History, Incident, Sample, ServiceState, ServiceStates,
         dependencies::Problem,
     },
     page::Page,
@@ -69,14 +68,13 @@ fn file(directory: &Path) -> StateFile {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IncidentState {
     pub history: Arc<History>,
-    pub standings: Arc<FailingServices>,
-    pub pages: Arc<Pages>,
+    pub services: Arc<ServiceStates>,
     /// Those of all services. One whose page fires has the labels with which that began.
     pub profiles: Arc<Profiles>,
     pub problems: Vec<Problem>,
     pub acknowledgements: Arc<[Acknowledgement]>,
     /// Whether failures may be missing, because not everything has been listed and probed yet.
-    pub is_starting: bool,
+    pub is_warming_up: bool,
     /// Whether what other daemons have found may be missing, because the catalog is out of date.
     pub is_stale: bool,
     /// Whether it comes from a sample. Before the first, it has no pages.
@@ -97,23 +95,23 @@ impl IncidentState {
 
     /// Whether a service without a page is known to need none.
     pub const fn has_all_pages(&self) -> bool {
-        self.is_sampled && !self.is_starting && !self.is_stale
+        self.is_sampled && !self.is_warming_up && !self.is_stale
     }
 
     /// For how long it can be relied on if no status changes.
     pub(super) fn valid_for(&self) -> Duration {
-        // A probe that passes again is no change, but is what these wait for.
-        if self.standings.values().any(|it| it.is_unsettled || !it.awaited_dependencies.is_empty())
-        {
+        let mut failures = self.services.failures().map(|(_, failure)| failure);
+        let is_closing = |(_, state): (_, &ServiceState)| {
+            matches!(state.page, Page::Closing { .. }) || state.firing.is_tentative
+        };
+        // A probe that passes again is no change, but is what an unsettled failure waits for.
+        if failures.clone().any(|failure| !failure.is_settled) {
             Duration::ZERO
-        } else if self.standings.values().any(|it| it.is_delayed)
-            || self
-                .pages
-                .values()
-                .any(|it| matches!(it.page, Page::Closing { .. }) || it.firing.is_tentative)
+        } else if failures.any(|failure| failure.excuses.is_delayed)
+            || self.services.all().any(is_closing)
         {
             TICK
-        } else if self.history.is_active() || !self.pages.is_empty() {
+        } else if self.history.is_active() || !self.services.is_empty() {
             WHILE_ACTIVE
         } else {
             AT_REST
@@ -164,7 +162,7 @@ impl Incidents {
         let file = file(directory);
         let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
         let history = Arc::new(saved.unwrap_or_default());
-        self.publish(IncidentState { history, is_starting: true, ..IncidentState::default() });
+        self.publish(IncidentState { history, is_warming_up: true, ..IncidentState::default() });
         self.load_acknowledgements(directory).await;
     }
 
@@ -197,14 +195,14 @@ impl Incidents {
     pub(super) fn update(
         &self,
         (sample, mut profiles): (Sample, Profiles),
-        is_starting: bool,
+        is_warming_up: bool,
         is_stale: bool,
         metrics: &IncidentMetrics,
     ) {
         let last = self.present();
         let adopted = self.adopted.borrow().clone();
         let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
-        let findings = history.observe(sample, clock::now().millis(), is_starting);
+        let findings = history.observe(sample, clock::now().millis(), is_warming_up);
         profiles::override_labels(&mut profiles, history.labels_of_pages());
         let mut problems = findings.problems;
         problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
@@ -215,8 +213,8 @@ impl Incidents {
         set_count(&metrics.unknown, problems.len() - cycles);
         problems.truncate(MAX_PROBLEMS);
         // Just after a start, a dependency may only not be listed yet.
-        let is_new = |it: &&Problem| last.is_starting || !last.problems.contains(it);
-        if !is_starting && (last.is_starting || problems != last.problems) {
+        let is_new = |it: &&Problem| last.is_warming_up || !last.problems.contains(it);
+        if !is_warming_up && (last.is_warming_up || problems != last.problems) {
             for problem in problems.iter().filter(is_new) {
                 warn!(%problem, "A dependency is ignored");
             }
@@ -225,12 +223,11 @@ impl Incidents {
             if history == *last.history { Arc::clone(&last.history) } else { history.into() };
         self.publish_sampled(IncidentState {
             history,
-            standings: findings.standings.into(),
-            pages: findings.pages.into(),
+            services: findings.services.into(),
             profiles: profiles.into(),
             problems,
             acknowledgements: Arc::default(),
-            is_starting,
+            is_warming_up,
             is_stale,
             is_sampled: true,
         });

@@ -31,6 +31,7 @@ use crate::{
     state::{Extras, Kept},
 };
 
+pub mod authority;
 pub mod availability;
 pub mod blind_spots;
 pub mod checks;

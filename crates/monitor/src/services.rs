@@ -29,12 +29,11 @@ pub mod population;
 mod sampler;
 #[cfg(test)]
 mod tests;
-mod workloads;
 
 use rollcall_judge::{
-    incident::{FailingServices, Millis, sample::Routing},
+    incident::{Millis, ServiceStates, sample::Routing},
     page::timing::has_passed,
-    service::{Counts, Verdict},
+    service::{Health, Verdict},
 };
 use rollcall_model::{
     ServiceName,
@@ -48,7 +47,6 @@ use rollcall_runtime::{
 pub use self::{
     local::{Held, Local},
     sampler::{MAX_NOTIFY_AFTER, NOTIFY_AFTER},
-    workloads::Workloads,
 };
 use self::{
     population::Population,
@@ -76,17 +74,17 @@ pub const STARTUP: Duration = Duration::from_secs(60);
 /// The instances of a service at the last sample.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Service {
-    pub counts: Counts,
+    pub health: Health,
     /// For the public, a certificate that is still valid passes, and an announced window is maintenance.
-    public: Counts,
+    public: Health,
     /// Whether the daemon has lost sight of some of them, or cannot know that it has all.
     pub is_out_of_sight: bool,
 }
 
 impl Service {
     pub(crate) fn public_verdict(&self) -> Verdict {
-        let Self { counts, public, is_out_of_sight } = self;
-        if *is_out_of_sight { Verdict::default() } else { counts.public_verdict(public) }
+        let Self { health, public, is_out_of_sight } = self;
+        if *is_out_of_sight { Verdict::default() } else { health.public_verdict(*public) }
     }
 }
 
@@ -127,7 +125,7 @@ impl Services {
         self.status_page.update(
             Some(Arc::new(status_page)),
             self,
-            &FailingServices::new(),
+            &ServiceStates::default(),
             clock::now(),
         );
     }
@@ -182,12 +180,12 @@ impl Services {
         loop {
             let (began, windows) = (Instant::now(), self.windows(incidents));
             let label_keys = self.label_keys.lock().clone();
-            let is_starting = started.elapsed() < STARTUP;
+            let is_warming_up = started.elapsed() < STARTUP;
             let (own, all) = (Arc::clone(self), Arc::clone(&population));
             let (found, metrics) = (incidents.clone(), metrics.clone());
             let took = blocking(move || {
                 let stopwatch = Stopwatch::start();
-                own.sample(&*all, &found, is_starting, &metrics);
+                own.sample(&*all, &found, is_warming_up, &metrics);
                 stopwatch.stop()
             })
             .await;
@@ -197,7 +195,7 @@ impl Services {
             tokio::join!(pause, blocking(move || own.record(&found, now)));
             let present = incidents.present();
             // Another daemon's finding may make a page wait for this daemon's probes.
-            let tick = if present.standings.is_empty() { TICK } else { MIN_PAUSE };
+            let tick = if present.services.failures().next().is_none() { TICK } else { MIN_PAUSE };
             let is_idle = self.sampled.load().is_empty() && !present.history.is_active();
             let mut changes = population.changes().filter(|_| is_idle);
             while !population.has_changed()
@@ -222,7 +220,7 @@ impl Services {
         &self,
         population: &dyn Population,
         incidents: &Incidents,
-        is_starting: bool,
+        is_warming_up: bool,
         metrics: &IncidentMetrics,
     ) {
         let (began, is_stale) = (clock::now(), population.is_stale());
@@ -238,9 +236,9 @@ impl Services {
         let (key, since) = *self.routing.lock();
         failures.routing = Routing { key, is_new: !has_passed(since, RELABELLING, began.millis()) };
         self.sampled.store(Arc::new(sampled));
-        incidents.update((failures, profiles), is_starting, is_stale, metrics);
+        incidents.update((failures, profiles), is_warming_up, is_stale, metrics);
         incidents.set_sampled_at(began);
-        population.publish(&incidents.present().pages);
+        population.publish(&incidents.present().services);
     }
 
     /// Adds the last sample to the availability and to the status page. Blocks.
@@ -251,7 +249,7 @@ impl Services {
         });
         self.availability.advance(now);
         self.availability.record(now, conditions.collect());
-        self.status_page.update(None, self, &incidents.present().standings, now);
+        self.status_page.update(None, self, &incidents.present().services, now);
     }
 
     fn windows(&self, incidents: &Incidents) -> Windows {

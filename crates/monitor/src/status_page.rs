@@ -11,7 +11,7 @@ pub mod history;
 mod logo;
 pub mod messages;
 
-use rollcall_judge::{incident::FailingServices, service::Condition};
+use rollcall_judge::{incident::ServiceStates, service::Condition};
 use rollcall_model::{ServiceName, clock::Timestamp};
 use rollcall_runtime::files::StateFile;
 
@@ -62,7 +62,7 @@ impl State {
         &self,
         config: Option<Arc<StatusPage>>,
         all: &Services,
-        failing: &FailingServices,
+        states: &ServiceStates,
         now: Timestamp,
     ) {
         let availability = &all.availability;
@@ -77,7 +77,7 @@ impl State {
             let mut history = OutageHistory::clone(&page.history);
             let conditions = services.iter().map(|it| (it.name.shared(), it.condition));
             history.observe(now.millis(), conditions, |name| availability.observed(name));
-            history.note_incidents(failing);
+            history.note_incidents(states);
             // Only a history that has been replaced is saved.
             let history =
                 if history == *page.history { Arc::clone(&page.history) } else { history.into() };

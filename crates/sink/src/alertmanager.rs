@@ -1,6 +1,6 @@
 //! Sends alerts straight to Alertmanager, by its API v2.
 //!
-//! Alerts follow from the present statuses (`rules`) and from the published pages (`page`), not from the events,
+//! Alerts follow from the present statuses (`rules`) or stated verdicts (`stated`), and from the published pages (`page`), not from the events,
 //! which only say where to look. So a missed event, a deregistration and a restart need no cases of their own.
 //! `incident` adds their cause, and withholds those that are muted or belong to another outage; `doubts` those that
 //! another daemon may have ended. `ledger` knows which alerts fire and which have ended; `peer` delivers
@@ -35,16 +35,17 @@ mod reachability;
 mod receipts;
 mod rules;
 pub(super) mod sample;
+mod stated;
 mod template;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod workloads;
 
-use rollcall_judge::incident::ServicePage;
+use rollcall_judge::incident::ServiceState;
 use rollcall_model::{Cause, CheckKey, ServiceName, Status, Transition, clock};
 use rollcall_monitor::{
+    authority::Authority,
     checks::Changes,
     events::{Event, Missed, Subscription},
     incidents::{IncidentState, Incidents, TICK},
@@ -128,20 +129,14 @@ impl Triggers {
         Self { events, resend, review, incidents: incidents.changes(), seen: Arc::default() }
     }
 
-    /// The services that stand otherwise than at the last call.
-    fn changed_standings(&mut self) -> Vec<ServiceName> {
+    /// The services whose state has changed since the last call.
+    fn changed_services(&mut self) -> Vec<ServiceName> {
         let now = Arc::clone(&self.incidents.borrow_and_update());
         let before = std::mem::replace(&mut self.seen, Arc::clone(&now));
         let changed =
-            now.standings.iter().filter(|(name, it)| before.standings.get(*name) != Some(it));
-        let ended = before.standings.keys().filter(|name| !now.standings.contains_key(*name));
-        let paged = before.pages.iter().filter(|(name, it)| now.pages.get(*name) != Some(it));
-        let restored = now.pages.iter().filter(|_| !before.is_sampled);
-        let all = changed
-            .map(|(name, _)| name)
-            .chain(ended)
-            .chain(paged.chain(restored).map(|(name, _)| name));
-        all.filter_map(|name| name.parse().ok()).collect()
+            before.services.all().filter(|(name, state)| now.services.get(name) != Some(state));
+        let new = now.services.all().filter(|(name, _)| before.services.get(name).is_none());
+        changed.chain(new).filter_map(|(name, _)| name.parse().ok()).collect()
     }
 }
 
@@ -177,20 +172,21 @@ impl Alerter {
         }
     }
 
-    /// At a hub, looks for [`orphans`] now and then.
+    /// Looks for [`orphans`] now and then. Only the alerts of an authority last long enough to need that.
     async fn reconcile(&self, peer: &Peer) {
+        let Some(authority) = self.observed.authority.as_deref() else { return };
         let pause = self.resend_interval * orphans::MISSED_REPETITIONS;
-        while self.observed.check_table.hub().is_some() {
+        loop {
             sleep(pause).await;
-            self.end_orphans(peer, pause).await;
+            self.end_orphans(authority, peer, pause).await;
         }
     }
 
-    async fn end_orphans(&self, peer: &Peer, silence: Duration) {
+    async fn end_orphans(&self, authority: &dyn Authority, peer: &Peer, silence: Duration) {
         let found = peer.orphans(silence).await;
-        let Some(hub) = self.observed.check_table.hub() else { return };
-        let ends =
-            found.into_iter().filter_map(|it| it.end(&hub, &self.rules.template, clock::now()));
+        let ends = found
+            .into_iter()
+            .filter_map(|orphan| orphan.end(authority, &self.rules.template, clock::now()));
         let is_unknown = |it: &Arc<Alert>| peer.delivery.outbox().latest(&it.subject()).is_none();
         peer.delivery.extend(ends.filter(is_unknown).collect::<Vec<_>>());
     }
@@ -215,9 +211,7 @@ impl Alerter {
             ledger.firing().partition(|alert| delivered.contains(&alert.labels));
         receipts.show(&arrived, &missing, &self.metrics);
         let is_accepted = peers.iter().any(Peer::is_accepting);
-        // A hub sends no alert about the agents' checks.
-        for &name in self.rules.names().iter().filter(|_| self.observed.check_table.hub().is_none())
-        {
+        for &name in self.rules.names() {
             // Without the statuses of other daemons, it may not know that a whole check is down.
             let is_blind = name == alert::CHECK_DOWN && self.observed.snapshot().is_catalog_stale;
             let is_missing = missing.iter().any(|alert| label(&alert.labels, "alertname") == name);
@@ -304,7 +298,7 @@ impl Alerter {
             _ = triggers.resend.tick() => due.is_resend = true,
             _ = triggers.review.tick() => due.is_review = true,
             Ok(()) = triggers.incidents.changed() => {
-                due.services.extend(triggers.changed_standings());
+                due.services.extend(triggers.changed_services());
             }
             Some(event) = triggers.events.next() => self.note(event, &mut due),
         }
@@ -335,7 +329,7 @@ impl Alerter {
         }
         // A probe that confirms a restored status has no event either.
         let survey = &reviewed.snapshot.survey;
-        if before.is_starting || !Arc::ptr_eq(&before.survey, survey) {
+        if before.is_warming_up || !Arc::ptr_eq(&before.survey, survey) {
             services.extend(survey.values().map(|(service, _)| service.clone()));
             has_changed = true;
         }
@@ -384,34 +378,36 @@ impl Alerter {
         recovered: &Recovered,
         doubts: &Doubts,
     ) -> Vec<Arc<Alert>> {
-        let (mut changed, quiet) = (Vec::new(), ServicePage::default());
+        let (mut changed, quiet) = (Vec::new(), ServiceState::default());
         for service in services {
             let mut snapshot = self.observed.snapshot();
             snapshot.is_catalog_stale |= doubts.stall.is_recent();
             let instances = self.observed.check_table.service(service.as_str());
             let shared = self.observed.cluster.as_ref().map(|cluster| cluster.of_service(&service));
             let (shared, now) = (shared.unwrap_or_default(), clock::now());
-            let (present, hub) = (self.incidents.present(), self.observed.check_table.hub());
+            let present = self.incidents.present();
+            let authority = self.observed.authority.as_deref();
+            let rulings =
+                authority.map(|authority| authority.rulings(service.as_str())).unwrap_or_default();
             let seen = Service {
                 instances: &instances,
                 shared: &shared,
                 snapshot: &snapshot,
                 doubts,
-                page: present.pages.get(service.as_str()).unwrap_or(&quiet),
-                standing: present.standings.get(service.as_str()),
+                state: present.services.get(service.as_str()).unwrap_or(&quiet),
                 profile: present.profiles.get(service.as_str()).map(Arc::as_ref),
             };
             let mut take = |recovered: &[CheckKey]| {
-                let mut findings = match hub.as_ref().map(|it| (&it.id, it.of(service.as_str()))) {
-                    Some((id, reports @ [_, ..])) => {
-                        workloads::evaluate(&self.rules.template, (id, reports), seen, now)
+                let mut findings = match authority.filter(|_| !rulings.is_empty()) {
+                    Some(authority) => {
+                        self.rules.evaluate_rulings(seen, &rulings, &authority.id(), now)
                     }
-                    Some((_, [])) | None => self.rules.evaluate(seen, recovered, now),
+                    None => self.rules.evaluate(seen, recovered, now),
                 };
-                // A daemon that is alone has all the results that it waits for in its own checks.
-                let is_alone = !self.observed.is_in_cluster() && hub.is_none();
-                findings.is_awaited |=
-                    !(present.has_all_pages() || (is_alone && present.is_sampled));
+                // A daemon whose own checks have all results sees there what is still awaited, and needs only a sample.
+                let is_known = present.has_all_pages()
+                    || (self.observed.is_self_contained() && present.is_sampled);
+                findings.is_awaited |= !is_known;
                 let context = Context { name: &service, service: seen, ledger, rules: &self.rules };
                 context.apply(&mut findings, !recovered.is_empty());
                 if service == *DAEMON_ITSELF && !self.reports_to_hub {

@@ -112,7 +112,7 @@ impl Announcer {
 
     async fn follow(&mut self, delivery: &Delivery<Message>) {
         // Waiting reminders fall due again at once, and must not pass for what a new address has been told.
-        if !self.incidents.present().is_starting {
+        if !self.incidents.present().is_warming_up {
             delivery.revise(|waiting| backlog::revise(waiting, Attention::NotNeeded));
         }
         let told: Vec<_> = {

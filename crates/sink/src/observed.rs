@@ -17,10 +17,10 @@ pub(super) mod notices;
 
 use rollcall_model::{CheckKey, Outcome, Reason, ServiceName, Status, clock};
 use rollcall_monitor::{
+    authority::Authority,
     blind_spots::Cause,
     checks::{Check, CheckTable},
     cluster::ClusterChecks,
-    hub::Hub,
     notices::{Latest, Notices},
     services::STARTUP,
     state::Stats,
@@ -47,6 +47,7 @@ pub(super) type Survey = BTreeMap<CheckKey, (ServiceName, bool)>;
 pub struct Observed {
     pub check_table: Arc<CheckTable>,
     pub(super) cluster: Option<Arc<dyn ClusterChecks>>,
+    pub(super) authority: Option<Arc<dyn Authority>>,
     /// Whether every source has listed; until then an absent check is not known to be gone.
     is_complete: watch::Sender<bool>,
     survey: watch::Sender<Arc<Survey>>,
@@ -58,7 +59,7 @@ pub struct Observed {
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
     pub(super) survey: Arc<Survey>,
-    pub(super) is_starting: bool,
+    pub(super) is_warming_up: bool,
     pub(super) is_complete: bool,
     /// Whether what other daemons have found may be out of date.
     pub(super) is_catalog_stale: bool,
@@ -86,10 +87,23 @@ impl Observed {
     pub fn new(check_table: Arc<CheckTable>, cluster: Option<Arc<dyn ClusterChecks>>) -> Self {
         let (is_complete, survey) = (watch::Sender::default(), watch::Sender::default());
         let notices = watch::Sender::default();
-        Self { check_table, cluster, is_complete, survey, notices, started: Instant::now() }
+        Self {
+            check_table,
+            cluster,
+            authority: None,
+            is_complete,
+            survey,
+            notices,
+            started: Instant::now(),
+        }
     }
 
-    /// The same, with its notices in this channel.
+    /// Adds the verdicts and the notices of an authority.
+    pub fn with_authority(self, authority: Option<Arc<dyn Authority>>) -> Self {
+        Self { authority, ..self }
+    }
+
+    /// Has it put its notices into this channel.
     pub fn publishing(self, notices: watch::Sender<Latest>) -> Self {
         Self { notices, ..self }
     }
@@ -106,6 +120,11 @@ impl Observed {
         self.cluster.is_some()
     }
 
+    /// Whether all verdicts follow from the daemon's own checks.
+    pub(super) const fn is_self_contained(&self) -> bool {
+        self.cluster.is_none() && self.authority.is_none()
+    }
+
     /// Says that every source has listed.
     pub fn complete(&self) {
         self.is_complete.send_replace(true);
@@ -114,7 +133,7 @@ impl Observed {
     pub(super) fn snapshot(&self) -> Snapshot {
         Snapshot {
             survey: Arc::clone(&self.survey.borrow()),
-            is_starting: self.started.elapsed() < STARTUP,
+            is_warming_up: self.started.elapsed() < STARTUP,
             is_complete: *self.is_complete.borrow(),
             is_catalog_stale: self.cluster.as_ref().is_some_and(|cluster| cluster.is_stale()),
         }
@@ -165,9 +184,10 @@ impl Observed {
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));
             }
-            let of_hub = |hub: &Hub| hub.notices.as_deref().cloned();
-            let found =
-                self.check_table.hub().map_or(is_complete.then_some(found), |it| of_hub(&it));
+            let found = match &self.authority {
+                Some(authority) => authority.notices().as_deref().cloned(),
+                None => is_complete.then_some(found),
+            };
             let found = self.with_blind_spots(found).map(Arc::new);
             if *self.notices.borrow() != found {
                 self.notices.send_replace(found);
@@ -181,8 +201,9 @@ impl Observed {
         let is_known = found.is_some();
         let mut notices = found.unwrap_or(Notices { is_incomplete: true, ..Notices::default() });
         self.check_table.blind_spots().add_to(&mut notices);
-        // One that was told before a restart takes a moment to show again. A hub has none of these.
-        if self.started.elapsed() < STARTUP && self.check_table.hub().is_none() {
+        // One that was told before a restart takes a moment to show again. The daemons that an authority speaks for have
+        // not restarted with it.
+        if self.started.elapsed() < STARTUP && self.authority.is_none() {
             notices.lasting.extend([Cause::Abstaining, Cause::Resolver]);
         }
         (is_known || !notices.due.is_empty() || self.notices.borrow().is_some()).then_some(notices)
@@ -248,7 +269,7 @@ impl Snapshot {
     pub(super) fn condition(&self, check: &Check) -> Condition {
         let (results, is_inherited) = check.slot.read_with_inheritance();
         // The status of a shared check is the cluster's, and has not waited for this daemon. Nor has a job's.
-        let is_new = self.is_starting && !check.slot.is_shared() && !check.definition.is_job();
+        let is_new = self.is_warming_up && !check.slot.is_shared() && !check.definition.is_job();
         let is_restored = is_new && results.probes == results.inconclusive;
         let is_unconfirmed =
             is_restored || (is_new && results.last_outcome == Some(Outcome::Success));

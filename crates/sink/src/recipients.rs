@@ -4,6 +4,7 @@ use std::{fmt, time::Duration};
 
 use arcstr::ArcStr;
 
+use rollcall_judge::alarm::Alarm;
 use rollcall_model::compact::Pairs;
 use rollcall_monitor::profiles::Profile;
 
@@ -62,8 +63,8 @@ impl Recipients {
     }
 
     /// The severity with which this daemon tells of a service's total outage.
-    pub const fn worst_severity(&self, profile: &Profile) -> Severity {
-        if self.sees_all && !profile.never_pages { Severity::Critical } else { Severity::Warning }
+    pub fn worst_severity(&self, profile: &Profile) -> Severity {
+        Alarm::ceiling(self.sees_all, profile.never_pages).into()
     }
 
     /// The services of whose outages nobody would hear. A daemon without any chat or pager leaves the telling to

@@ -10,7 +10,7 @@ use futures_util::future::{join, join_all};
 use http::{HeaderMap, Method, Response};
 
 use rollcall_model::{Cause, CheckKey, Status, Transition, clock, duration::Period};
-use rollcall_monitor::{checks::Check, events::Event, hub::Report, profiles::Profile};
+use rollcall_monitor::{authority::Ruling, checks::Check, events::Event, profiles::Profile};
 use rollcall_outbound::{
     Outbound,
     http::{Client, Destination, Error},
@@ -48,9 +48,9 @@ pub struct TestPage {
     pub profile: Profile,
     /// A warning if the service can only get tickets from this daemon.
     pub severity: Severity,
-    /// One of its checks here, and a hub's report on it. Its alerts take their labels from these.
+    /// One of its checks here, and a ruling on it. Its alerts take their labels from these.
     pub check: Option<Arc<Check>>,
-    pub report: Option<Report>,
+    pub ruling: Option<Ruling>,
     pub is_in_cluster: bool,
 }
 

@@ -257,7 +257,7 @@ impl Poster {
         subjects.extend(review.late.iter().cloned());
         review.lost_events.take_if(|at| at.elapsed() > AFTER_LOSS);
         let before = std::mem::take(&mut review.differences);
-        review.is_open = snapshot.is_starting;
+        review.is_open = snapshot.is_warming_up;
         let mut catalog = Catalog::new();
         for subject in subjects {
             let Some((service, key)) = subject.parse() else { continue };

@@ -20,12 +20,15 @@ use tracing::{info, warn};
 
 use rollcall_api::Readiness;
 use rollcall_kubernetes::hub::{
-    Verdicts,
+    Hub, Verdicts,
     lease::{Contact, Election},
     state::{Error, State, Store},
 };
 use rollcall_model::sync::Mutex;
-use rollcall_monitor::{checks::CheckTable, hub::Role, incidents::Incidents};
+use rollcall_monitor::{
+    hub::{Handle, Role},
+    incidents::Incidents,
+};
 use rollcall_runtime::{files, tasks::blocking};
 
 use crate::daemon::{core::Core, receivers::Switch};
@@ -46,7 +49,7 @@ pub(super) struct Leadership {
     store: Store,
     verdicts: Arc<Mutex<Option<Verdicts>>>,
     incidents: Incidents,
-    check_table: Arc<CheckTable>,
+    published: Handle,
     receivers: Switch,
     data_dir: PathBuf,
     /// The term in which the receivers run.
@@ -59,17 +62,12 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    pub(super) fn new(
-        core: &Core,
-        data_dir: &Path,
-        store: Store,
-        verdicts: Arc<Mutex<Option<Verdicts>>>,
-    ) -> Self {
+    pub(super) fn new(core: &Core, data_dir: &Path, store: Store, hub: &Hub) -> Self {
         Self {
             store,
-            verdicts,
+            verdicts: Arc::clone(&hub.verdicts),
             incidents: core.incidents.clone(),
-            check_table: Arc::clone(&core.check_table),
+            published: hub.published.clone(),
             receivers: core.receivers.clone(),
             data_dir: data_dir.to_owned(),
             term: None,
@@ -85,9 +83,12 @@ impl Leadership {
         election: Election,
         mut readiness: watch::Receiver<Readiness>,
     ) {
-        let (check_table, contact) = (Arc::clone(&self.check_table), election.contact.subscribe());
-        let is_able =
-            || check_table.hub().is_some_and(|it| it.reports.is_some() && !it.is_outdated);
+        let published = self.published.clone();
+        let contact = election.contact.subscribe();
+        let is_able = || {
+            let hub = published.present();
+            hub.reports.is_some() && !hub.is_outdated
+        };
         tokio::select! {
             () = election.run(is_able) => {}
             () = self.follow(&contact) => {}
@@ -121,7 +122,7 @@ impl Leadership {
             }
             drop(waiting);
             let refusal = self.problem.as_ref().and_then(Error::refusal);
-            self.check_table.change_hub(|hub| {
+            self.published.change(|hub| {
                 hub.role = if self.term.is_some() { role } else { Role::Standby };
                 hub.state_refusal.clone_from(&refusal);
             });

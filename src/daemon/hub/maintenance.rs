@@ -10,7 +10,7 @@ use rollcall_kubernetes::hub::{
     maintenance::Requests,
     state::{Error, Store},
 };
-use rollcall_monitor::checks::CheckTable;
+use rollcall_monitor::hub::Handle;
 
 use crate::daemon::core::Core;
 
@@ -19,7 +19,7 @@ const EVERY: Duration = Duration::from_secs(1);
 pub(super) struct Replica {
     store: Store,
     planner: Arc<Planner>,
-    check_table: Arc<CheckTable>,
+    published: Handle,
     /// What this replica had after the last round. Whatever differs, an operator has changed here since.
     base: Requests,
     /// Whether the requests for what was deleted while no hub ran have been dropped.
@@ -27,11 +27,11 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn new(core: &Core, store: Store) -> Self {
+    pub(super) fn new(core: &Core, store: Store, published: Handle) -> Self {
         Self {
             store,
             planner: Arc::clone(&core.maintenance),
-            check_table: Arc::clone(&core.check_table),
+            published,
             // What a restarted container finds on its disk is no news.
             base: core.maintenance.requests(),
             is_pruned: false,
@@ -58,7 +58,8 @@ impl Replica {
         let shared = self.store.read_maintenance().await?;
         let own = self.planner.requests();
         let mut merged = merge(&self.base, &own, shared.clone());
-        let hub = self.check_table.hub().filter(|it| !self.is_pruned && it.reports.is_some());
+        let hub =
+            Some(self.published.present()).filter(|it| !self.is_pruned && it.reports.is_some());
         if let Some(hub) = &hub {
             let ids: HashSet<_> = hub.all().map(|it| it.subject.id.as_str()).chain([""]).collect();
             // A configured service is unknown until it fails.

@@ -95,6 +95,7 @@ impl From<View> for DaemonView {
             datacenters: Arc::default(),
             cluster: None,
             shared: None,
+            hub: None,
         }
     }
 }

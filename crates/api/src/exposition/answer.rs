@@ -34,9 +34,13 @@ const SCRAPE_TIMEOUT: &str = "x-prometheus-scrape-timeout-seconds";
 pub(crate) fn answer(view: &DaemonView, peer: Option<IpAddr>, headers: &HeaderMap) -> Response {
     let DaemonView { check_table: registry, store, metrics, metrics_config, .. } = view;
     let format = negotiate(headers, metrics_config.native_histograms);
-    let mut scrape =
-        Scrape::start(registry, Arc::clone(store), metrics.clone(), metrics_config, format)
-            .with_services(view);
+    let sources = super::Sources {
+        registry,
+        store: Arc::clone(store),
+        daemon: metrics.clone(),
+        hub: view.hub(),
+    };
+    let mut scrape = Scrape::start(sources, metrics_config, format).with_services(view);
     // Others, such as a person with curl, look only once, and want the values as they are.
     let scraper = peer.filter(|_| headers.contains_key(SCRAPE_TIMEOUT));
     scrape.out.writer.new_series = scraper.map(|scraper| metrics.seen_series.begin_scrape(scraper));

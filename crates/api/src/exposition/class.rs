@@ -192,12 +192,13 @@ pub(super) fn instances(out: &mut Out, rows: &[Row], at: usize, services: &Sampl
         return;
     };
     let passing = usize::try_from(rows[at].states[Status::Passing.index()]).unwrap_or(0);
-    let is_plain = service.counts == Counts::failing_of(0, passing) && !is_same(rows.get(at + 1));
+    let is_plain =
+        service.health == Counts::failing_of(0, passing).into() && !is_same(rows.get(at + 1));
     if is_plain && out.writer.is_compact {
         out.admit(1);
         return;
     }
-    let counted = State::ALL.iter().map(|state| (state, service.counts.sum(&[*state])));
+    let counted = State::ALL.iter().map(|state| (state, service.health.counts().sum(&[*state])));
     for (state, count) in counted.filter(|(_, count)| *count > 0) {
         let mut labels = String::new();
         push_label(&mut labels, "service_name", name);

@@ -6,7 +6,10 @@ use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use rollcall_judge::incident::{FailingServices, Incident, Pages, list};
+use rollcall_judge::{
+    alarm::Excuses,
+    incident::{Incident, ServiceStates, list},
+};
 use rollcall_model::{Outcome, Status, clock::Timestamp};
 use rollcall_monitor::{checks::Check, incidents::IncidentState};
 use rollcall_runtime::metrics::{
@@ -43,8 +46,9 @@ pub(super) type Line = (String, Timestamp);
 pub(super) struct Failures {
     targets: Vec<Line>,
     incidents: Vec<Line>,
-    services: Arc<FailingServices>,
-    pages: Arc<Pages>,
+    services: Arc<ServiceStates>,
+    /// Whether the rules need to be told of crash loops. Those for a hub find them in the series of its verdicts.
+    has_intermittent: bool,
     links: Arc<Links>,
 }
 
@@ -58,15 +62,14 @@ impl Failures {
         // Dashboards would count an outage twice, in the words of the hub and in those of its agents.
         let is_own = |incident: &&Incident| {
             let mut failing =
-                incident.services.keys().filter_map(|it| present.standings.get(it)).peekable();
-            failing.peek().is_none() || failing.any(|it| !it.is_left_to_hub)
+                incident.services.keys().filter_map(|it| present.services.failure(it)).peekable();
+            failing.peek().is_none() || failing.any(|it| !it.excuses.is_left_to_hub)
         };
         Self {
-            targets: targets.map(|all| failing(all, &present.standings)).unwrap_or_default(),
-            incidents: open(present.history.incidents().filter(is_own), &present.standings),
-            services: Arc::clone(&present.standings),
-            // The rules take a hub's crash loops from its verdicts.
-            pages: if is_hub { Arc::default() } else { Arc::clone(&present.pages) },
+            targets: targets.map(|all| failing(all, &present.services)).unwrap_or_default(),
+            incidents: open(present.history.incidents().filter(is_own), &present.services),
+            services: Arc::clone(&present.services),
+            has_intermittent: !is_hub,
             links,
         }
     }
@@ -81,31 +84,41 @@ impl Failures {
 
     /// Writes what lets the rules name the same cause as the daemon, and withhold the same alerts.
     pub(super) fn write_services(&self, to: &mut Writer) {
-        let (own, following): (Vec<_>, Vec<_>) =
-            self.services.iter().partition(|it| it.1.follows.is_none());
+        let failures = self.services.failures();
+        let outlines = |follows: bool| {
+            let some =
+                failures.clone().filter(move |(_, failure)| failure.follows.is_some() == follows);
+            some.map(|(name, failure)| (name, &failure.outline))
+        };
+        let states = self.services.all().filter(|_| self.has_intermittent);
         let intermittent =
-            self.pages.iter().filter_map(|(name, it)| Some((name, it.intermittent.as_ref()?)));
-        let between_crashes = intermittent.clone().filter(|it| !self.services.contains_key(it.0));
-        let all = own.into_iter().chain(between_crashes).chain(following.iter().copied());
-        let causes = all.take(MAX_CAUSES).map(|(name, it)| {
-            let cause = it.brief.chars().take(MAX_RULES_CAUSE).collect();
+            states.filter_map(|(name, state)| Some((name, state.intermittent.as_ref()?)));
+        let between_crashes =
+            intermittent.clone().filter(|(name, _)| self.services.failure(name).is_none());
+        // Dependents come last, in case there are too many.
+        let all = outlines(false).chain(between_crashes).chain(outlines(true));
+        let causes = all.take(MAX_CAUSES).map(|(name, outline)| {
+            let cause = outline.brief.chars().take(MAX_RULES_CAUSE).collect();
             let link = self.links.service(name).unwrap_or_default();
-            let seconds = it.since.unsigned_abs() / 1000;
-            (vec![name.to_string(), it.incident.clone(), cause, link], seconds)
+            let seconds = outline.since.unsigned_abs() / 1000;
+            (vec![name.to_string(), outline.incident.clone(), cause, link], seconds)
         });
         write(to, &catalogue::SERVICE_FAILING, causes);
-        let pairs = following.iter().filter_map(|(name, it)| {
-            Some(vec![name.to_string(), it.follows.as_ref()?.to_string()])
+        let pairs = failures.clone().filter_map(|(name, failure)| {
+            Some(vec![name.to_string(), failure.follows.as_ref()?.to_string()])
         });
         write(to, &catalogue::SERVICE_FOLLOWS, pairs.map(|pair| (pair, 1)));
-        let flag = |(name, _): (&ArcStr, _)| (vec![name.to_string()], 1);
-        let muted = self.services.iter().filter(|(_, it)| it.is_muted);
-        write(to, &catalogue::SERVICE_MUTED, muted.map(flag));
-        let left = self.services.iter().filter(|(_, it)| it.is_left_to_hub);
-        write(to, &catalogue::SERVICE_LEFT_TO_HUB, left.map(flag));
-        let delayed = self.services.iter().filter(|(_, it)| it.is_delayed);
-        write(to, &catalogue::SERVICE_DELAYED, delayed.map(flag));
-        write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.map(flag));
+        let flag = |name: &ArcStr| (vec![name.to_string()], 1);
+        let excused = |applies: fn(Excuses) -> bool| {
+            failures
+                .clone()
+                .filter(move |(_, failure)| applies(failure.excuses))
+                .map(|(name, _)| flag(name))
+        };
+        write(to, &catalogue::SERVICE_MUTED, excused(|excuses| excuses.is_muted));
+        write(to, &catalogue::SERVICE_LEFT_TO_HUB, excused(|excuses| excuses.is_left_to_hub));
+        write(to, &catalogue::SERVICE_DELAYED, excused(|excuses| excuses.is_delayed));
+        write(to, &catalogue::SERVICE_INTERMITTENT, intermittent.map(|(name, _)| flag(name)));
     }
 }
 
@@ -127,18 +140,18 @@ pub(super) fn write(
 
 /// The critical targets. Each service gets one series before any gets another, and a service that
 /// fails by itself comes before one that follows a dependency.
-fn failing(targets: &Targets, standings: &FailingServices) -> Vec<Line> {
+fn failing(targets: &Targets, services: &ServiceStates) -> Vec<Line> {
     let (mut taken, mut ranked) = (HashMap::<&str, usize>::new(), Vec::new());
     let all = targets.starting_at(0).enumerate();
     for (index, (seen, ..)) in all.filter(|(_, (seen, ..))| seen.status == Status::Critical) {
         let service = targets.check(index).service.as_str();
-        let standing = standings.get(service);
+        let failure = services.failure(service);
         // A check that was registered as critical has never changed.
         let since = seen.last_change().map(Timestamp::millis);
-        let Some(since) = since.or(standing.map(|it| it.since)) else { continue };
+        let Some(since) = since.or(failure.map(|failure| failure.outline.since)) else { continue };
         let nth = taken.entry(service).or_default();
         *nth += 1;
-        ranked.push((*nth, standing.is_some_and(|it| it.follows.is_some()), since, index));
+        ranked.push((*nth, failure.is_some_and(|it| it.follows.is_some()), since, index));
     }
     if ranked.len() > MAX_TARGETS {
         ranked.select_nth_unstable(MAX_TARGETS);
@@ -165,13 +178,13 @@ fn labels(check: &Check) -> String {
 }
 
 /// The open incidents, the worst first.
-fn open<'a>(all: impl Iterator<Item = &'a Incident>, standings: &FailingServices) -> Vec<Line> {
+fn open<'a>(all: impl Iterator<Item = &'a Incident>, services: &ServiceStates) -> Vec<Line> {
     let mut open: Vec<_> = all.filter(|it| it.ended.is_none()).collect();
-    open.sort_by_cached_key(|it| Reverse(it.impact(standings)));
-    open.into_iter().take(MAX_INCIDENTS).map(|it| summary(it, standings)).collect()
+    open.sort_by_cached_key(|it| Reverse(it.impact(services)));
+    open.into_iter().take(MAX_INCIDENTS).map(|it| summary(it, services)).collect()
 }
 
-fn summary(incident: &Incident, standings: &FailingServices) -> Line {
+fn summary(incident: &Incident, services: &ServiceStates) -> Line {
     let mut members: Vec<_> =
         incident.services.iter().filter(|(_, member)| member.ended.is_none()).collect();
     members.sort_by_key(|(_, member)| member.follows_another());
@@ -183,7 +196,7 @@ fn summary(incident: &Incident, standings: &FailingServices) -> Line {
     push_label(&mut labels, "incident", &incident.id);
     push_label(&mut labels, "services", &fitting.unwrap_or_else(|| list(&names, 1)));
     push_label(&mut labels, "cause", &cause);
-    push_label(&mut labels, "severity", incident.impact(standings).severity());
+    push_label(&mut labels, "severity", incident.impact(services).severity());
     (labels, Timestamp::from_millis(incident.began))
 }
 
@@ -202,7 +215,7 @@ mod tests {
                 member.ended = (*name == "recovered").then_some(1);
                 incident.services.insert((*name).into(), member);
             }
-            summary(&incident, &FailingServices::new()).0.split('"').nth(3).unwrap().to_owned()
+            summary(&incident, &ServiceStates::default()).0.split('"').nth(3).unwrap().to_owned()
         };
         assert_eq!(named(&["api", "recovered", "redis", "web"]), "redis, api and web");
         assert_eq!(named(&["api", "cart", "redis", "web"]), "redis, api, cart and 1 more");
@@ -221,7 +234,7 @@ mod tests {
             incident
         };
         let all: Vec<_> = (1..=150).map(incident).collect();
-        let ids: Vec<usize> = open(all.iter(), &FailingServices::new())
+        let ids: Vec<usize> = open(all.iter(), &ServiceStates::default())
             .iter()
             .map(|(labels, _)| labels.split('"').nth(1).unwrap().parse().unwrap())
             .collect();

@@ -25,11 +25,10 @@ pub(super) struct Series {
 }
 
 impl Series {
-    pub(super) fn of(check_table: &CheckTable) -> Option<Self> {
-        let hub = check_table.hub()?;
+    pub(super) fn new(hub: Arc<Hub>, check_table: &CheckTable) -> Self {
         let view = |report: &Report| check_table.instance(report.subject.id.as_str());
         let each = hub.all().map(|it| view(it).is_some_and(|it| it.maintenance.is_some()));
-        Some(Self { is_in_maintenance: each.collect(), hub })
+        Self { is_in_maintenance: each.collect(), hub }
     }
 
     pub(super) fn write(&self, to: &mut Writer) {

@@ -18,9 +18,8 @@ pub(super) struct Series {
 
 impl Series {
     pub(super) fn write(&self, to: &mut Writer) {
-        let IncidentState { pages, standings, .. } = &*self.present;
-        let (all, now) =
-            (pages.iter().filter(|(_, it)| it.page.is_firing()), clock::now().millis());
+        let all = self.present.services.all().filter(|(_, state)| state.page.is_firing());
+        let now = clock::now().millis();
         let lengths = all.clone().filter(|(_, it)| it.firing.since > 0).map(|(name, it)| {
             let end = it.recovered.filter(|_| it.page != Page::Open).unwrap_or(now);
             (vec![name.to_string()], u64::try_from((end - it.firing.since) / 1000).unwrap_or(0))
@@ -42,8 +41,7 @@ impl Series {
         let series = all.flat_map(|(name, it)| {
             // A rule wants to see its condition in several scrapes, which may fall between two crashes.
             let is_open = it.page == Page::Open || it.intermittent.is_some();
-            let is_muted = standings.get(name).is_some_and(|it| it.is_muted);
-            let is_due = u64::from(is_open && !it.is_covered && !is_muted);
+            let is_due = u64::from(is_open && !it.is_page_withheld());
             let (checks, group) =
                 (it.firing.checks.iter(), it.firing.group.as_deref().unwrap_or(""));
             checks.map(move |check| {

@@ -12,8 +12,10 @@ use super::failures::{MAX_SERVICES, write};
 
 pub(super) fn write_all(to: &mut Writer, present: &IncidentState) {
     let is_unwell = |name: &ArcStr| {
-        present.standings.contains_key(name)
-            || present.pages.get(name).is_some_and(|it| it.page.is_firing())
+        present
+            .services
+            .get(name)
+            .is_some_and(|state| state.failure.is_some() || state.page.is_firing())
     };
     // These come first, in case there are too many.
     let (unwell, well): (Vec<_>, Vec<_>) = present.profiles.iter().partition(|it| is_unwell(it.0));

@@ -103,7 +103,7 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
     };
     let present = asked.app.view.incidents.present();
     let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
-    incident::sort_worst_first(&mut all, &present.standings);
+    incident::sort_worst_first(&mut all, &present.services);
     let incidents = all.iter().take(limit).filter_map(|it| shown(&asked, &present, it, MAX_LISTED));
     let problems =
         present.problems.iter().filter(|it| it.services().iter().all(|name| reads(name)));

@@ -104,7 +104,7 @@ fn test_page(view: &DaemonView, service: &str) -> TestPage {
         severity: view.reload.recipients.load().worst_severity(&profile),
         profile: Arc::unwrap_or_clone(profile),
         check: instances.into_iter().flat_map(|instance| instance.checks).next(),
-        report: view.check_table.hub().and_then(|hub| hub.of(service).first().cloned()),
+        ruling: view.hub().and_then(|hub| Some(hub.of(service).first()?.ruling())),
         is_in_cluster: view.cluster.is_some(),
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use rollcall_judge::self_health::{MAX_SCORE, Report, Seen, Symptom, Taken};
-use rollcall_monitor::blind_spots::{self, Statement};
+use rollcall_monitor::blind_spots::Statement;
 
 use crate::state::App;
 
@@ -79,7 +79,7 @@ struct Reached {
 }
 
 pub(super) async fn show(State(app): State<Arc<App>>) -> Json<Own> {
-    let blind_spots = blind_spots::statements(&app.view.check_table);
+    let blind_spots = app.view.blind_spots();
     Json(Own::of(&app.view.self_health.report(Instant::now()), blind_spots))
 }
 

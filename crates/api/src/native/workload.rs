@@ -43,7 +43,7 @@ pub(crate) struct Pod {
 impl Workload {
     /// `None` unless this daemon is a hub, and has judged that instance.
     pub(crate) fn find(view: &DaemonView, service: &str, instance: &str) -> Option<Self> {
-        let hub = view.check_table.hub()?;
+        let hub = view.hub()?;
         hub.of(service).iter().find(|it| it.subject.id.as_str() == instance).map(Self::of)
     }
 

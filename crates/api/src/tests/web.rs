@@ -391,9 +391,10 @@ async fn a_critical_check_of_the_node_takes_its_services_down_and_is_not_public(
     let page = rig.get("/ui/status").await.body;
     assert!(page.contains(">api is down<") && !page.contains("_node"), "{page}");
     let present = rig.view.incidents.present();
-    let (api, node) = (&present.standings["api"], &present.standings["_node"]);
+    let (api, node) =
+        (present.services.failure("api").unwrap(), present.services.failure("_node").unwrap());
     assert!(
-        node.counts.pages() && api.follows.as_deref() == Some("_node"),
+        node.health.pages() && api.follows.as_deref() == Some("_node"),
         "one page: {present:?}"
     );
 }

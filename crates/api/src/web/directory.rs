@@ -128,7 +128,7 @@ impl Directory {
             None => incident.services.keys().any(|name| self.is_visible(name)),
         };
         let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
-        sort_worst_first(&mut all, &present.standings);
+        sort_worst_first(&mut all, &present.services);
         all
     }
 

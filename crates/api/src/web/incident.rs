@@ -118,7 +118,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     })?;
     let acknowledged = Acknowledged::of(directory, &present, scope.incident, now);
     let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
-    let is_hub = view.check_table.hub().is_some();
+    let is_hub = view.hub().is_some();
     // The statements of a hub, which the page lists, have them word for word.
     row.reasons.retain(|_| !is_hub);
     let members = row::members(&incident);

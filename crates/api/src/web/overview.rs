@@ -17,7 +17,7 @@ use rollcall_model::{
 };
 use rollcall_monitor::{
     availability::Window,
-    blind_spots::{self, Cause, Statement},
+    blind_spots::{Cause, Statement},
     checks::discovered,
 };
 
@@ -105,13 +105,10 @@ impl ServiceRow {
             }
         });
         let (condition, present) = (counts.condition(view, name), view.incidents.present());
-        let follows = present.standings.get(name.as_str()).and_then(|it| it.follows.as_ref());
+        let follows = present.services.failure(name.as_str()).and_then(|it| it.follows.as_ref());
         let follows = follows.filter(|root| directory.is_visible(root));
         let not_due = is_not_due(view, name.as_str(), condition).then(|| "not due yet".to_owned());
-        let hub = view
-            .check_table
-            .hub()
-            .filter(|_| counts.total() == 1 && counts.of(Status::Maintenance) == 0);
+        let hub = view.hub().filter(|_| counts.total() == 1 && counts.of(Status::Maintenance) == 0);
         let counts = BY_URGENCY.into_iter().map(|of| (of, counts.of(of)));
         Self {
             name: name.clone(),
@@ -259,7 +256,11 @@ fn headline(
     if view.cluster.is_some() && is_calm && open > 0 {
         let text = format!("{} in the cluster", format::many(open, "open incident"));
         let failing = view.incidents.present();
-        let worst = failing.standings.values().map(|it| it.counts.verdict().condition).min();
+        let worst = failing
+            .services
+            .failures()
+            .map(|(_, failure)| failure.health.verdict().condition)
+            .min();
         return Some(Headline { condition: worst.unwrap_or_default(), text });
     }
     Headline::counting(conditions, not_due)
@@ -277,7 +278,7 @@ fn warnings(view: &DaemonView) -> Vec<String> {
         (report.confidence == Confidence::Doubtful)
             .then_some("targets that do not respond are not published as critical")
     };
-    let blind_spots = blind_spots::statements(&view.check_table);
+    let blind_spots = view.blind_spots();
     let is_said =
         blind_spots.iter().any(|it| matches!(it.cause, Cause::Abstaining | Cause::CutOff));
     let effect = effect.filter(|_| !is_said);

@@ -35,7 +35,7 @@ impl Tally {
 
     /// That of the service whose instances have been added. These count only until a sample has it.
     pub(super) fn condition(&self, view: &DaemonView, service: &ServiceName) -> Condition {
-        let whole = view.services.sampled().get(service.as_str()).map(|it| it.counts);
-        whole.unwrap_or(self.counts).verdict().condition
+        let whole = view.services.sampled().get(service.as_str()).map(|sampled| sampled.health);
+        whole.unwrap_or_else(|| self.counts.into()).verdict().condition
     }
 }

@@ -35,7 +35,7 @@ use rollcall_agent::{ALIVE, NODE_INSTANCE, NODE_MAINTENANCE};
 use rollcall_judge::{
     self as judge,
     error_rate::Errors,
-    incident::{Millis, Pages, Sample, sample::Failure},
+    incident::{Millis, Sample, ServiceStates, sample::Failure},
     service::State,
 };
 use rollcall_model::{CheckKey, Outcome, Reason, Status, clock, compact::Pairs, hash, sync::Mutex};
@@ -150,8 +150,8 @@ impl Population for Catalog {
         self.exchange.lock().share(&self.shared, sample, self.is_stale());
     }
 
-    fn publish(&self, pages: &Pages) {
-        self.exchange.lock().publish(&self.shared, pages);
+    fn publish(&self, services: &ServiceStates) {
+        self.exchange.lock().publish(&self.shared, services);
     }
 
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {

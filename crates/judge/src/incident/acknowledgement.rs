@@ -14,7 +14,7 @@ use super::{
     record::{Incident, Member},
     sample::Failing,
 };
-use crate::service::Counts;
+use crate::service::Health;
 
 /// Stands for a name that is not known.
 pub const ANONYMOUS: &str = "anonymous";
@@ -165,7 +165,7 @@ impl Incident {
 impl Member {
     /// Notes whether a service whose verdict pages has got worse: it did not page just before, more of its instances
     /// or parts fail than ever, or its errors have become an outage. Call it before the sample is applied.
-    pub(super) fn follow_worsening(&mut self, failing: &Failing, counts: Counts, now: Millis) {
+    pub(super) fn follow_worsening(&mut self, failing: &Failing, health: Health, now: Millis) {
         let has_further = failing.count > self.failing;
         let has_spread = has_further && failing.count > self.peak && failing.errors.is_none();
         let has_paged = self.tracker.has_just_been_down(now)
@@ -173,7 +173,8 @@ impl Member {
         if has_spread || !has_paged {
             // The time of the failure is the same for a daemon that only learns of it later.
             let is_new = self.description.facts.is_empty();
-            let is_dated = failing.judged.is_none() && (has_further || is_new);
+            // A stated verdict says when the failure began, but not when it got worse.
+            let is_dated = failing.stated_cause.is_none() && (has_further || is_new);
             let dated = failing.errors.as_ref().map_or(failing.latest, |it| it.since);
             self.worsened = if is_dated && dated > self.worsened { dated } else { now };
         }
@@ -186,9 +187,9 @@ impl Member {
         if known > 0 && self.parts.len() > known {
             self.worsened = now;
         }
-        self.was_intermittent |= counts.errors().is_some();
+        self.was_intermittent |= health.errors().is_some();
         // Errors themselves make instances critical for a moment.
-        if self.was_intermittent && counts.serving() == 0 && failing.has_lasted(now) {
+        if self.was_intermittent && health.serving() == 0 && failing.has_lasted(now) {
             (self.was_intermittent, self.worsened) = (false, self.worsened.max(failing.latest));
         }
     }

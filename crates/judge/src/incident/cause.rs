@@ -14,11 +14,11 @@ use super::{
     common_cause::CommonCause,
     record::{Description, Incident, Member},
     sample::{Failing, KEYS},
+    stated::StatedCause,
     why::{Why, in_words},
 };
 use crate::{
-    error_rate::Errors, page::Hold, quote::without_quotes, reason::with_reason, service::Counts,
-    workload::Evidence,
+    error_rate::Errors, page::Hold, quote::without_quotes, reason::with_reason, service::Health,
 };
 
 /// Most statements of a cause.
@@ -86,7 +86,7 @@ impl Member {
     }
 
     /// Takes in how the service fails now. While it recovers, the description stays.
-    pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Counts) {
+    pub(super) fn update(&mut self, service: &str, failing: &Failing, counts: Health) {
         self.failing = failing.count;
         let found = failing.errors.as_ref();
         // Not at every failure, since each change is saved.
@@ -97,8 +97,8 @@ impl Member {
         if let Some(errors) = found.filter(|_| counts.errors().is_some()) {
             return self.describe_errors(errors, counts.in_service());
         }
-        if let Some((evidence, is_node)) = &failing.judged {
-            return self.describe_verdict(service, evidence, *is_node, counts);
+        if let Some(cause) = &failing.stated_cause {
+            return self.describe_stated(service, cause, failing, counts);
         }
         // Some of them may be back, and this would stay on record as its worst moment.
         if self.tracker.hold() == Some(Hold::Verifying) && self.description.failing > 0 {
@@ -134,29 +134,34 @@ impl Member {
         }
     }
 
-    fn describe_verdict(
+    fn describe_stated(
         &mut self,
         service: &str,
-        evidence: &Evidence,
-        is_node: bool,
-        counts: Counts,
+        cause: &StatedCause,
+        failing: &Failing,
+        health: Health,
     ) {
-        let (failing, old) = (counts.failing(), &self.description);
-        self.peak = self.peak.max(failing);
+        self.peak = self.peak.max(failing.count);
+        let old = &self.description;
         // Of an outage, the worst moment stays on record. What is only degraded may be so for weeks, for changing reasons.
-        if old.failing == 0 || old.is_minor || (counts.pages() && failing >= old.failing) {
-            let cause = &evidence.cause;
-            let text = if is_node { cause.clone() } else { format!("{service}: {cause}") };
+        if old.failing == 0
+            || old.is_stated_ticket
+            || (health.pages() && failing.count >= old.failing)
+        {
+            let is_node = failing.is_node();
+            // The cause of a node names it already.
+            let text =
+                if is_node { cause.text.clone() } else { format!("{service}: {}", cause.text) };
             self.description = Description {
-                failing,
-                total: counts.in_service(),
-                instances: evidence.pods.clone(),
-                why: Some(Why::of_verdict(cause)),
-                is_minor: !counts.pages(),
+                failing: failing.count,
+                total: health.in_service(),
+                instances: failing.instances.clone(),
+                why: Some(Why::of_verdict(&cause.text)),
+                is_stated_ticket: !health.pages(),
                 is_node,
-                is_affected: evidence.link.as_ref().is_some_and(|it| it.summary.is_some()),
-                has_failed_fix: evidence.has_failed_fix,
-                hint: evidence.hint.clone(),
+                is_affected: failing.is_affected(),
+                has_failed_fix: cause.has_failed_fix,
+                hint: cause.hint.clone(),
                 facts: vec![Fact { kind: Kind::Kubernetes, text }],
                 ..Description::default()
             };

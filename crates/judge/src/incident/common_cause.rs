@@ -1,188 +1,179 @@
-//! Finds the places at which several services have failed together.
+//! The one rule that groups failing services by what they rest on.
+//!
+//! 1. The services that rest on a lost [`Foundation`] are cut into [`Wave`]s, wherever much time lies between two failures.
+//! 2. Each service is explained by at most one wave, the largest that is convincing. So a service that rests on two things
+//!    does not join two unrelated outages.
+//! 3. Waves that share a service are one common cause. That happens where a service provides one foundation and rests on
+//!    another, as a database does that has gone with its node.
+//!
+//! The rule reads only the present sample, so the order in which the failures were seen does not matter. All of this is
+//! inferred: it puts services into one incident and explains them, and silences none.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, HashSet},
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arcstr::ArcStr;
 
 use rollcall_model::Millis;
 
 use super::{
-    cause::{MAX_NAMED, list},
-    place::{MANY, Place},
+    foundation::{Casualty, Foundation, Role, Wave},
     sample::Sample,
-};
-use crate::{
-    page::timing::{RELAPSE, TOGETHER},
-    workload::Link,
 };
 
 /// Services that have failed because of what they share.
 #[derive(Debug, Default)]
 pub(super) struct CommonCause {
-    /// Those that fail only there, sorted.
-    pub(super) services: Vec<ArcStr>,
+    /// None of them follows a declared dependency.
+    pub(super) services: BTreeSet<ArcStr>,
+    /// How many instances of them fail.
     pub(super) instances: usize,
-    /// How many lost nodes it consists of.
+    /// How many of them are lost nodes.
     pub(super) lost_nodes: usize,
-    /// `None` for several nodes, which their incident names.
+    /// The sentence for the cause of their incident.
     pub(super) evidence: Option<String>,
-    /// The same in a few words, for each service that it explains.
-    pub(super) summaries: Vec<(ArcStr, ArcStr)>,
+    /// The cause in a few words, by each service that it explains.
+    pub(super) summaries: BTreeMap<ArcStr, ArcStr>,
 }
 
-/// The common causes of these failing services, which come with the beginnings of their failures. No service
-/// is in two.
-pub(super) fn find(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
-    let mut places = lost_nodes(sample, services);
-    for linked in linked_outages(sample, services) {
-        // What others have followed may have gone with its node.
-        let has_part = |it: &&mut CommonCause| {
-            linked.services.iter().any(|name| it.services.binary_search(name).is_ok())
-        };
-        match places.iter_mut().find(has_part) {
-            Some(lost) => {
-                lost.services.extend(linked.services);
-                lost.services.sort_unstable();
-                lost.services.dedup();
-                lost.summaries.extend(linked.summaries);
-            }
-            None => places.push(linked),
-        }
-    }
-    places.extend(lost_places(sample, services));
-    places
+/// A failing service, as the rule needs to know it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate<'a> {
+    /// When it began to fail.
+    pub(super) since: Millis,
+    /// The end of the chain of declared dependencies that it follows, or else itself.
+    pub(super) root: &'a ArcStr,
 }
 
-/// The outages that a hub has linked: a Service or the cluster's DNS, with the workloads that went down just after it.
-fn linked_outages(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
-    let link = |name: &str| sample.failing.get(name)?.judged.as_ref()?.0.link.as_ref();
-    let mut groups = BTreeMap::<&ArcStr, Vec<_>>::new();
-    for (&service, &since) in services.iter().filter(|it| sample.failing[*it.0].judged.is_some()) {
-        groups.entry(end_of_links(service, link)).or_default().push((since, service));
-    }
-    let mut found = Vec::new();
-    for mut members in groups.into_values() {
-        members.sort_unstable();
-        let together = members.chunk_by(|one, next| one.0 + RELAPSE >= next.0);
-        for together in together.filter(|it| it.len() > 1) {
-            let mut services: Vec<_> = together.iter().map(|it| it.1.clone()).collect();
-            services.sort_unstable();
-            let summary = |name: &ArcStr| Some((name.clone(), link(name)?.summary.clone()?));
-            let summaries = services.iter().filter_map(summary).collect();
-            let instances = services.iter().map(|name| sample.failing[name].count).sum();
-            found.push(CommonCause { services, instances, summaries, ..CommonCause::default() });
-        }
-    }
-    found
-}
+/// All failing services, by name.
+pub(super) type Candidates<'a> = BTreeMap<&'a ArcStr, Candidate<'a>>;
 
-/// The group at the end of a chain of links. Workloads that name each other form a cycle, whose first name counts.
-fn end_of_links<'a>(service: &'a ArcStr, link: impl Fn(&str) -> Option<&'a Link>) -> &'a ArcStr {
-    let (mut path, mut last) = (vec![service], service);
-    while let Some(Link { group, .. }) = link(last) {
-        if let Some(at) = path.iter().position(|it| *it == group) {
-            return path[at..].iter().copied().min().unwrap_or(group);
-        }
-        path.push(group);
-        last = group;
+/// The common causes of the failing services. No service is in two.
+pub(super) fn find(sample: &Sample, candidates: &Candidates<'_>) -> Vec<CommonCause> {
+    let mut waves = Vec::new();
+    for (foundation, casualties) in casualties_by_foundation(sample, candidates) {
+        waves.extend(cut_into_waves(foundation, casualties));
     }
-    last
-}
+    waves.sort_by_cached_key(Wave::precedence);
 
-/// The nodes that a hub has found lost, with the workloads that they have taken down. Nodes that follow each other
-/// closely are one place: Kubernetes notices the loss of a rack or a zone node by node.
-fn lost_nodes(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
-    let mut nodes = BTreeMap::<&ArcStr, (Option<(&ArcStr, Millis)>, Vec<_>)>::new();
-    for (&service, &since) in services {
-        let Some((evidence, is_node)) = &sample.failing[service].judged else { continue };
-        match evidence.node.as_ref().map(|node| nodes.entry(node).or_default()) {
-            Some((own, _)) if *is_node => *own = Some((service, since)),
-            Some((_, workloads)) => workloads.push((service, since)),
-            None => {}
+    let mut explained = HashSet::new();
+    waves.retain_mut(|wave| {
+        wave.casualties
+            .retain(|casualty| casualty.is_provider() || !explained.contains(casualty.service));
+        let is_convincing = wave.is_convincing(sample);
+        if is_convincing {
+            let users = wave.casualties.iter().filter(|casualty| !casualty.is_provider());
+            explained.extend(users.map(|casualty| casualty.service));
         }
-    }
-    let lost = nodes.into_iter().filter_map(|(node, (own, workloads))| {
-        let (own, lost) = own?;
-        let taken = workloads.into_iter().filter(|(_, since)| since + TOGETHER >= lost);
-        Some((lost, node, own, taken.map(|(name, _)| name.clone()).collect::<Vec<_>>()))
+        is_convincing
     });
-    let mut lost: Vec<_> = lost.collect();
-    lost.sort_unstable();
-    let places = lost.chunk_by(|one, next| one.0 + TOGETHER >= next.0).filter_map(|together| {
-        let evidence = match together {
-            [(.., taken)] if taken.is_empty() => return None,
-            [(_, node, _, taken)] => {
-                Some(format!("node {node} is lost, and with it pods of {}", list(taken, MAX_NAMED)))
-            }
-            _ => None,
-        };
-        let each = together.iter().flat_map(|(.., own, taken)| taken.iter().chain([*own]));
-        let mut services: Vec<_> = each.cloned().collect();
-        services.sort_unstable();
-        let instances = services.iter().map(|name| sample.failing[name].count).sum();
-        Some(CommonCause {
-            services,
-            instances,
-            lost_nodes: together.len(),
-            evidence,
-            summaries: Vec::new(),
-        })
-    });
-    places.collect()
+
+    let root_of = |casualty: &Casualty<'_>| candidates[casualty.service].root;
+    let roots: Vec<Vec<_>> =
+        waves.iter().map(|wave| wave.casualties.iter().map(root_of).collect()).collect();
+    let cause = |linked: Vec<usize>| {
+        let services = linked.iter().flat_map(|index| &roots[*index]).map(|name| (*name).clone());
+        CommonCause::new(services.collect(), linked.iter().map(|index| &waves[*index]), sample)
+    };
+    overlapping(&roots).into_iter().map(cause).collect()
 }
 
-/// The places that probes have found lost, with the services that fail only there.
-fn lost_places(sample: &Sample, services: &BTreeMap<&ArcStr, Millis>) -> Vec<CommonCause> {
-    let mut candidates = BTreeMap::<&Place, (usize, Vec<(Millis, &ArcStr)>)>::new();
-    for (&service, &since) in services {
-        for (place, threshold) in &sample.failing[service].places {
-            if sample.surroundings.is_lost(place) {
-                let (highest, there) = candidates.entry(place).or_default();
-                *highest = (*highest).max(*threshold);
-                there.push((since, service));
+/// The services that rest on each lost foundation, and those that provide it.
+fn casualties_by_foundation<'a>(
+    sample: &'a Sample,
+    candidates: &Candidates<'a>,
+) -> BTreeMap<&'a Foundation, Vec<Casualty<'a>>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (&service, &Candidate { since, root }) in candidates {
+        // What is declared comes first: a service that follows a dependency is explained by that.
+        let reliances = sample.failing[service].rests_on.iter();
+        for reliance in
+            reliances.filter(|reliance| root == service || reliance.role == Role::Provider)
+        {
+            let casualty = Casualty { service, since, role: &reliance.role };
+            all.entry(&reliance.foundation).or_default().push(casualty);
+        }
+    }
+    all.retain(|foundation, _| foundation.is_lost(sample));
+    for (foundation, casualties) in &mut all {
+        let namesake = foundation.namesake().and_then(|name| candidates.get_key_value(name));
+        if let Some((&service, &Candidate { since, .. })) = namesake
+            && casualties.iter().all(|casualty| casualty.service != service)
+        {
+            casualties.push(Casualty { service, since, role: &Role::Provider });
+        }
+    }
+    all
+}
+
+fn cut_into_waves<'a>(
+    foundation: &'a Foundation,
+    mut casualties: Vec<Casualty<'a>>,
+) -> Vec<Wave<'a>> {
+    let provider = casualties.iter().find(|casualty| casualty.is_provider());
+    if let Some(lost) =
+        provider.map(|provider| provider.since).filter(|_| foundation.takes_users_at_once())
+    {
+        for casualty in &mut casualties {
+            casualty.since = casualty.since.min(lost);
+        }
+    }
+    casualties.sort_unstable_by_key(|casualty| casualty.since);
+    let threshold = casualties.iter().map(|casualty| casualty.role.threshold()).max().unwrap_or(0);
+    let latest = casualties.last().map(|casualty| casualty.since);
+    let wave = |together: &[Casualty<'a>]| {
+        let is_latest = together.last().map(|casualty| casualty.since) == latest;
+        let mut casualties = together.to_vec();
+        casualties.sort_unstable_by_key(|casualty| casualty.service);
+        Wave { foundation, casualties, threshold, is_latest }
+    };
+    casualties
+        .chunk_by(|earlier, later| later.since <= earlier.since + foundation.window())
+        .map(wave)
+        .collect()
+}
+
+/// The indices of the sets that share a service, directly or through other sets.
+fn overlapping(sets: &[Vec<&ArcStr>]) -> Vec<Vec<usize>> {
+    let mut sets_with = HashMap::<&ArcStr, Vec<usize>>::new();
+    for (index, set) in sets.iter().enumerate() {
+        for service in set {
+            sets_with.entry(service).or_default().push(index);
+        }
+    }
+    let mut seen = HashSet::new();
+    let mut components = Vec::new();
+    for first in 0..sets.len() {
+        let mut component = Vec::new();
+        let mut pending = vec![first];
+        while let Some(index) = pending.pop() {
+            if seen.insert(index) {
+                component.push(index);
+                pending.extend(
+                    sets[index].iter().filter_map(|service| sets_with.remove(service)).flatten(),
+                );
             }
         }
-    }
-    for (place, (_, there)) in &mut candidates {
-        // Only the last failures count, as far as they have followed each other closely.
-        let gap = if place.is_cached() { RELAPSE } else { TOGETHER };
-        there.sort_unstable();
-        there.drain(
-            ..there.windows(2).rposition(|it| it[0].0 + gap < it[1].0).map_or(0, |at| at + 1),
-        );
-    }
-    // Of those that explain equally many, the most specific comes first.
-    let mut candidates: Vec<_> = candidates.into_iter().collect();
-    candidates.sort_by_key(|(place, (threshold, there))| {
-        let depth = if let Place::Domain(name) = place { name.len() } else { 0 };
-        (Reverse(there.len()), *threshold, Reverse(depth))
-    });
-    let (mut taken, mut found) = (HashSet::new(), Vec::new());
-    for (place, (threshold, there)) in candidates {
-        let left = there.into_iter().map(|it| it.1).filter(|name| !taken.contains(*name));
-        let mut services: Vec<_> = left.cloned().collect();
-        services.sort_unstable();
-        let all = services.iter().map(|name| &sample.failing[name]);
-        let (count, instances) = (services.len(), all.clone().map(|it| it.count).sum());
-        let pass_elsewhere = services.iter().all(|name| sample.counts_of(name).serving() > 0);
-        let least = if place.is_everywhere() { MANY } else { 2 };
-        if count < least || (instances < threshold && !pass_elsewhere) {
-            continue;
+        if !component.is_empty() {
+            components.push(component);
         }
-        let symptom = all.map(|it| it.symptom).reduce(|a, b| a.filter(|_| a == b)).flatten();
-        let summary = ArcStr::from(place.summary(symptom));
-        let evidence = if place.is_cached() || place.is_everywhere() {
-            format!("{instances} instances of {count} services fail; {summary}")
-        } else {
-            format!("{instances} instances of {count} services fail at {place}; none passes there")
-        };
-        taken.extend(services.iter().cloned());
-        let summaries = services.iter().map(|it| (it.clone(), summary.clone())).collect();
-        let evidence = Some(evidence);
-        found.push(CommonCause { services, instances, lost_nodes: 0, evidence, summaries });
     }
-    found
+    components
+}
+
+impl CommonCause {
+    fn new<'a>(
+        services: BTreeSet<ArcStr>,
+        waves: impl Iterator<Item = &'a Wave<'a>> + Clone,
+        sample: &Sample,
+    ) -> Self {
+        // The root of a provider may have just recovered.
+        let failing = services.iter().filter_map(|name| sample.failing.get(name));
+        let instances = failing.clone().map(|failing| failing.count).sum();
+        let lost_nodes = failing.filter(|failing| failing.is_node()).count();
+        // An incident with several lost nodes names them itself.
+        let evidence =
+            waves.clone().filter(|_| lost_nodes < 2).find_map(|wave| wave.evidence(sample));
+        let summaries = waves.flat_map(|wave| wave.summaries(sample)).collect();
+        Self { services, instances, lost_nodes, evidence, summaries }
+    }
 }

@@ -15,7 +15,7 @@ use rollcall_model::Millis;
 use super::sample::Failing;
 use crate::{
     page::timing::{LOOK_AROUND, PROBE, has_passed},
-    service::{Counts, State},
+    service::{Counts, Health, State},
 };
 
 /// Most services in [`Firing::now_down`].
@@ -84,7 +84,7 @@ impl Firing {
     }
 
     /// A page names each check that fails at most of its targets. If there is none, it names the one that fails most.
-    pub(super) fn name_checks(&mut self, failing: &Failing, counts: Counts) {
+    pub(super) fn name_checks(&mut self, failing: &Failing, counts: Health) {
         let all = &failing.checks;
         let majority = all.iter().filter(|(_, it)| it.counts.pages());
         let mut names: BTreeSet<_> = majority.map(|(id, _)| id.clone()).collect();

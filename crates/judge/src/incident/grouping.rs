@@ -7,7 +7,7 @@ use arcstr::ArcStr;
 use rollcall_model::Millis;
 
 use super::{
-    common_cause::{self, CommonCause},
+    common_cause::{self, Candidate, Candidates, CommonCause},
     outages::Outages,
     record::{Incident, Member},
     sample::Sample,
@@ -61,19 +61,20 @@ impl<'a> Situation<'a> {
         let follows: HashMap<_, _> =
             failing().filter_map(|name| Some((name, self.dependency_of(name)?))).collect();
         let (mut roots, mut by_root) = (HashMap::new(), BTreeMap::<&ArcStr, Group>::new());
+        let mut candidates = Candidates::new();
         for name in failing() {
             let root = root_of(name, &follows, &mut roots);
+            candidates.insert(name, Candidate { since: self.since(name), root });
             let dependency = follows.get(name).copied().cloned();
             let new = || Group { roots: vec![root.clone()], ..Group::default() };
             by_root.entry(root).or_insert_with(new).services.push((name.clone(), dependency));
         }
-        let independent = failing().filter(|name| !follows.contains_key(name));
-        let independent = independent.map(|name| (name, self.since(name))).collect();
         let mut groups = Vec::new();
-        for place in common_cause::find(self.sample, &independent) {
+        for place in common_cause::find(self.sample, &candidates) {
             let parts = place.services.iter().filter_map(|name| by_root.remove(name));
             let services = parts.flat_map(|part| part.services).collect();
-            groups.push(Group { roots: place.services.clone(), services, place: Some(place) });
+            let roots = place.services.iter().cloned().collect();
+            groups.push(Group { roots, services, place: Some(place) });
         }
         groups.extend(by_root.into_values());
         groups
@@ -119,13 +120,13 @@ impl<'a> Situation<'a> {
         let present = ongoing.and_then(|member| member.dependency.as_ref());
         let ranked = |name: &'a ArcStr| {
             // A few instances that have failed with a dependency are no news because the others pass.
-            let stays = present == Some(name) && !self.sample.counts_of(service).pages();
+            let stays = present == Some(name) && !self.sample.health_of(service).pages();
             let outage =
                 self.outages.get(name).filter(|it| stays || !it.unaffected.contains(service))?;
             // In a brown-out, a probe that passes by luck is no recovery.
             let may_be_luck = present == Some(name)
                 && (self.sample.suspected.contains_key(service)
-                    || self.sample.counts_of(name).pages());
+                    || self.sample.health_of(name).pages());
             let is_in_grace = |until: Millis| {
                 let until = until.max(self.sample.last_failure_of(name).unwrap_or(until));
                 (may_be_luck || since.max(last_failed.unwrap_or(since)) < until + GRACE)
@@ -172,7 +173,7 @@ impl<'a> Situation<'a> {
             return false;
         };
         // Errors make an instance critical now and then. An outage that lasts is news.
-        if sample.counts_of(service).with_errors(0).pages() && failing.has_lasted(self.now) {
+        if sample.health_of(service).with_errors(0).pages() && failing.has_lasted(self.now) {
             return false;
         }
         let suspected = sample.suspected.get(dependency).filter(|_| {

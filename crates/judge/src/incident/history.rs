@@ -12,14 +12,15 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::{Millis, compact::Pairs, hash};
 
 use super::{
+    awaited::Outlook,
     bursts::{self, MAX_BURST, Ring, Rings},
     dependencies::Problem,
     grouping::{self, Group, Situation},
     outages::Outages,
-    pages::{self, Pages},
+    pages::Tick,
+    published::ServiceStates,
     record::{Entry, Incident, Member, PlaceEvidence, Step},
     sample::Sample,
-    standing::{self, FailingServices},
 };
 use crate::{
     error_rate::Errors,
@@ -66,8 +67,7 @@ pub struct Findings {
     /// How many incidents it has opened.
     pub opened: usize,
     pub problems: Vec<Problem>,
-    pub standings: FailingServices,
-    pub pages: Pages,
+    pub services: ServiceStates,
 }
 
 /// Where a service is before a sample is applied.
@@ -125,18 +125,18 @@ impl History {
         members.filter(|(_, it)| it.tracker.page().is_firing()).map(|(name, it)| (name, &it.labels))
     }
 
-    /// Applies a sample. While the daemon `is_starting`, a service that is missing or has instances
+    /// Applies a sample. While the daemon `is_warming_up`, a service that is missing or has instances
     /// without a status is not taken to have recovered.
-    pub fn observe(&mut self, mut sample: Sample, now: Millis, is_starting: bool) -> Findings {
+    pub fn observe(&mut self, mut sample: Sample, now: Millis, is_warming_up: bool) -> Findings {
         let problems = sample.vet_dependencies();
         sample.surroundings.judge(now);
         self.rewind(now);
         self.close(now);
-        self.note_starting(&sample, is_starting);
-        self.note_suspected(&mut sample, now, is_starting);
-        self.end_recovered(&sample, now, is_starting);
+        self.note_starting(&sample, is_warming_up);
+        self.note_suspected(&mut sample, now, is_warming_up);
+        self.end_recovered(&sample, now, is_warming_up);
         let memberships = grouping::memberships(&self.active, now - RELAPSE);
-        self.outages.follow(&sample, |name| Some(memberships.get(name)?.1), now, is_starting);
+        self.outages.follow(&sample, |name| Some(memberships.get(name)?.1), now, is_warming_up);
         let situation =
             Situation { sample: &sample, outages: &self.outages, memberships: &memberships, now };
         let groups = situation.groups();
@@ -150,23 +150,25 @@ impl History {
             self.active.iter().filter(|it| it.is_firing()).map(|it| it.id.clone()).collect();
         self.assign(groups, &round);
         self.active.retain(|incident| !incident.services.is_empty());
-        self.follow_pages(&sample, &told, now, is_starting);
+        let outlook = Outlook::new(&sample, now);
+        let tick = Tick { sample: &sample, outlook, now, is_warming_up };
+        self.follow_pages(&tick, &told);
         for incident in &mut self.active {
             let ended = incident.last_end();
             incident.relapses += u32::from(incident.ended.is_some() && ended.is_none());
             incident.ended = ended;
             forget_past_services(incident, now);
         }
-        let standings = standing::all(&self.active, &sample, now, is_starting);
-        let pages = pages::all(&self.active, &sample);
-        Findings { opened: self.active.len().saturating_sub(before), problems, standings, pages }
+        let services = ServiceStates::new(&self.active, &tick);
+        Findings { opened: self.active.len().saturating_sub(before), problems, services }
     }
 
     /// Opens and closes pages, and merges the incidents of a burst. Those with the ids `told` had a page before.
-    fn follow_pages(&mut self, sample: &Sample, told: &[String], now: Millis, is_starting: bool) {
+    fn follow_pages(&mut self, tick: &Tick<'_>, told: &[String]) {
+        let Tick { sample, now, .. } = *tick;
         let all = self.active.iter_mut().enumerate();
         let due = all.filter_map(|(index, it)| {
-            let ring = it.follow_pages(sample, now, is_starting);
+            let ring = it.step_pages(tick);
             // Services that bring their pages from another incident ring anew, unless that has ended with it.
             let is_new = it.is_firing() && !told.iter().any(|id| it.is_known_as(id));
             Some((index, if is_new { Ring::First } else { ring? }))
@@ -177,7 +179,7 @@ impl History {
         let is_lone = self.active.iter().filter(|it| now < it.opened + BURST_TIME).count() <= 1;
         for (index, incident) in self.active.iter_mut().enumerate() {
             let burst = burst.as_ref().filter(|_| together.contains(&index));
-            incident.follow_open_pages(sample, burst, is_lone, now);
+            incident.describe_pages(tick, burst, is_lone);
             incident.takes_warnings &= !incident.is_firing();
         }
         bursts::limit_warnings(&mut self.active, sample, now);
@@ -185,16 +187,17 @@ impl History {
     }
 
     /// Just after a start of the daemon, the sample may lack some.
-    fn note_starting(&mut self, sample: &Sample, is_starting: bool) {
-        let kept = self.starting.iter().copied().filter(|_| is_starting);
+    fn note_starting(&mut self, sample: &Sample, is_warming_up: bool) {
+        let kept = self.starting.iter().copied().filter(|_| is_warming_up);
         let present = sample.starting.iter().map(|(key, (_, since))| (*key, *since));
         self.starting = kept.chain(present).collect::<BTreeMap<_, _>>().into_iter().collect();
     }
 
     /// Suspicions outlast a restart until new probes can renew them, or a dependent would page for the errors of its
     /// dependency.
-    fn note_suspected(&mut self, sample: &mut Sample, now: Millis, is_starting: bool) {
-        for (service, since) in mem::take(&mut self.suspected).into_iter().filter(|_| is_starting) {
+    fn note_suspected(&mut self, sample: &mut Sample, now: Millis, is_warming_up: bool) {
+        for (service, since) in mem::take(&mut self.suspected).into_iter().filter(|_| is_warming_up)
+        {
             let errors =
                 Errors { service: service.clone(), since, last_failed: now, ..Errors::default() };
             sample.suspected.entry(service).or_insert(errors);
@@ -220,11 +223,11 @@ impl History {
         }
     }
 
-    fn end_recovered(&mut self, sample: &Sample, now: Millis, is_starting: bool) {
+    fn end_recovered(&mut self, sample: &Sample, now: Millis, is_warming_up: bool) {
         for incident in &mut self.active {
             let ongoing = incident.services.iter().filter(|(_, member)| member.ended.is_none());
             let ends = ongoing
-                .filter_map(|(name, _)| Some((name.clone(), sample.end_of(name, is_starting)?)));
+                .filter_map(|(name, _)| Some((name.clone(), sample.end_of(name, is_warming_up)?)));
             for (name, step) in ends.collect::<Vec<_>>() {
                 incident.end(&name, step, now);
             }
@@ -353,7 +356,7 @@ impl History {
                 outlasted = member.and_then(|member| {
                     let former = member.dependency.as_ref()?;
                     let recovered = self.outages.get(former).and_then(|it| it.until);
-                    let has_outlasted = sample.counts_of(former).serving() > 0
+                    let has_outlasted = sample.health_of(former).serving() > 0
                         && recovered.is_none_or(|recovered| member.since <= recovered);
                     has_outlasted.then(|| former.clone())
                 });
@@ -458,7 +461,7 @@ impl Round<'_> {
             |name: &ArcStr| sample.suspected.contains_key(name) && sample.errors_of(name).is_none();
         let awaits_dependency = sample.suspected.contains_key(service)
             && sample.upstream_of(service).into_iter().any(is_undecided);
-        match sample.counts_of(service).errors() {
+        match sample.health_of(service).errors() {
             _ if !awaits_dependency => own,
             Some(_) => own.max(MAX_GRACE),
             // Instances that the dependency's errors have made critical by chance soon pass again.

@@ -56,21 +56,21 @@ impl Outages {
         sample: &Sample,
         member: impl Fn(&ArcStr) -> Option<&'a Member>,
         now: Millis,
-        is_starting: bool,
+        is_warming_up: bool,
     ) {
         for (name, outage) in &mut self.0 {
-            let serves = sample.counts_of(name).serving() > 0 && !sample.is_down(name);
-            if serves || sample.end_of(name, is_starting).is_some() {
+            let serves = sample.health_of(name).serving() > 0 && !sample.is_down(name);
+            if serves || sample.end_of(name, is_warming_up).is_some() {
                 outage.until.get_or_insert(now);
             }
         }
         // Just after a start, dependents have not had the time to be probed.
-        let is_recent = |until| is_starting || now < until + MAX_GRACE;
+        let is_recent = |until| is_warming_up || now < until + MAX_GRACE;
         self.0.retain(|_, outage| outage.until.is_none_or(is_recent));
         // Asked before the outages of this sample begin, which may be those of the dependents.
         let dependents: Vec<_> = (sample.declared.keys())
             // Just after a start, one may pass because its dependency has recovered unseen.
-            .filter(|name| !is_starting || sample.failing.contains_key(*name))
+            .filter(|name| !is_warming_up || sample.failing.contains_key(*name))
             .filter_map(|name| Some((name, self.served(sample, name, member(name), now)?)))
             .collect();
         self.begin(sample);
@@ -81,7 +81,7 @@ impl Outages {
                 }
             }
         }
-        if !is_starting && !sample.is_incomplete {
+        if !is_warming_up && !sample.is_incomplete {
             for outage in self.0.values_mut() {
                 outage.unaffected.retain(|name| sample.services.contains_key(name));
             }
@@ -110,8 +110,8 @@ impl Outages {
         now: Millis,
     ) -> Option<Served> {
         let worst = before.filter(|it| it.ended.is_none()).map(|it| &it.description);
-        let has_paged = worst.is_some_and(|it| it.counts().pages());
-        let until = if has_paged || sample.counts_of(service).pages() {
+        let has_paged = worst.is_some_and(|it| it.health().pages());
+        let until = if has_paged || sample.health_of(service).pages() {
             // Most of it may have failed with a dependency. Then only a further failure is news.
             let failing = sample.failing.get(service)?;
             failing.last_passed.filter(|_| failing.count > before.map_or(0, |it| it.failing))?

@@ -7,8 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use rollcall_model::{Millis, closed_set, compact::Pairs};
 
-use super::{cause::Fact, firing::Firing, why::Why};
-use crate::{error_rate::Errors, page::Tracker, service::Counts};
+use super::{
+    cause::{Fact, Kind},
+    firing::Firing,
+    why::Why,
+};
+use crate::{
+    error_rate::Errors,
+    page::Tracker,
+    service::{Counts, Health},
+};
 
 /// Most entries of a timeline. The first and the latest are kept.
 const MAX_TIMELINE: usize = 100;
@@ -126,18 +134,19 @@ pub struct Description {
     /// The percentage of intermittent errors, if these were the worst.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub errors: Option<u8>,
-    /// Whether a hub has found it to be only degraded, and whether it is a node.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_minor: bool,
+    /// Whether its verdict was stated not to page, whatever the numbers say.
+    #[serde(rename = "is_minor", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_stated_ticket: bool,
+    /// Whether the service is a lost node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_node: bool,
-    /// Whether a hub has found it to go down just after something that it needs.
+    /// Whether it is known to have gone down just after something that it uses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_affected: bool,
     /// Whether its newest revision fails in another way than an older one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_failed_fix: bool,
-    /// Where a hub says to look next.
+    /// Where to look next, according to a stated cause.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub hint: String,
     pub(super) facts: Vec<Fact>,
@@ -182,10 +191,15 @@ impl Member {
 }
 
 impl Description {
-    pub fn counts(&self) -> Counts {
+    pub fn health(&self) -> Health {
         let counts =
             Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
-        if self.is_minor { counts.without_page() } else { counts }
+        if self.is_stated_ticket { Health::Stated { pages: false, counts } } else { counts.into() }
+    }
+
+    /// Whether it comes from a stated verdict. Only the kind of its fact is stored of that.
+    pub(super) fn is_stated(&self) -> bool {
+        self.facts.iter().any(|fact| fact.kind == Kind::Kubernetes)
     }
 }
 

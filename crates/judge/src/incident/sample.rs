@@ -12,15 +12,16 @@ use rollcall_model::{Answer, Millis, Reason, compact::Pairs};
 use super::{
     dependencies::{self, Declared},
     firing::Agreement,
+    foundation::{Foundation, Reliance, Role},
     place::{Place, Symptom, Trace},
     record::Step,
+    stated::StatedCause,
     surroundings::Surroundings,
 };
 use crate::{
     error_rate::Errors,
     page::timing::TOGETHER,
-    service::{Condition, Counts, State},
-    workload::{self, Evidence},
+    service::{Condition, Counts, Health, State},
 };
 
 /// The names of [`Attributes`].
@@ -120,9 +121,9 @@ pub struct Routing {
 
 #[derive(Debug, Default)]
 pub(super) struct Service {
-    pub(super) counts: Counts,
+    pub(super) health: Health,
     /// The latest success of one that passes. It is only known while something fails.
-    last_passed: Option<Millis>,
+    pub(super) last_passed: Option<Millis>,
     /// Its latest failed probe, unless that was of an instance that had long been failing.
     last_failed: Option<Millis>,
     /// The shortest that one of its instances declares.
@@ -131,11 +132,12 @@ pub(super) struct Service {
 
 /// The failing instances of a service. With intermittent errors there may be none.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub(super) struct Failing {
     pub(super) count: usize,
-    muted: usize,
+    pub(super) muted: usize,
     pub(super) left_to_hub: usize,
-    unconfirmed: usize,
+    pub(super) unconfirmed: usize,
     pub(super) recovering: usize,
     /// Each has been seen to fail at this moment or later.
     pub(super) oldest_evidence: Millis,
@@ -146,9 +148,9 @@ pub(super) struct Failing {
     pub(super) last_failed: Option<Millis>,
     pub(super) last_passed: Option<Millis>,
     pub(super) is_undescribed: bool,
-    /// The places that could explain all their failures, each with its [`Place::threshold`].
-    pub(super) places: Vec<(Place, usize)>,
-    /// A probe that passes at one of these from then on clears it.
+    /// What the service rests on that could explain all these failures.
+    pub(super) rests_on: Vec<Reliance>,
+    /// A probe that passes at one of its places from then on clears that place.
     pub(super) suspects_since: Millis,
     /// Whether it is not known when one began to fail, until another daemon has sent its [`Trace`].
     pub(super) lacks_trace: bool,
@@ -169,9 +171,13 @@ pub(super) struct Failing {
     /// By the id of the check.
     pub(super) checks: BTreeMap<ArcStr, Targets>,
     pub(super) errors: Option<Errors>,
-    has_audible_errors: bool,
-    /// What a hub knows of it, and whether it is a node.
-    pub(super) judged: Option<(Evidence, bool)>,
+    pub(super) has_audible_errors: bool,
+    /// Present if the cause comes in words, and is not to be made from the fields above.
+    pub(super) stated_cause: Option<StatedCause>,
+    /// See [`StatedFailure::may_spread`](super::StatedFailure::may_spread).
+    pub(super) may_spread: bool,
+    /// See [`StatedFailure::dependency_lag`](super::StatedFailure::dependency_lag).
+    pub(super) dependency_lag: Millis,
 }
 
 /// The targets of one check of a failing service.
@@ -219,7 +225,7 @@ impl Failure {
 impl Sample {
     /// Adds an instance. For a critical one, also call [`Self::fail`].
     pub fn count(&mut self, service: &ArcStr, state: State) {
-        self.services.entry(service.clone()).or_default().counts.count(state);
+        self.services.entry(service.clone()).or_default().health.count(state);
     }
 
     /// Adds the dependencies that an instance lists, separated by commas.
@@ -239,43 +245,19 @@ impl Sample {
         let own = places(&failure.attributes, trace.places);
         if failing.count == 0 {
             self.surroundings.fail(&own, symptom, since, failure.last_failed.unwrap_or(since));
-            failing.places =
-                own.iter().filter_map(|it| Some((it.clone(), it.threshold(symptom)?))).collect();
+            let suspicion = |place: &Place| {
+                let role = Role::Suspect { threshold: place.threshold(symptom)? };
+                Some(Reliance { foundation: Foundation::Place(place.clone()), role })
+            };
+            failing.rests_on = own.iter().filter_map(suspicion).collect();
             (failing.symptom, failing.suspects_since) = (Some(symptom), since);
         }
-        failing.places.retain(|(it, _)| own.contains(it) && it.threshold(symptom).is_some());
+        let explains_this =
+            |place: &Place| own.contains(place) && place.threshold(symptom).is_some();
+        failing.rests_on.retain(|reliance| reliance.foundation.place().is_some_and(explains_this));
         failing.symptom.take_if(|it| *it != symptom);
         failing.suspects_since = failing.suspects_since.min(since);
         failing.add(failure);
-    }
-
-    /// Adds a workload or a node that a hub has judged, in place of the instances of a service.
-    pub fn add_verdict(
-        &mut self,
-        service: &ArcStr,
-        (verdict, is_node): (&workload::Verdict, bool),
-        is_muted: bool,
-        now: Millis,
-    ) {
-        let (counts, known) = (verdict.counts(), self.services.entry(service.clone()).or_default());
-        known.counts = counts;
-        // A pod that is starting may be about to count as failing.
-        known.last_passed = (counts.serving() > 0 && verdict.pods.starting == 0).then_some(now);
-        let (count, since) = (counts.failing(), verdict.since);
-        if count > 0 {
-            let failing = Failing {
-                count,
-                muted: if is_muted { count } else { 0 },
-                oldest_evidence: now,
-                first: (since, since),
-                latest: since,
-                last_failed: (!verdict.is_recovering).then_some(now),
-                instances: verdict.evidence.pods.clone(),
-                judged: Some((verdict.evidence.clone(), is_node)),
-                ..Failing::default()
-            };
-            self.failing.insert(service.clone(), failing);
-        }
     }
 
     /// Adds how long an outage of its service must last, according to an instance.
@@ -289,14 +271,14 @@ impl Sample {
     pub fn add_errors(&mut self, all: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
         if let Some(service) = self.services.get_mut(&all.first()?.service) {
             service.last_failed = all.iter().map(|it| it.last_failed).max();
-            let undecided = all.iter().find(|it| it.wants_results && service.counts.serving() > 0);
+            let undecided = all.iter().find(|it| it.wants_results && service.health.serving() > 0);
             self.undecided.extend(undecided.map(|it| (it.service.clone(), it.check.clone())));
         }
         let mut repeated = all.iter().filter(|it| !it.is_isolated);
         let first = repeated.clone().min_by_key(|it| it.since)?;
         let is_recent = repeated.any(|it| it.is_recent);
         self.suspected.insert(first.service.clone(), Errors { is_recent, ..first.clone() });
-        let counts = &mut self.services.get_mut(&first.service)?.counts;
+        let counts = &mut self.services.get_mut(&first.service)?.health;
         // Errors themselves make instances critical for a moment.
         let dead = self.failing.get(&first.service).filter(|it| it.has_lasted(now));
         let instances = counts.in_service() - dead.map_or(0, |it| it.count);
@@ -306,7 +288,7 @@ impl Sample {
         let first = (errors.since, errors.since);
         failing.first = if failing.count == 0 { first } else { failing.first.min(first) };
         failing.last_failed = failing.last_failed.max(Some(errors.last_failed));
-        (failing.places, failing.has_audible_errors) = (Vec::new(), !is_muted);
+        (failing.rests_on, failing.has_audible_errors) = (Vec::new(), !is_muted);
         Some(failing.errors.insert(errors).percent)
     }
 
@@ -350,7 +332,7 @@ impl Sample {
 
     /// Whether the verdict on a service pages, even without the failures that are fading.
     pub(super) fn pages(&self, service: &str) -> bool {
-        let (Some(failing), counts) = (self.failing.get(service), self.counts_of(service)) else {
+        let (Some(failing), counts) = (self.failing.get(service), self.health_of(service)) else {
             return false;
         };
         // Errors take minutes to be found over, and must not begin a page meanwhile.
@@ -387,15 +369,17 @@ impl Sample {
         self.failing.get(service)?.errors.as_ref()
     }
 
-    pub(super) fn counts_of(&self, service: &str) -> Counts {
-        self.services.get(service).map(|it| it.counts).unwrap_or_default()
+    pub(super) fn is_muted(&self, service: &str) -> bool {
+        self.failing.get(service).is_some_and(Failing::is_muted)
     }
 
-    /// Whether no instance of a service passes, or a hub calls it down.
+    pub(super) fn health_of(&self, service: &str) -> Health {
+        self.services.get(service).map(|it| it.health).unwrap_or_default()
+    }
+
+    /// Whether a service is so far gone that this explains the failures of its dependents.
     pub(super) fn is_down(&self, service: &str) -> bool {
-        let counts = self.counts_of(service);
-        counts.verdict().condition == Condition::Down
-            || (counts.pages() && self.failing.get(service).is_some_and(|it| it.judged.is_some()))
+        self.health_of(service).fails_dependents()
     }
 
     pub(super) fn last_pass_of(&self, service: &str) -> Option<Millis> {
@@ -407,14 +391,14 @@ impl Sample {
     }
 
     /// How the failure of a service has ended; `None` if it has not, or that is not known yet.
-    pub(super) fn end_of(&self, service: &str, is_starting: bool) -> Option<Step> {
-        let Some(counts) = self.services.get(service).map(|it| it.counts) else {
-            return (!is_starting && !self.is_incomplete).then_some(Step::Removed);
+    pub(super) fn end_of(&self, service: &str, is_warming_up: bool) -> Option<Step> {
+        let Some(counts) = self.services.get(service).map(|it| it.health) else {
+            return (!is_warming_up && !self.is_incomplete).then_some(Step::Removed);
         };
         match counts.verdict().condition {
             _ if self.failing.contains_key(service) => None,
             // Just after a start, those without a result may be the ones that failed.
-            _ if is_starting && counts.without_result() > 0 => None,
+            _ if is_warming_up && counts.without_result() > 0 => None,
             Condition::Up | Condition::Degraded => Some(Step::Recovered),
             Condition::Maintenance => Some(Step::Removed),
             Condition::Down | Condition::Unknown => None,
@@ -423,6 +407,21 @@ impl Sample {
 }
 
 impl Failing {
+    /// The places that could explain all these failures.
+    pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
+        self.rests_on.iter().filter_map(|reliance| reliance.foundation.place())
+    }
+
+    /// Whether the service is a lost node.
+    pub(super) fn is_node(&self) -> bool {
+        self.rests_on.iter().any(Reliance::is_own_node)
+    }
+
+    /// Whether it is known to have gone down just after something that it uses.
+    pub(super) fn is_affected(&self) -> bool {
+        self.rests_on.iter().any(|reliance| reliance.role.summary().is_some())
+    }
+
     /// Whether all have failed for longer than intermittent errors would explain.
     pub(super) const fn has_lasted(&self, now: Millis) -> bool {
         now - self.latest > TOGETHER

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use rollcall_model::Reason;
 
 use super::{
-    FailingServices, History, Millis, Pages, Sample,
+    History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
     dependencies::Problem,
     sample::{Attributes, Failure, places},
 };
@@ -31,8 +31,7 @@ pub struct World {
     pub instances: BTreeMap<String, Instance>,
     pub history: History,
     pub problems: Vec<Problem>,
-    pub standings: FailingServices,
-    pub pages: Pages,
+    pub services: ServiceStates,
     pub errors: Vec<Errors>,
     /// Those of a hub, by service.
     pub verdicts: BTreeMap<&'static str, Verdict>,
@@ -41,7 +40,7 @@ pub struct World {
     pub delay: Millis,
     pub now: Millis,
     pub probed: Option<Millis>,
-    pub is_starting: bool,
+    pub is_warming_up: bool,
     /// Whether the times of failed probes are not known.
     pub is_cluster: bool,
     pub routing: super::sample::Routing,
@@ -131,11 +130,20 @@ impl World {
         for _ in 0..seconds {
             self.now += 1000;
             let sample = Sample { routing: self.routing, ..self.sample() };
-            let findings = self.history.observe(sample, self.now, self.is_starting);
-            (self.problems, self.standings) = (findings.problems, findings.standings);
-            self.pages = findings.pages;
+            let findings = self.history.observe(sample, self.now, self.is_warming_up);
+            self.problems = findings.problems;
+            self.services = findings.services;
         }
         self
+    }
+
+    /// What the last sample has published of a service.
+    pub fn state(&self, service: &str) -> &ServiceState {
+        self.services.get(service).unwrap()
+    }
+
+    pub fn failure(&self, service: &str) -> &ServiceFailure {
+        self.services.failure(service).unwrap()
     }
 
     #[cfg(test)]
@@ -170,7 +178,7 @@ impl World {
         }
         for (&service, verdict) in &self.verdicts {
             let is_node = service.strip_suffix(".node").is_some();
-            sample.add_verdict(&service.into(), (verdict, is_node), false, self.now);
+            sample.state(&service.into(), verdict.stated(is_node), false, self.now);
         }
         if let Some((service, list)) = self.declared {
             sample.declare(&service.into(), list);

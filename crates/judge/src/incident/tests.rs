@@ -1,7 +1,7 @@
 //! Which incidents there are, and what they say.
 
 use super::{
-    FailingService, History, Incident,
+    History, Incident,
     sample::Failure,
     testing::{DAY, World},
 };
@@ -109,16 +109,16 @@ fn a_later_outage_follows_the_dependency_that_began_with_it() {
     let mut world = World::of(&["site-1 needs=api", "api-1 needs=db,redis", "db-1", "redis-1"]);
     world.fail("redis").wait(120).fail("api").wait(2).fail("db site").wait(1);
     assert_eq!(world.shown(), ["redis", "api db site"]);
-    assert_eq!(standing(&world, "site").follows.as_deref(), Some("db"));
+    assert_eq!(world.failure("site").follows.as_deref(), Some("db"));
 }
 
 #[test]
 fn instances_that_fail_long_after_a_dependency_are_news_although_one_failed_with_it() {
     let mut world = World::shop();
     assert_eq!(world.fail("redis web-1").wait(120).shown(), ["redis web"]);
-    assert_eq!(standing(world.clone().fail("web-2").wait(1), "web").follows, None);
+    assert_eq!(world.clone().fail("web-2").wait(1).failure("web").follows, None);
     world.instances.remove("web-2");
-    assert_eq!(standing(world.wait(1), "web").follows, None);
+    assert_eq!(world.wait(1).failure("web").follows, None);
 }
 
 #[test]
@@ -195,8 +195,8 @@ fn a_chain_holds_for_a_minute_where_its_middle_is_not_down() {
     let chain = World::of(&["site-1 needs=api", "api-1 needs=db", "api-2", "api-3", "db-1"]);
     let mut world = chain.clone();
     world.fail("db api-1").wait(1).fail("site").wait(1);
-    assert_eq!(standing(&world, "site").follows.as_deref(), Some("db"));
-    assert_eq!(standing(world.wait(60), "site").follows, None, "api serves, so this is news");
+    assert_eq!(world.failure("site").follows.as_deref(), Some("db"));
+    assert_eq!(world.wait(60).failure("site").follows, None, "api serves, so this is news");
 
     let mut world = chain;
     assert_eq!(world.fail("api-1").wait(1).fail("site").wait(1).shown(), ["api", "site"]);
@@ -299,7 +299,7 @@ fn the_third_page_in_two_minutes_takes_the_rest() {
         world.fail(service).wait(26);
     }
     assert_eq!(world.shown(), ["a", "b", "c d e"]);
-    let group = |name: &str| world.pages[name].firing.group.clone();
+    let group = |name: &str| world.state(name).firing.group.clone();
     assert!(group("b").is_none() && group("c").is_some() && group("e") == group("c"));
     world.history = serde_json::from_slice(&serde_json::to_vec(&world.history).unwrap()).unwrap();
     assert_eq!(world.fail("f").wait(1).fail("g").wait(1).shown()[3..], ["f g"], "b and c count");
@@ -336,7 +336,7 @@ fn a_burst_leads_with_what_is_known_and_with_what_failed_first() {
         world.cause(2)[0],
         format!("3 services fail; {known}, which affects 2; c failed first")
     );
-    assert!(standing(&world, "x").cause.starts_with(known));
+    assert!(world.failure("x").cause.starts_with(known));
     let first_for =
         |shown: &str| cause(&world.incidents()[2].restricted(|it| it == shown).unwrap()).remove(0);
     assert_eq!(first_for("x"), known, "whoever hears only of x is told the cause too");
@@ -377,14 +377,14 @@ fn a_restart_neither_ends_nor_repeats_an_incident() {
     world.fail("redis web").wait(5);
     let (before, instances) = (world.history.clone(), std::mem::take(&mut world.instances));
     world.history = serde_json::from_slice(&serde_json::to_vec(&before).unwrap()).unwrap();
-    world.is_starting = true;
+    world.is_warming_up = true;
     world.skip(DAY).instances = instances;
     world.each("redis web", |_, it| it.is_unknown = true).wait(5);
     world.each("web", |_, it| it.is_unknown = false).wait(5);
     world.each("redis", |_, it| it.is_unknown = false).wait(5);
     assert_eq!(world.history, before);
 
-    world.is_starting = false;
+    world.is_warming_up = false;
     world.instances.clear();
     assert_eq!(world.wait(1).shown(), ["(redis web)"]);
     assert!(timeline(world.incidents()[0])[3].ends_with("web removed"));
@@ -440,26 +440,22 @@ fn a_restricted_incident_names_no_other_service() {
     }
 }
 
-fn standing<'a>(world: &'a World, service: &str) -> &'a FailingService {
-    &world.standings[service]
-}
-
 #[test]
 fn a_dependent_suspects_its_dependency_until_that_has_been_probed() {
     let mut world = World::shop();
     world.probed = Some(world.now - 1);
-    assert_eq!(standing(world.fail("web").wait(19), "web").awaited_dependencies, ["redis"]);
+    assert_eq!(world.fail("web").wait(19).failure("web").awaited.dependencies, ["redis"]);
     assert!(
-        standing(world.clone().wait(1), "web").awaited_dependencies.is_empty(),
+        world.clone().wait(1).failure("web").awaited.dependencies.is_empty(),
         "it waits no longer"
     );
     let mut well = World { probed: None, now: world.now - 10_000, ..world.clone() };
-    assert!(standing(well.wait(1), "web").awaited_dependencies.is_empty());
+    assert!(well.wait(1).failure("web").awaited.dependencies.is_empty());
 
-    let web = standing(world.fail("redis").wait(1), "web");
-    assert_eq!((web.follows.as_deref(), web.awaited_dependencies.len()), (Some("redis"), 0));
+    let web = world.fail("redis").wait(1).failure("web");
+    assert_eq!((web.follows.as_deref(), web.awaited.dependencies.len()), (Some("redis"), 0));
     assert_eq!(
-        standing(&world, "redis").cause,
+        world.failure("redis").cause,
         "redis went down; web depends on it. the only instance of redis fails (connection timed out)"
     );
 }
@@ -468,21 +464,21 @@ fn a_dependent_suspects_its_dependency_until_that_has_been_probed() {
 fn a_chain_follows_its_end_unless_that_is_muted() {
     let mut world = World::of(&["db-1", "api-1 needs=db", "web-1 needs=api"]);
     world.fail("db").report("api web", "db").wait(1);
-    assert_eq!(standing(&world, "web").follows.as_deref(), Some("db"));
+    assert_eq!(world.failure("web").follows.as_deref(), Some("db"));
     let cause =
         "web depends on api, which went down. the only failing instance of web reports db: DOWN. ";
-    assert!(standing(&world, "web").brief.starts_with(cause));
+    assert!(world.failure("web").outline.brief.starts_with(cause));
     world.fail_as("db", &Failure { is_muted: true, ..Failure::default() }).wait(1);
-    assert!(standing(&world, "db").is_muted);
-    assert_eq!(standing(&world, "api").follows, None);
-    assert_eq!(standing(&world, "web").follows.as_deref(), Some("api"), "they still page once");
+    assert!(world.failure("db").excuses.is_muted);
+    assert_eq!(world.failure("api").follows, None);
+    assert_eq!(world.failure("web").follows.as_deref(), Some("api"), "they still page once");
 }
 
 #[test]
 fn a_clock_that_is_set_back_does_not_prolong_a_grace() {
     let mut world = World::shop();
     world.fail("redis web").wait(5).heal("redis").wait(1).skip(-3_600_000).fail("web").wait(31);
-    assert_eq!(standing(&world, "web").follows, None);
+    assert_eq!(world.failure("web").follows, None);
 }
 
 #[test]
@@ -519,7 +515,7 @@ fn an_outage_that_lasts_is_news_although_errors_of_a_dependency_came_before() {
     for is_cluster in [false, true] {
         let mut world = World { is_cluster, ..three_of_db_and_api() };
         assert_eq!(world.err("db api").wait(9).fail("api-1 api-2").wait(30).shown(), ["api db"]);
-        assert_eq!(standing(world.wait(40), "api").follows, None);
+        assert_eq!(world.wait(40).failure("api").follows, None);
     }
 }
 
@@ -527,8 +523,8 @@ fn an_outage_that_lasts_is_news_although_errors_of_a_dependency_came_before() {
 fn errors_at_all_living_instances_page_and_are_not_continued_after_a_long_absence() {
     let mut world = World::of(&["api-1", "api-2"]);
     world.err("api").errors[0].targets = 1;
-    assert!(!standing(world.fail("api-1").wait(30), "api").counts.pages(), "it may be that one");
-    assert_eq!(standing(world.wait(40), "api").counts.errors(), Some(30));
+    assert!(!world.fail("api-1").wait(30).failure("api").health.pages(), "it may be that one");
+    assert_eq!(world.wait(40).failure("api").health.errors(), Some(30));
     let continued = [0, 600_000].map(|absence| world.history.errors(world.now + absence).len());
     assert_eq!(continued, [1, 0]);
 }

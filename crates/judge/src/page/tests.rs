@@ -1,6 +1,9 @@
 //! When a page opens and closes, in outages that are played second by second.
 
-use super::*;
+use super::{
+    timing::{LOOK_AROUND, PROBE, PROBE_IF_DOWN},
+    *,
+};
 use crate::incident::{sample::Failure, testing::World};
 
 /// `web-1` fails, and no instance has been probed for five seconds.
@@ -12,7 +15,7 @@ fn with_an_old_failure(instances: usize) -> World {
 }
 
 fn page(world: &World) -> Page {
-    world.pages["web"].page
+    world.state("web").page
 }
 
 fn hold(world: &World) -> Option<Hold> {
@@ -66,8 +69,8 @@ fn it_is_verified_when_an_instance_that_serves_leaves_or_a_window_ends() {
 fn a_delay_counts_from_the_verdict_and_ends_with_a_new_probe() {
     let mut world = World::of(&["web-1", "web-2", "web-3"]);
     world.delay = 30_000;
-    assert!(world.fail("web-1").wait(29).standings["web"].is_delayed);
-    assert!(!world.wait(600).standings["web"].is_delayed);
+    assert!(world.fail("web-1").wait(29).failure("web").excuses.is_delayed);
+    assert!(!world.wait(600).failure("web").excuses.is_delayed);
     world.probed = Some(world.now);
     assert_eq!(hold(world.fail("web-2").wait(30)), Some(Hold::Delayed));
     assert_eq!(hold(world.wait(1)), Some(Hold::Verifying));
@@ -93,11 +96,11 @@ fn the_crashes_of_a_loop_add_up_to_the_delay_and_distant_ones_do_not() {
 fn the_third_page_of_a_crash_loop_is_intermittent_until_it_has_served_for_90_seconds() {
     let mut world = World::of(&["web-1"]);
     let crash = |world: &mut World| {
-        world.fail("web").wait(10).heal("web").wait(35).pages["web"].intermittent.is_some()
+        world.fail("web").wait(10).heal("web").wait(35).state("web").intermittent.is_some()
     };
     assert_eq!([0; 3].map(|_| crash(&mut world)), [false, false, true]);
     assert!(page(world.wait(50)).is_firing());
-    assert_eq!(world.wait(10).pages["web"].intermittent, None);
+    assert_eq!(world.wait(10).state("web").intermittent, None);
 }
 
 #[test]
@@ -135,9 +138,9 @@ fn the_page_of_a_dependent_opens_with_that_of_its_dependency_and_not_without_it(
     world.delay = 30_000;
     world.fail("web").wait(8).fail("redis").wait(28);
     assert_eq!(hold(&world), Some(Hold::Dependency));
-    assert!(world.standings["web"].is_delayed);
+    assert!(world.failure("web").excuses.is_delayed);
     assert_eq!(hold(world.clone().heal("redis").wait(5)), Some(Hold::Dependency));
-    while world.wait(1).pages["redis"].page != Page::Open {
+    while world.wait(1).state("redis").page != Page::Open {
         assert_eq!(hold(&world), Some(Hold::Dependency));
     }
     assert_eq!(page(&world), Page::Open);
@@ -169,9 +172,9 @@ fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
         (errors.percent, errors.is_isolated) = (0, is_isolated);
         for _ in 1..seconds {
             world.errors[0].last_failed = world.now;
-            assert!(world.wait(1).pages["web"].is_recovery_in_doubt);
+            assert!(world.wait(1).state("web").is_recovery_in_doubt);
         }
-        assert!(world.wait(1).pages.values().all(|it| it.page == Page::Quiet));
+        assert!(world.wait(1).services.all().all(|(_, state)| state.page == Page::Quiet));
     }
 }
 

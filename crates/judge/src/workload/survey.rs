@@ -1,10 +1,11 @@
 //! Classifies the pods of a workload, with the clocks that this takes.
 
 use super::{
-    Condition, Controller, Counts, Demand, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
+    Condition, Controller, Demand, Kind, MINUTE, Memory, Millis, STEADY, Setting, Tally,
     pod::{Eviction, Obstacle, Pod, State},
     warning::Finding,
 };
+use crate::service::Counts;
 
 /// The pods of a workload, classified.
 pub(super) struct Survey<'a> {

@@ -187,7 +187,7 @@ fn missing_image() -> Obstacle {
 #[test]
 fn the_counts_of_a_verdict_page_if_and_only_if_it_is_down() {
     let mut world = World::of(3);
-    let pages = |world: &World| world.memory.as_ref().unwrap().verdict.counts().pages();
+    let pages = |world: &World| world.memory.as_ref().unwrap().verdict.health().pages();
     world.replace(0).replace(0).until(Degraded);
     assert_eq!((world.tally(), pages(&world)), ([1, 0, 0, 2], false));
     world.unready(0).until(Down);

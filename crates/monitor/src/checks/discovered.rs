@@ -8,6 +8,11 @@ use rollcall_runtime::metrics::text::push_label;
 /// The source that owns the instance. Instances from the configuration and the API have none.
 pub const SOURCE: &str = "rollcall_source";
 
+/// The source of the instances whose verdicts are stated by an [`Authority`](crate::authority::Authority), and the id of
+/// their only check.
+pub const STATED_SOURCE: &str = "kubernetes-workloads";
+pub const STATED_CHECK: &str = "available";
+
 /// Tells apart successive instances that have the same id.
 pub const UID: &str = "uid";
 
@@ -42,6 +47,11 @@ pub const INFO_LABELS: &[&str] = &[KIND, WORKLOAD, WORKLOAD_KIND, POD, PEER_NODE
 /// The name of the source that owns an instance, if any does.
 pub fn source(meta: &Pairs) -> Option<&str> {
     meta.get(SOURCE).map(|name| &**name)
+}
+
+/// Whether an instance only stands in the registry for a stated verdict. Its check then says nothing of its own.
+pub fn has_stated_verdict(meta: &Pairs) -> bool {
+    source(meta) == Some(STATED_SOURCE)
 }
 
 /// Whether this check of an instance is one of [`LEFT_TO_HUB`].

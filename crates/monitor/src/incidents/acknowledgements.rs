@@ -269,7 +269,7 @@ impl Incidents {
 impl Unused {
     /// Those that are to be dropped. Only the time counts in which this daemon has known all that fails.
     fn due(&mut self, present: &IncidentState, now: Instant) -> List {
-        let is_complete = present.is_sampled && !present.is_starting && !present.is_stale;
+        let is_complete = present.is_sampled && !present.is_warming_up && !present.is_stale;
         if !is_complete || present.acknowledgements.is_empty() {
             self.0.clear();
             return List::new();

@@ -12,7 +12,7 @@ use arcstr::ArcStr;
 use tokio::time::{Instant, sleep};
 
 use rollcall_judge::{
-    incident::{FailingServices, Pages},
+    incident::{ServiceFailure, ServiceStates},
     page::{
         Page,
         timing::{PROBE, RECOVERY, duration, has_passed},
@@ -43,7 +43,7 @@ const MAX_FAILING: usize = 100;
 /// Never returns.
 pub async fn run(incidents: &Incidents, check_table: &CheckTable) {
     let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
-    let mut before = Arc::<FailingServices>::default();
+    let mut before = Arc::<ServiceStates>::default();
     let mut neighbours = HashMap::<ArcStr, Instant>::new();
     let mut recovered = HashMap::<ArcStr, Instant>::new();
     let mut undecided = HashMap::<ArcStr, Instant>::new();
@@ -59,26 +59,28 @@ pub async fn run(incidents: &Incidents, check_table: &CheckTable) {
         probed.retain(|_, at| at.elapsed() < PAUSE);
         neighbours.retain(|_, at| at.elapsed() < duration(PROBE));
         let present = incidents.present();
-        let services = Arc::clone(&present.standings);
-        let mut due = of_recovered(&present.pages, &mut recovered, check_table);
+        let services = Arc::clone(&present.services);
+        let mut due = of_recovered(&services, &mut recovered, check_table);
         let follow_ups = of_undecided(incidents, &mut undecided, check_table);
-        for (name, failing) in services.iter() {
-            if failing.awaits_failing > before.get(name).and_then(|it| it.awaits_failing) {
+        for (name, ServiceFailure { awaited, .. }) in services.failures() {
+            if awaited.failing_since
+                > before.failure(name).and_then(|last| last.awaited.failing_since)
+            {
                 let mut critical = checks_with(check_table, name, &[Status::Critical]);
                 critical.sort_by_cached_key(|check| check.slot.last_started());
                 due.extend(critical.into_iter().take(MAX_FAILING));
             }
-            for id in failing.awaited_instances.iter().flatten() {
+            for id in &awaited.neighbours {
                 if neighbours.len() < MAX_NEIGHBOURS && !neighbours.contains_key(id) {
                     neighbours.insert(id.clone(), Instant::now());
                     due.extend(quickest_checks(check_table, id));
                 }
             }
-            if failing.awaits_passing && !probed.contains_key(name) {
+            if awaited.passing && !probed.contains_key(name) {
                 probed.insert(name.clone(), Instant::now());
                 due.extend(passing_checks(check_table, name));
             }
-            for related in failing.awaited_dependencies.iter().chain(&failing.awaited_dependents) {
+            for related in awaited.dependencies.iter().chain(&awaited.dependents) {
                 if let Entry::Vacant(entry) = probed.entry(related.clone()) {
                     entry.insert(Instant::now());
                     let healthy = &[Status::Passing, Status::Warning];
@@ -105,13 +107,13 @@ async fn probe_all(check_table: &CheckTable, follow_ups: &[Arc<Check>], rechecks
 /// The checks to probe so that one lucky probe of an overloaded service does not pass for its recovery. That ends with
 /// the first failure, so such a service gets only a few more probes in its whole outage.
 fn of_recovered(
-    pages: &Pages,
+    services: &ServiceStates,
     probed: &mut HashMap<ArcStr, Instant>,
     check_table: &CheckTable,
 ) -> Vec<Arc<Check>> {
     probed.retain(|_, at| at.elapsed() < duration(PROBE));
     let (now, mut due) = (clock::now().millis(), Vec::new());
-    for (name, known) in pages {
+    for (name, known) in services.all() {
         let is_watched = matches!(known.page, Page::Closing { .. })
             && !known.is_recovery_in_doubt
             && known.recovered.is_some_and(|at| !has_passed(at, RECOVERY - PROBE, now));
@@ -144,7 +146,7 @@ fn of_undecided(
     }
     probed.retain(|_, at| at.elapsed() < TICK);
     let mut due = Vec::new();
-    for (name, known) in incidents.present().pages.iter() {
+    for (name, known) in incidents.present().services.all() {
         if known.undecided_check.is_none()
             || probed.len() >= MAX_NEIGHBOURS
             || probed.contains_key(name)

@@ -4,15 +4,12 @@ use arcstr::ArcStr;
 
 use rollcall_judge::{
     error_rate::Errors,
-    incident::{Millis, Neighbour, Pages, Place, Sample, sample::Failure},
-    service::State,
+    incident::{Millis, Neighbour, Place, Sample, ServiceStates, StatedVerdict, sample::Failure},
+    service::{Health, State},
 };
 use rollcall_model::compact::Pairs;
 
-use crate::{
-    checks::{Changes, Part},
-    hub::Report,
-};
+use crate::checks::{Changes, Part};
 
 /// All instances: those of the check table, of a cluster, or of a hub.
 pub trait Population: Send + Sync {
@@ -22,8 +19,8 @@ pub trait Population: Send + Sync {
     /// Calls `look` for every instance. It must be quick.
     fn each(&self, look: &mut dyn FnMut(&dyn Subject));
 
-    /// The same for those that are not counted, because they have a verdict or will get one.
-    fn each_verdict(&self, _look: &mut dyn FnMut(&dyn Subject, Option<&Report>)) {}
+    /// Calls `look` for every instance that is not counted because it brings its verdict. That may not be known yet.
+    fn each_stated(&self, _look: &mut dyn FnMut(&dyn Subject, Option<Handover<'_>>)) {}
 
     /// The same for those that this daemon probes, if [`Self::each`] does not show their probes.
     fn each_probed(&self, _look: &mut dyn FnMut(&dyn Subject)) {}
@@ -32,7 +29,7 @@ pub trait Population: Send + Sync {
     fn exchange(&self, _sample: &mut Sample) {}
 
     /// Tells other daemons of the last sample, and of the pages that have come of it.
-    fn publish(&self, _pages: &Pages) {}
+    fn publish(&self, _services: &ServiceStates) {}
 
     /// Whether a status may have changed since the last sample began.
     fn has_changed(&self) -> bool;
@@ -61,6 +58,17 @@ pub trait Population: Send + Sync {
     fn is_first_run(&self) -> bool {
         false
     }
+}
+
+/// The verdict that an instance brings for its service.
+#[derive(Debug)]
+pub struct Handover<'a> {
+    /// What incidents and pages go by.
+    pub verdict: StatedVerdict,
+    /// What badges and availability go by. It may be worse, since it needs no proof that an outage will last.
+    pub shown: Health,
+    /// The services whose outages explain its own, as if it had declared them as its dependencies.
+    pub follows: &'a [ArcStr],
 }
 
 /// An instance of a [`Population`].

@@ -24,11 +24,10 @@ use rollcall_model::{compact::Pairs, duration::Period};
 use super::{
     Sampled,
     newcomers::Roster,
-    population::{Population, Subject},
+    population::{Handover, Population, Subject},
 };
 use crate::{
     checks::{NODE_INSTANCE, discovered},
-    hub::Report,
     mutes::{Selector, Windows},
     profiles::{LabelKeys, Profile, Profiles},
 };
@@ -141,7 +140,7 @@ impl Sampler {
         for errors in population.errors(&setting.history.errors(setting.now)) {
             pass.errors.entry(errors.service.clone()).or_insert((Vec::new(), true)).0.push(errors);
         }
-        population.each_verdict(&mut |subject, report| pass.add_verdict(subject, report));
+        population.each_stated(&mut |subject, handover| pass.add_stated(subject, handover));
         population.each(&mut |subject| pass.add(subject));
         let mut serving = pass.add_wholes();
         pass.add_newcomers();
@@ -234,23 +233,25 @@ impl Pass<'_> {
         serving
     }
 
-    /// Adds a workload or a node. Of several with the same name, the worst counts.
-    fn add_verdict(&mut self, subject: &dyn Subject, report: Option<&Report>) {
+    /// Adds an instance that brings the verdict on its service.
+    fn add_stated(&mut self, subject: &dyn Subject, handover: Option<Handover<'_>>) {
         let (name, Setting { windows, now, .. }) = (subject.service(), self.setting);
         let is_in = |all: &[Selector]| all.iter().any(|it| it.covers(&name, || subject.tags()));
         self.add_settings(&name, subject);
         let is_in_maintenance = subject.state(true) == State::Maintenance;
-        let report = report.filter(|_| !is_in_maintenance);
+        let handover = handover.filter(|_| !is_in_maintenance);
         let service = self.services.entry(name.clone()).or_default();
-        if let Some(Report { verdict, node, follows, .. }) = report {
+        if let Some(Handover { verdict, shown, follows }) = handover {
             for backend in follows {
                 self.sample.declare(&name, backend);
             }
-            (service.counts, service.public) = (verdict.shown_counts(), verdict.shown_counts());
-            self.sample.add_verdict(&name, (verdict, node.is_some()), is_in(&windows.all), now);
-            if is_in(&windows.announced) {
-                service.public = Counts::of(State::Maintenance);
-            }
+            service.health = shown;
+            service.public = if is_in(&windows.announced) {
+                Counts::of(State::Maintenance).into()
+            } else {
+                shown
+            };
+            self.sample.state(&name, verdict, is_in(&windows.all), now);
         } else {
             let state = if is_in_maintenance { State::Maintenance } else { State::Pending };
             self.count(&name, state, state);
@@ -287,7 +288,7 @@ impl Pass<'_> {
     fn count(&mut self, service: &ArcStr, state: State, public: State) {
         self.sample.count(service, state);
         if let Some(service) = self.services.get_mut(service) {
-            service.counts.count(state);
+            service.health.count(state);
             service.public.count(public);
         }
     }
@@ -295,7 +296,7 @@ impl Pass<'_> {
     fn add_newcomers(&mut self) {
         self.after.roster.complete(&self.before.roster, self.setting.now);
         for mut own in mem::take(&mut self.newcomers) {
-            let others_serve = self.services[&own.service].counts.may_serve() > 0;
+            let others_serve = self.services[&own.service].health.counts().may_serve() > 0;
             if let Some(since) = self.after.roster.starting_since(own.key, others_serve) {
                 let public =
                     if own.public == State::Critical { State::Starting } else { own.public };
@@ -312,7 +313,7 @@ impl Pass<'_> {
         for (name, (errors, is_muted)) in &self.errors {
             let percent = self.sample.add_errors(errors, *is_muted, self.setting.now);
             if let Some((percent, service)) = percent.zip(self.services.get_mut(name)) {
-                service.counts = service.counts.with_errors(percent);
+                service.health = service.health.with_errors(percent);
                 if service.public.serving() > 0 {
                     service.public = service.public.with_errors(percent);
                 }

@@ -229,7 +229,11 @@ fn a_service_can_have_a_delay_of_its_own() {
         services.set_notify_after(Duration::from_secs(if own == "1h" { 0 } else { 30 }));
         single.set(true);
         services.sample(&single, &incidents, false, &Daemon::new().incidents);
-        assert_eq!(incidents.present().standings["web"].is_delayed, is_delayed, "{own}");
+        assert_eq!(
+            incidents.present().services.failure("web").unwrap().excuses.is_delayed,
+            is_delayed,
+            "{own}"
+        );
     }
 }
 

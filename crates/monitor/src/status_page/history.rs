@@ -18,7 +18,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
-    incident::{FailingServices, Millis},
+    incident::{Millis, ServiceStates},
     page::timing::RELAPSE,
     service::Condition,
 };
@@ -124,12 +124,12 @@ impl OutageHistory {
     }
 
     /// Notes which incident each outage that goes on is part of. That changes when incidents merge or part.
-    pub(super) fn note_incidents(&mut self, failing: &FailingServices) {
+    pub(super) fn note_incidents(&mut self, services: &ServiceStates) {
         for outage in self.services.values_mut().filter_map(|record| record.outage.as_mut()) {
-            if let Some(standing) = failing.get(&outage.service)
-                && outage.incident.as_deref() != Some(&standing.incident)
+            if let Some(failure) = services.failure(&outage.service)
+                && outage.incident.as_deref() != Some(&failure.outline.incident)
             {
-                outage.incident = Some(standing.incident.as_str().into());
+                outage.incident = Some(failure.outline.incident.as_str().into());
             }
         }
     }
@@ -214,7 +214,7 @@ mod tests {
         Condition::{Degraded, Down, Maintenance, Unknown, Up},
         *,
     };
-    use rollcall_judge::incident::FailingService;
+    use rollcall_judge::incident::{Outline, ServiceFailure, ServiceState};
 
     /// The conditions of `web`, each from a minute on.
     fn play(steps: &[(i64, Condition)]) -> OutageHistory {
@@ -303,14 +303,16 @@ mod tests {
         for (minute, down) in
             [(0, "a1 b1 c2 d e h1"), (15, "a1 f1 h1"), (20, "h1"), (31, "g1 h1"), (32, "h1")]
         {
-            let standing = |it: &str| {
+            let state = |it: &str| {
                 let incident = it.get(1..).filter(|id| !id.is_empty())?.to_owned();
-                Some((it[..1].into(), FailingService { incident, ..FailingService::default() }))
+                let outline = Outline { incident, ..Outline::default() };
+                let failure = Some(ServiceFailure { outline, ..ServiceFailure::default() });
+                Some((it[..1].into(), ServiceState { failure, ..ServiceState::default() }))
             };
             let condition = |name| if down.contains(name) { Down } else { Up };
             let all = ('a'..='h').map(|name| (name.to_string().into(), condition(name)));
             history.observe(minute * 60_000, all, |_| 0);
-            history.note_incidents(&down.split(' ').filter_map(standing).collect());
+            history.note_incidents(&down.split(' ').filter_map(state).collect());
         }
         let names = |entry: &Vec<&Outage>| entry.iter().map(|it| &*it.service).collect::<String>();
         let at = |minute: i64| -> Vec<_> {

@@ -42,14 +42,17 @@ pub(super) const OF_PROBE: [&str; 5] = ["address", "reason", "finding", "detail"
 /// The annotation that says why an alert has ended, if not by a recovery.
 pub(super) const CLOSED_BY: &str = "closed_by";
 
-/// The annotation that says which hub has sent an alert.
-pub(super) const HUB_ID: &str = "hub_id";
+/// The annotation that says which authority has sent an alert.
+pub(super) const ISSUER: &str = "hub_id";
+
+/// The label `protocol` of a page for a stated verdict.
+pub(super) const STATED_PROTOCOL: &str = "kubernetes";
 
 /// After this long, another daemon may have raised an alert with the labels of one that has ended.
 const FRESH_END: Duration = Duration::from_secs(4 * 60);
 
-/// How long the alerts of a hub outlive it. Nobody else continues them, and the next hub knows which to end.
-const HUB_ABSENCE: Duration = Duration::from_secs(24 * 3600);
+/// How long the alerts of an authority outlive it. Nobody else continues them, and its successor knows which to end.
+const AUTHORITY_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What an alert is about: all its labels but [`DAEMON`], [`INCIDENT`] and those of its service.
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
@@ -118,14 +121,15 @@ impl Alert {
             && self.annotations.get("reason").is_none_or(|it| it != Reason::TlsExpired.as_str())
     }
 
-    pub(super) fn is_of_hub(&self) -> bool {
+    /// Whether it carries a stated verdict. The files of alerts have only the labels to tell that by.
+    fn is_stated(&self) -> bool {
         matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST)
-            || label(&self.labels, "protocol") == "kubernetes"
+            || label(&self.labels, "protocol") == STATED_PROTOCOL
     }
 
     /// Whether no other daemon may raise it meanwhile, so that its end can be sent late.
     pub(super) fn has_one_sender(&self) -> bool {
-        (self.daemon.is_some() && !self.is_shared) || self.is_of_hub()
+        (self.daemon.is_some() && !self.is_shared) || self.is_stated()
     }
 
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
@@ -141,10 +145,10 @@ impl Alert {
 
     /// For how long Alertmanager is to believe it. An expiry reads as a recovery, so it must last until
     /// somebody else speaks, also if this daemon dies just before a repetition: the new owner of a shared
-    /// check, the next hub, or else the rule that says that the daemon is gone.
+    /// check, the successor of an authority, or else the rule that says that the daemon is gone.
     pub(super) fn valid_for(&self, Timing { resend_interval, lease }: Timing) -> Duration {
-        if self.is_of_hub() {
-            return HUB_ABSENCE;
+        if self.is_stated() {
+            return AUTHORITY_ABSENCE;
         }
         let takeover = if self.is_shared { lease + CONFIRMATION * 2 } else { Duration::ZERO };
         // A ticket that any daemon may continue is not worth the longer wait for its expiry.
@@ -226,7 +230,7 @@ impl Notification for Alert {
     fn is_saved(&self) -> bool {
         let is_fresh = |ended| clock::now().since(Timestamp::from_millis(ended)) < FRESH_END;
         self.ended_ms
-            .is_some_and(|ended| self.daemon.is_some() || self.is_of_hub() || is_fresh(ended))
+            .is_some_and(|ended| self.daemon.is_some() || self.is_stated() || is_fresh(ended))
     }
 
     fn summary(self: &Arc<Self>) -> Arc<Self> {

@@ -37,11 +37,11 @@ impl Context<'_> {
         self.keep_pages(findings);
         self.label_pages(findings);
         self.add_profile(findings);
-        let Some(standing) = self.service.standing else { return };
+        let Some(failure) = &self.service.state.failure else { return };
         let said = [
-            (CAUSE, standing.cause.clone()),
-            ("since", whole_seconds(standing.since)),
-            ("incident", standing.incident.clone()),
+            (CAUSE, failure.cause.clone()),
+            ("since", whole_seconds(failure.outline.since)),
+            ("incident", failure.outline.incident.clone()),
         ];
         for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
             alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
@@ -50,25 +50,27 @@ impl Context<'_> {
 
     /// One that `is_unverified` is not sent. Another daemon may have sent it, so it must be known here to be ended.
     fn may_begin(&self, alert: &Alert, is_unverified: bool, has_recovered: bool) -> bool {
-        let Service { page, standing, .. } = self.service;
-        match standing {
-            _ if page.is_covered || page.firing.is_tentative => false,
+        let state = self.service.state;
+        match &state.failure {
+            _ if state.firing.is_tentative => false,
             // The next sample will say more, unless the failure is over.
-            None => is_unverified && has_recovered,
+            None => is_unverified && has_recovered && !state.is_covered,
             // A daemon that sends no pages cannot know whether the dependency has one.
-            Some(it) if it.is_muted || (it.follows.is_some() && !self.rules.check_down) => false,
-            Some(_) if alert.is_page() => page.page == Page::Open || is_unverified,
-            Some(it) => !it.is_delayed && it.awaited_dependencies.is_empty(),
+            Some(failure) if failure.follows.is_some() && !self.rules.check_down => false,
+            Some(_) if alert.is_page() => {
+                !state.is_page_withheld() && (state.page == Page::Open || is_unverified)
+            }
+            Some(_) => state.may_begin_ticket(),
         }
     }
 
     /// Gives all alerts the labels, the description and the runbook of their service.
     fn add_profile(&self, findings: &mut Findings) {
-        let Service { profile, standing, instances, .. } = self.service;
+        let Service { profile, state, instances, .. } = self.service;
         // A certificate can be due before its service has been sampled.
         let unsampled = || {
             let all =
-                instances.iter().filter(|_| standing.is_none() && !findings.firing.is_empty());
+                instances.iter().filter(|_| state.failure.is_none() && !findings.firing.is_empty());
             Profile::of_all(all.map(|it| &*it.instance.meta), &self.rules.template.label_keys)
         };
         let Profile { labels, description, runbook_url, .. } =
@@ -88,7 +90,7 @@ impl Context<'_> {
     /// joins its first. Lost nodes have a route of their own.
     fn label_pages(&self, findings: &mut Findings) {
         let first = self.ledger.pages(self.name).next();
-        let incident = first.map_or(&self.service.page.firing.group, |it| &it.incident);
+        let incident = first.map_or(&self.service.state.firing.group, |it| &it.incident);
         let pages = findings.firing.iter_mut().filter(|it| it.is_page());
         for page in pages.filter(|it| label(&it.labels, "alertname") == CHECK_DOWN) {
             page.incident.clone_from(incident);

@@ -1,18 +1,18 @@
-//! Ends the alerts that an earlier hub has sent, and this one does not know of.
+//! Ends the alerts that a predecessor of an authority has sent, and that it does not know of.
 //!
-//! A hub's alerts are valid for a day. If its state is lost, or a replica of Alertmanager misses an end, one goes on
-//! firing, and the next outage of its workload would page nobody. So the leader asks what Alertmanager holds.
+//! The alerts for stated verdicts are valid for a day. If the authority's state is lost, or a replica of Alertmanager misses an
+//! end, one goes on firing, and the next outage of its service would page nobody. So the daemon asks what Alertmanager holds.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde::Deserialize;
 
-use rollcall_judge::workload::Condition;
+use rollcall_judge::alarm::Alarm;
 use rollcall_model::{clock::Timestamp, compact::Pairs};
-use rollcall_monitor::hub::{Hub, Role};
+use rollcall_monitor::authority::Authority;
 
 use super::{
-    alert::{Alert, DAEMON, HUB_ID, INCIDENT},
+    alert::{Alert, DAEMON, INCIDENT, ISSUER},
     template::Template,
 };
 
@@ -39,20 +39,23 @@ impl Listed {
         Timestamp::parse(&self.updated_at).is_some_and(|updated| now.since(updated) >= silence)
     }
 
-    /// Its end, if it is an alert of this hub, and its object has recovered or is gone. Another cluster's may have the
+    /// Its end, if it is an alert of this authority, and its service has recovered or is gone. Another cluster's may have the
     /// same labels, or the same id if the two share a certificate authority.
     pub(super) fn end(
         mut self,
-        hub: &Hub,
+        authority: &dyn Authority,
         template: &Template,
         now: Timestamp,
     ) -> Option<Arc<Alert>> {
-        let is_own = self.annotations.get(HUB_ID).is_some_and(|it| *it == *hub.id)
+        let is_own = self.annotations.get(ISSUER).is_some_and(|issuer| *issuer == *authority.id())
             && template.has_configured(&self.labels);
-        if !is_own || hub.role != Role::Leader || hub.is_outdated || hub.reports.is_none() {
+        if !is_own || !authority.is_in_charge() {
             return None;
         }
-        let worst = hub.of(self.labels.get("service_name")?).first();
+        let worst = authority
+            .rulings(self.labels.get("service_name")?)
+            .first()
+            .and_then(|ruling| ruling.alarm);
         let [daemon, incident] =
             [DAEMON, INCIDENT].map(|it| self.labels.remove(it).map(Into::into));
         let alert = Alert {
@@ -66,10 +69,10 @@ impl Listed {
             ended_ms: None,
             is_shared: false,
         };
-        let is_over = match worst.map(|it| it.verdict.condition) {
-            None | Some(Condition::Fine) => true,
-            Some(Condition::Degraded) => alert.is_page(),
-            Some(Condition::Down) => false,
+        let is_over = match worst {
+            None => true,
+            Some(Alarm::Ticket) => alert.is_page(),
+            Some(Alarm::Page) => false,
         };
         is_over.then(|| alert.ended(now))
     }

@@ -21,14 +21,15 @@ impl Rules {
     /// Adds the alert under the name of a check, as far as this daemon's targets of it support that.
     pub(super) fn add_page(
         &self,
-        Service { page, standing, snapshot, .. }: Service<'_>,
+        Service { state, snapshot, .. }: Service<'_>,
         here: &Targets<'_>,
         now: Timestamp,
         findings: &mut Findings,
     ) {
         let Some(any) = here.any else { return };
-        let Some(targets) = page.targets.get(any.definition.id.as_str()) else { return };
-        let counts = standing.map(|it| it.counts).unwrap_or_default();
+        let Some(targets) = state.targets.get(any.definition.id.as_str()) else { return };
+        let counts =
+            state.failure.as_ref().map(|failure| failure.health.counts()).unwrap_or_default();
         let (alert, is_verified) = match here.critical.first() {
             _ if counts.errors().is_some() => (self.template.service_down(any, counts, now), true),
             Some(check) => (self.template.check_down(check, *targets, now), here.has_evidence),
@@ -38,7 +39,7 @@ impl Rules {
             }
             None => return,
         };
-        if page.page == Page::Open && is_verified {
+        if state.page == Page::Open && is_verified {
             findings.firing.push(alert);
         } else if alert.is_shared {
             findings.unverified.insert(Arc::clone(&alert.labels));
@@ -52,7 +53,7 @@ impl Context<'_> {
     pub(super) fn add_updates(&self, findings: &mut Findings) {
         let first = findings.firing.iter().find(|it| label(&it.labels, "alertname") == CHECK_DOWN);
         let Some(first) = first.cloned() else { return };
-        for service in &self.service.page.firing.now_down {
+        for service in &self.service.state.firing.now_down {
             let mut update = first.clone();
             Arc::make_mut(&mut update.labels).insert(NOW_DOWN.to_owned(), service.to_string());
             let description = format!("The outage has grown: {service} is now down.");
@@ -67,11 +68,11 @@ impl Context<'_> {
 
     /// Keeps the alerts that this daemon has sent for a page until that closes.
     pub(super) fn keep_pages(&self, findings: &mut Findings) {
-        let Service { page, snapshot, .. } = self.service;
-        findings.recovered = page.recovered.filter(|_| page.page != Page::Open);
+        let Service { state, snapshot, .. } = self.service;
+        findings.recovered = state.recovered.filter(|_| state.page != Page::Open);
         for alert in self.ledger.pages(self.name) {
             let labels = Arc::clone(&alert.labels);
-            if page.is_in_maintenance {
+            if state.is_in_maintenance {
                 findings.in_maintenance.insert(Arc::clone(&labels));
             }
             if findings.firing.iter().any(|it| it.labels == labels)
@@ -82,7 +83,7 @@ impl Context<'_> {
             }
             findings.undecided.insert(Arc::clone(&labels));
             let is_current =
-                page.page == Page::Open && self.is_named(alert) && !snapshot.is_catalog_stale;
+                state.page == Page::Open && self.is_named(alert) && !snapshot.is_catalog_stale;
             if !is_current && (alert.daemon.is_none() || alert.is_shared) {
                 findings.unverified.insert(labels);
             }
@@ -90,8 +91,8 @@ impl Context<'_> {
     }
 
     fn goes_on(&self, alert: &Alert, findings: &Findings) -> bool {
-        let page = self.service.page;
-        match page.page {
+        let state = self.service.state;
+        match state.page {
             Page::Open if self.name.as_str() == NODE_INSTANCE => !self.is_open_for_others(alert),
             Page::Open => {
                 let is_sent =
@@ -100,17 +101,17 @@ impl Context<'_> {
             }
             Page::Held { .. } | Page::Closing { .. } => true,
             // The daemon may have been killed before it had saved the page.
-            Page::Quiet => findings.is_awaited && page.recovered < Some(alert.since_ms),
+            Page::Quiet => findings.is_awaited && state.recovered < Some(alert.since_ms),
         }
     }
 
     fn is_named(&self, alert: &Alert) -> bool {
-        self.service.page.targets.contains_key(label(&alert.labels, "check"))
+        self.service.state.targets.contains_key(label(&alert.labels, "check"))
     }
 
     /// Each node has alerts of its own, which do not wait for another node to recover.
     fn is_open_for_others(&self, alert: &Alert) -> bool {
-        self.service.standing.is_some_and(|it| {
+        self.service.state.failure.as_ref().is_some_and(|it| {
             let is_own_well = !it.parts.is_empty() && !it.parts.contains(&self.rules.node.name);
             !self.is_named(alert) || (is_own_well && !alert.is_shared)
         })

@@ -8,12 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use rollcall_judge::incident::{FailingService, ServicePage};
+use rollcall_judge::{alarm::Alarm, incident::ServiceState};
 use rollcall_model::{CheckKey, Status, clock::Timestamp};
 use rollcall_monitor::{
     checks::{Check, InstanceView, Part, discovered},
     cluster::SharedCheck,
-    hub,
     profiles::{self, Profile},
 };
 
@@ -33,6 +32,7 @@ use crate::{
 pub struct Rules {
     pub(super) template: Template,
     pub(super) check_down: bool,
+    probes_targets: bool,
     /// This daemon's part of the service `_node`.
     pub(super) node: Part,
     /// A service that has an alert of its own.
@@ -46,6 +46,8 @@ pub struct Place<'a> {
     /// Whether it knows of all instances of its services.
     pub sees_all: bool,
     pub is_in_cluster: bool,
+    /// Whether the series about targets are its own, so that its alerts can stand in for the rules about them.
+    pub probes_targets: bool,
     /// A service that has an alert of its own.
     pub exempt: &'static str,
 }
@@ -58,9 +60,8 @@ pub(super) struct Service<'a> {
     pub(super) shared: &'a [SharedCheck],
     pub(super) snapshot: &'a Snapshot,
     pub(super) doubts: &'a Doubts,
-    pub(super) page: &'a ServicePage,
-    /// Present if it fails in the last sample.
-    pub(super) standing: Option<&'a FailingService>,
+    /// As it was in the last sample.
+    pub(super) state: &'a ServiceState,
     /// Present if it had one in the last sample.
     pub(super) profile: Option<&'a Profile>,
 }
@@ -96,9 +97,9 @@ impl<'a> Targets<'a> {
     }
 }
 
-/// Whether its alerts follow from the verdicts of a hub, be that this daemon or another.
-fn is_of_hub(check: &Check) -> bool {
-    discovered::source(&check.meta) == Some(hub::SOURCE)
+/// Whether the alerts about a check follow from a stated verdict instead of its status, at this daemon or at another.
+fn is_judged_elsewhere(check: &Check) -> bool {
+    discovered::has_stated_verdict(&check.meta)
         || discovered::is_left_to_hub(&check.meta, check.definition.id.as_str())
 }
 
@@ -107,14 +108,19 @@ impl Rules {
         Self {
             template: Template::new(config, place.node_name, place.is_in_cluster),
             check_down: config.check_down.unwrap_or(place.sees_all),
+            probes_targets: place.probes_targets,
             node: Part::of_node(place.node_name),
             exempt: place.exempt,
         }
     }
 
-    /// The names of the alerts about outages that can fire.
+    /// The names of Prometheus' rules about outages that these alerts stand in for.
     pub(super) fn names(&self) -> &'static [&'static str] {
-        if self.check_down { &[CHECK_DOWN, TARGET_DOWN] } else { &[TARGET_DOWN] }
+        match (self.probes_targets, self.check_down) {
+            (true, true) => &[CHECK_DOWN, TARGET_DOWN],
+            (true, false) => &[TARGET_DOWN],
+            (false, _) => &[],
+        }
     }
 
     /// What follows for a service, if the checks in `failing` are taken as critical, but unconfirmed.
@@ -127,15 +133,13 @@ impl Rules {
         let Service { instances, shared, snapshot, doubts, .. } = service;
         let failing: HashSet<_> = failing.iter().collect();
         let mut findings = Findings {
-            exists: instances
-                .iter()
-                .any(|it| discovered::source(&it.instance.meta) != Some(hub::SOURCE)),
+            exists: instances.iter().any(|it| !discovered::has_stated_verdict(&it.instance.meta)),
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
         let mut checks = BTreeMap::<_, Targets<'_>>::new();
         let views = instances.iter().filter(|it| it.instance.service.as_str() != self.exempt);
-        for check in views.flat_map(|view| &view.checks).filter(|it| !is_of_hub(it)) {
+        for check in views.flat_map(|view| &view.checks).filter(|it| !is_judged_elsewhere(it)) {
             let key = (check.definition.id.as_str(), check.definition.probe.probe_type().as_str());
             let condition = if !failing.is_empty() && failing.contains(&check.key()) {
                 Condition { status: Status::Critical, evidence: Evidence::Unconfirmed }
@@ -154,7 +158,7 @@ impl Rules {
             }
         }
         for targets in checks.values() {
-            let awaits_sample = !targets.critical.is_empty() && service.standing.is_none();
+            let awaits_sample = !targets.critical.is_empty() && service.state.failure.is_none();
             findings.is_awaited |= targets.is_awaited || awaits_sample;
             self.judge_targets(targets, now, &mut findings);
             if self.check_down {
@@ -226,7 +230,9 @@ impl Rules {
             return;
         };
         let alert = self.template.certificate(check, now);
-        if notice.is_urgent && !profiles::never_pages(&check.meta) {
+        if Alarm::of_certificate(notice.is_urgent, profiles::never_pages(&check.meta))
+            == Alarm::Page
+        {
             let [labels, _] = self.certificate_labels(check);
             findings.firing.push(Alert { labels, ..alert.clone() });
         }

@@ -6,11 +6,11 @@ use arcstr::ArcStr;
 use serde::Deserialize;
 use serde_json::json;
 
-use rollcall_judge::{incident::list, service::Counts};
+use rollcall_judge::{alarm::Alarm, incident::list, service::Counts};
 use rollcall_model::{clock, duration::Period};
 use rollcall_outbound::http::Client;
 
-use super::{alert::Alert, template::Template, workloads};
+use super::{alert::Alert, template::Template};
 use crate::{AlertingConfig, farewell, messages::Severity, samples::TestPage};
 
 /// How long a test alert fires. Alertmanager notifies nobody of one that ends within its route's `group_wait`.
@@ -61,13 +61,12 @@ pub(crate) fn of_page(
     config: &AlertingConfig,
     node_name: &str,
 ) -> Vec<u8> {
-    let TestPage { service, profile, severity, check, report, is_in_cluster } = page;
+    let TestPage { service, profile, severity, check, ruling, is_in_cluster } = page;
     let (template, now) = (Template::new(config, node_name, *is_in_cluster), clock::now());
     let is_page = *severity == Severity::Critical;
-    let mut alert = match (report, check) {
-        (Some(report), _) => {
-            let (page, ticket) = workloads::alerts(&template, report, now);
-            if is_page { page } else { ticket }
+    let mut alert = match (ruling, check) {
+        (Some(ruling), _) => {
+            template.of_ruling(ruling, if is_page { Alarm::Page } else { Alarm::Ticket }, now)
         }
         (None, Some(check)) if is_page => template.service_down(check, Counts::default(), now),
         (None, Some(check)) => template.target_down(check, now),

@@ -4,19 +4,19 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 
-use rollcall_judge::{incident::why, service::Counts};
+use rollcall_judge::{alarm::Alarm, incident::why, service::Counts};
 use rollcall_model::{Outcome, clock::Timestamp, compact::Pairs};
 use rollcall_monitor::{
+    authority::Ruling,
     blind_spots::Statement,
     checks::{Check, NODE_INSTANCE, discovered},
-    hub::{self, Report, Subject},
     profiles::LabelKeys,
 };
 
 use super::{
     alert::{
         Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST,
-        NOW_DOWN, OF_PROBE, SEVERITIES, TARGET_DOWN,
+        NOW_DOWN, OF_PROBE, SEVERITIES, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
     },
     blind_spots,
 };
@@ -161,55 +161,30 @@ impl Template {
         }
     }
 
-    /// An alert about a workload, a node or a target. Pods and causes are annotations, since another label would page again.
-    pub(super) fn of_report(
-        &self,
-        (name, severity): (&str, &str),
-        report: &Report,
-        now: Timestamp,
-    ) -> Alert {
-        let Report { subject, verdict, .. } = report;
-        let Subject { service, kind, namespace, .. } = &**subject;
+    /// The page or the ticket for a stated verdict. Pods and causes are annotations, since another label would page again.
+    pub(super) fn of_ruling(&self, ruling: &Ruling, alarm: Alarm, now: Timestamp) -> Alert {
+        let Ruling { service, description, pods, hint, .. } = ruling;
+        let (name, severity, summary) = match alarm {
+            Alarm::Page => (CHECK_DOWN, "critical", ruling.page_summary),
+            Alarm::Ticket => (WORKLOAD_DEGRADED, "warning", ruling.ticket_summary),
+        };
+        let name = if ruling.is_node { NODE_LOST } else { name };
         let mut own =
             vec![("alertname", name), ("severity", severity), ("service_name", service.as_str())];
-        let (summary, what) = if name == NODE_LOST {
-            own.push(("node", &subject.name));
-            ("A node has stopped being ready.", String::new())
-        } else if kind == Subject::CONFIGURED {
-            let what = format!("Service {service} is {}: ", verdict.condition.as_str());
-            ("A configured service fails.", what)
-        } else if subject.is_network() {
-            ("Pods cannot resolve names, or connect through Services.", String::new())
-        } else {
-            own.extend([("namespace", &**namespace), (discovered::NAMESPACE, namespace)]);
-            let what =
-                format!("{kind} {namespace}/{} is {}: ", subject.name, verdict.condition.as_str());
-            let summary = match name {
-                _ if subject.is_target => "A Service, Ingress or route is down.",
-                CHECK_DOWN => "A workload is down.",
-                _ => "A workload is degraded.",
-            };
-            (summary, what)
-        };
+        own.extend(ruling.labels.iter().map(|(key, value)| (*key, value.as_str())));
         if name == CHECK_DOWN {
-            own.extend([("check", hub::CHECK), ("protocol", "kubernetes")]);
+            own.extend([("check", discovered::STATED_CHECK), ("protocol", STATED_PROTOCOL)]);
         }
         let mut labels = self.labels.clone();
         labels.extend(own.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let (link, pods) = (self.links.service(service.as_str()), &verdict.evidence.pods);
+        let link = self.links.service(service.as_str());
         let annotations = [
             ("link", link.clone()),
             ("summary", Some(summary.to_owned())),
-            (
-                "description",
-                Some(format!(
-                    "{what}{}.",
-                    why::in_words(verdict.evidence.cause.trim_end_matches('.'))
-                )),
-            ),
+            ("description", Some(description.clone())),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
-            ("hint", Some(verdict.evidence.hint.clone()).filter(|it| !it.is_empty())),
+            ("hint", (!hint.is_empty()).then(|| hint.clone())),
         ];
         Alert {
             labels: Arc::new(labels),
@@ -267,7 +242,7 @@ impl Template {
         }
     }
 
-    /// Whether these labels, less those of its service and those that [`Self::of_report`] sets, are the configured ones.
+    /// Whether these labels, less those of its service and those that [`Self::of_ruling`] sets, are the configured ones.
     pub(super) fn has_configured(&self, labels: &BTreeMap<String, String>) -> bool {
         const SET: [&str; 11] = [
             "alertname",

@@ -52,7 +52,8 @@ pub(crate) async fn run_posting(
 
 fn alerter(observed: Observed, (incidents, folder): (Incidents, PathBuf)) -> Alerter {
     let (config, is_in_cluster) = (AlertingConfig::default(), observed.is_in_cluster());
-    let place = Place { node_name: "any", sees_all: true, is_in_cluster, exempt: "" };
+    let place =
+        Place { node_name: "any", sees_all: true, is_in_cluster, probes_targets: true, exempt: "" };
     observed.complete();
     Alerter {
         rules: Rules::new(&config, place),

@@ -7,7 +7,8 @@ use http::{StatusCode, header};
 use serde_json::Value;
 
 use rollcall_judge::{
-    incident::FailingService,
+    alarm::Excuses,
+    incident::{Awaited, Outline, ServiceFailure},
     page::{Hold, Page},
     service::Counts,
 };
@@ -31,13 +32,18 @@ mod rig;
 mod verdict;
 mod workloads;
 
-const ALONE: Place<'static> =
-    Place { node_name: "n1", sees_all: true, is_in_cluster: false, exempt: "peers" };
+const ALONE: Place<'static> = Place {
+    node_name: "n1",
+    sees_all: true,
+    is_in_cluster: false,
+    probes_targets: true,
+    exempt: "peers",
+};
 
 /// The page of a service whose only instance fails its check `tcp`.
-fn open_page() -> ServicePage {
+fn open_page() -> ServiceState {
     let targets = [("tcp".into(), Counts::failing_of(1, 1))].into();
-    ServicePage { page: Page::Open, targets, ..ServicePage::default() }
+    ServiceState { page: Page::Open, targets, ..ServiceState::default() }
 }
 
 /// What the rules say while the service has that page.
@@ -47,12 +53,8 @@ fn evaluate(
     shared: &[SharedCheck],
     now: clock::Timestamp,
 ) -> Findings {
-    let (snapshot, doubts, page) = (&Snapshot::default(), &Doubts::default(), &open_page());
-    rules.evaluate(
-        Service { instances, shared, snapshot, doubts, page, standing: None, profile: None },
-        &[],
-        now,
-    )
+    let (snapshot, doubts, state) = (&Snapshot::default(), &Doubts::default(), &open_page());
+    rules.evaluate(Service { instances, shared, snapshot, doubts, state, profile: None }, &[], now)
 }
 
 #[tokio::test(start_paused = true)]
@@ -456,7 +458,7 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     let server = axum::serve(listener, Router::new().route("/api/v2/alerts", post(take)));
     let folder = tempfile::tempdir().unwrap();
     let rig = Rig::new(folder.path(), &["a", "b"]);
-    rig.publish(FailingService::default(), open_page());
+    rig.publish(ServiceFailure::default(), open_page());
     let Rig { alerter, world, .. } = rig;
     world.observe("a", FAILS);
     world.observe("b", FAILS);
@@ -685,10 +687,10 @@ async fn a_restart_repeats_at_once_only_what_alertmanager_still_holds() {
 async fn a_page_is_sent_again_when_its_cause_changes() {
     let folder = Folder::new();
     let rig = Rig::new(folder.path(), &["a"]).without_samples();
-    let because = |cause: &str| FailingService {
+    let because = |cause: &str| ServiceFailure {
         cause: cause.to_owned(),
-        since: 1500,
-        ..FailingService::default()
+        outline: Outline { since: 1500, ..Outline::default() },
+        ..ServiceFailure::default()
     };
     rig.run(async {
         rig.observe("a", FAILS);
@@ -706,28 +708,34 @@ async fn a_page_is_sent_again_when_its_cause_changes() {
 #[tokio::test(start_paused = true)]
 async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
     let (plain, held) =
-        (FailingService::default, Page::Held { reason: Hold::LookingAround, until: None });
+        (ServiceFailure::default, Page::Held { reason: Hold::LookingAround, until: None });
     let reasons = [
-        (FailingService { is_muted: true, ..plain() }, open_page()),
-        (plain(), ServicePage { is_covered: true, ..open_page() }),
         (
-            FailingService { awaited_dependencies: vec!["redis".into()], ..plain() },
-            ServicePage { page: held, ..ServicePage::default() },
+            ServiceFailure { excuses: Excuses { is_muted: true, ..Excuses::default() }, ..plain() },
+            open_page(),
+        ),
+        (plain(), ServiceState { is_covered: true, ..open_page() }),
+        (
+            ServiceFailure {
+                awaited: Awaited { dependencies: vec!["redis".into()], ..Awaited::default() },
+                ..plain()
+            },
+            ServiceState { page: held, ..ServiceState::default() },
         ),
     ];
-    for (standing, page) in reasons {
+    for (failure, page) in reasons {
         let folder = Folder::new();
         let rig = Rig::new(folder.path(), &["a"]).without_samples();
         rig.run(async {
-            rig.publish(standing.clone(), page.clone());
+            rig.publish(failure.clone(), page.clone());
             rig.observe("a", FAILS);
-            assert_eq!(rig.sent_within(70_000).await, "", "{standing:?}");
+            assert_eq!(rig.sent_within(70_000).await, "", "{failure:?}");
             let released = clock::now().millis();
             rig.publish(plain(), open_page());
             sleep(Duration::from_millis(5)).await;
             assert!(rig.sent.borrow().iter().all(|alert| alert.since_ms >= released));
             assert_eq!(rig.sent_within(0).await, "+* +a");
-            rig.publish(standing, page);
+            rig.publish(failure, page);
             assert_eq!(rig.sent_within(60_000).await, "+* +a");
         })
         .await;

@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
-    incident::{FailingServices, Incident, Member, Millis, why::Why},
+    alarm::Alarm,
+    incident::{Incident, Member, Millis, ServiceStates, why::Why},
     service::Verdict,
 };
 use rollcall_model::{clock::Timestamp, compact::Pairs};
@@ -178,6 +179,15 @@ pub(super) struct Memory {
     pub(super) is_late: bool,
 }
 
+impl From<Alarm> for Severity {
+    fn from(alarm: Alarm) -> Self {
+        match alarm {
+            Alarm::Ticket => Self::Warning,
+            Alarm::Page => Self::Critical,
+        }
+    }
+}
+
 impl Event {
     pub(super) const fn is_last(self) -> bool {
         matches!(self, Self::Ended | Self::Merged)
@@ -208,7 +218,7 @@ impl About {
 impl Message {
     pub(super) fn new(view: &View<'_>, key: &str, event: Event, severity: Severity) -> Self {
         let (incident, View { audience, now, .. }) = (&*view.incident, view);
-        let (services, ended) = (services(incident, view.standings), incident.last_end());
+        let (services, ended) = (services(incident, view.states), incident.last_end());
         let duration = wording::lasted(view.duration(event));
         let unrecovered = if ended.is_some() { wording::unrecovered(view) } else { Vec::new() };
         let is_resolved = ended.is_some() && unrecovered.is_empty();
@@ -386,8 +396,8 @@ pub struct Summary {
 }
 
 impl Summary {
-    pub fn of(incident: &Incident, standings: &FailingServices) -> Self {
-        let services = services(incident, standings);
+    pub fn of(incident: &Incident, states: &ServiceStates) -> Self {
+        let services = services(incident, states);
         Self {
             title: headline(&services, incident.last_end().is_some(), incident.is_widespread),
             reasons: wording::reasons(incident, &services),
@@ -402,7 +412,7 @@ fn have_roots_recovered(incident: &Incident, services: &[Service]) -> bool {
 }
 
 /// The services that fail, or all once none does. Those that explain most come first.
-fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
+fn services(incident: &Incident, states: &ServiceStates) -> Vec<Service> {
     let is_over = incident.last_end().is_some();
     // A dependency that has recovered still says what its dependents suffer from.
     let members = incident.services.iter();
@@ -414,9 +424,9 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
     let has_origin = shown.clone().any(|(_, it)| !it.follows_another());
     let describe = |(name, member): (&ArcStr, &Member)| {
         let worst = &member.description;
-        let standing = standings.get(name).filter(|_| member.ended.is_none());
-        let counts = standing.map_or_else(|| worst.counts(), |it| it.counts);
-        let (failing, total) = (counts.failing(), counts.in_service());
+        let failure = states.failure(name).filter(|_| member.ended.is_none());
+        let health = failure.map_or_else(|| worst.health(), |failure| failure.health);
+        let (failing, total) = (health.failing(), health.in_service());
         // The instances are those of the worst moment, too.
         let instances = if failing == worst.failing { worst.instances.clone() } else { Vec::new() };
         let follows = member.dependency.clone();
@@ -424,11 +434,11 @@ fn services(incident: &Incident, standings: &FailingServices) -> Vec<Service> {
             name: name.clone(),
             failing,
             total,
-            error_percent: counts.errors(),
+            error_percent: health.errors(),
             follows,
             instances,
             detail: worst.detail.clone(),
-            verdict: counts.verdict(),
+            verdict: health.verdict(),
             why: worst.why.clone(),
             is_node: worst.is_node,
             is_affected: worst.is_affected && has_origin && !incident.is_widespread,

@@ -11,6 +11,7 @@ use std::{
 use arcstr::ArcStr;
 
 use rollcall_judge::{
+    alarm::Alarm,
     incident::{Millis, list, why},
     page::timing::{SCHEDULED_PROBE, has_passed},
 };
@@ -149,11 +150,15 @@ impl Outlook<'_> {
             part.services.retain(|it| {
                 self.audience.hears_of(it, &self.labels(notice, it)) && !(self.is_muted)(it)
             });
-            let may_page = |name| self.profiles.get(name).is_none_or(|it| !it.never_pages);
+            let pages = |name| {
+                let never_pages =
+                    self.profiles.get(name).is_some_and(|profile| profile.never_pages);
+                Alarm::of_certificate(notice.is_urgent, never_pages) == Alarm::Page
+            };
             part.is_urgent &= if part.is_blind_spot {
                 !self.audience.leaves_blind_spots
             } else {
-                part.services.iter().any(may_page)
+                part.services.iter().any(pages)
             };
             part
         });

@@ -9,7 +9,7 @@ use std::{
 };
 
 use rollcall_judge::{
-    incident::{History, Millis, Pages},
+    incident::{History, Millis},
     page::{
         Tracker,
         timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
@@ -120,7 +120,7 @@ impl Plan {
         }
         // An incident that was not saved before a kill is found again, under the same id.
         let unmatched = unmatched.into_values().flatten();
-        if present.is_starting || present.is_stale {
+        if present.is_warming_up || present.is_stale {
             self.told.extend(unmatched.map(|it| (it.last.key.clone(), it)));
         } else {
             due.extend(unmatched.map(|told| told.last.closed(Event::Ended)));
@@ -156,12 +156,12 @@ impl Plan {
         let is_bad_news = |it: &Message| matches!(it.event, Event::Updated | Event::Reminder);
         let attention = match view.alarm() {
             _ if view.is_acknowledged() => Attention::Acknowledged,
-            _ if present.is_starting => Attention::Unknown,
+            _ if present.is_warming_up => Attention::Unknown,
             Some(Severity::Critical) => Attention::Needed,
             Some(Severity::Warning) | None => Attention::NotNeeded,
         };
         self.attention.insert(told.last.key.clone(), attention);
-        let next = told.follow_up(view, &present.pages);
+        let next = told.follow_up(view);
         let next = next
             .or_else(|| told.acknowledgement(view))
             .or_else(|| (attention == Attention::Needed).then(|| told.reminder(view))?);
@@ -252,14 +252,14 @@ impl Told {
         is_due.then(|| self.message(view, Event::Reminder, Severity::Critical))
     }
 
-    fn follow_up(&mut self, view: &View<'_>, pages: &Pages) -> Option<Message> {
+    fn follow_up(&mut self, view: &View<'_>) -> Option<Message> {
         let (last, now) = (Arc::clone(&self.last), view.now);
         if let Some(ended) = view.incident.last_end() {
             if view.has_moved() {
                 return Some(last.closed(Event::Merged));
             }
             return self
-                .is_end_due(view, pages, ended)
+                .is_end_due(view, ended)
                 .then(|| self.message(view, Event::Ended, last.severity));
         }
         let (news, has_grown) = (self.news(view), self.has_grown(view));
@@ -287,7 +287,7 @@ impl Told {
                 return Some(update);
             }
         }
-        if last.severity == Severity::Warning || !view.is_minor() || view.is_firing() {
+        if last.severity == Severity::Warning || !view.is_only_ticket() || view.is_firing() {
             return None;
         }
         let is_wanted = view.audience.min_severity == Severity::Warning;
@@ -295,8 +295,8 @@ impl Told {
         Some(self.message(view, event, Severity::Warning))
     }
 
-    fn is_end_due(&self, view: &View<'_>, pages: &Pages, ended: Millis) -> bool {
-        let mut own = view.incident.services.keys().filter_map(|name| pages.get(name));
+    fn is_end_due(&self, view: &View<'_>, ended: Millis) -> bool {
+        let mut own = view.incident.services.keys().filter_map(|name| view.states.get(name));
         let is_in_doubt = self.last.memory.is_relapse
             || own.any(|it| it.has_suspected_errors)
             || view.trackers().any(Tracker::is_recovery_in_doubt);

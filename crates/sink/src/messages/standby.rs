@@ -131,7 +131,7 @@ impl Standby {
                 None => delivery.assume(&self.aliases.apply(message, false)),
             }
         }
-        if sends && !present.is_stale && !present.is_starting {
+        if sends && !present.is_stale && !present.is_warming_up {
             delivery.extend(self.aliases.end_orphans(&present.history));
         }
         // By then an end is no longer kept, and a failed leader no longer proclaims its key.

@@ -40,9 +40,12 @@ struct Rig {
 }
 
 fn present(world: &World) -> IncidentState {
-    let (history, standings) = (world.history.clone().into(), world.standings.clone().into());
-    let (pages, is_starting) = (world.pages.clone().into(), world.is_starting);
-    IncidentState { history, standings, pages, is_starting, ..IncidentState::default() }
+    IncidentState {
+        history: world.history.clone().into(),
+        services: world.services.clone().into(),
+        is_warming_up: world.is_warming_up,
+        ..IncidentState::default()
+    }
 }
 
 fn only(services: &str) -> Selection {
@@ -94,7 +97,7 @@ fn an_outage_and_its_consequences_are_told_under_one_key() {
     rig.is_silent_for(5);
     rig.world.fail("redis");
     rig.is_silent_for(2);
-    assert_eq!(rig.world.standings["redis"].awaited_dependents, ["api"]);
+    assert_eq!(rig.world.failure("redis").awaited.dependents, ["api"]);
     rig.world.probed = None;
     assert_eq!(rig.within(1), ["redis is down: connection timed out (affects web)"]);
     let expected = ["web (web-1 and web-2), which needs redis"];
@@ -413,9 +416,9 @@ fn a_restart_tells_nothing_again_and_ends_what_is_forgotten() {
     rig.is_silent_for(200);
     rig.world.each("web", |_, instance| instance.is_unknown = false);
     rig.is_silent_for(200);
-    rig.world = World { is_starting: true, ..World::of(&["web-1"]) };
+    rig.world = World { is_warming_up: true, ..World::of(&["web-1"]) };
     rig.is_silent_for(60);
-    rig.world.is_starting = false;
+    rig.world.is_warming_up = false;
     assert_eq!(rig.within(1), ["No longer followed: web was down"]);
     assert!(!rig.ends_green());
 }
@@ -450,10 +453,10 @@ fn a_dependency_that_has_recovered_is_not_called_down() {
 
 #[test]
 fn a_failure_from_before_a_restart_waits_for_a_probe() {
-    let mut rig = Rig::new(World { is_starting: true, ..World::of(&["db-1"]) });
+    let mut rig = Rig::new(World { is_warming_up: true, ..World::of(&["db-1"]) });
     rig.world.fail_as("db", &Failure { is_unconfirmed: true, ..Failure::default() });
     rig.is_silent_for(59);
-    rig.world.is_starting = false;
+    rig.world.is_warming_up = false;
     assert_eq!(rig.within(1), ["db is down"]);
 }
 

@@ -10,8 +10,10 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
-    incident::{Coverage, FailingService, FailingServices, Incident, Member, Millis, Step},
-    page::{Page, Tracker, timing::has_passed},
+    incident::{
+        Coverage, Incident, Member, Millis, ServiceFailure, ServiceState, ServiceStates, Step,
+    },
+    page::{Tracker, timing::has_passed},
 };
 use rollcall_model::{compact::Pairs, hash};
 use rollcall_monitor::{incidents::IncidentState, profiles::Profiles};
@@ -49,10 +51,19 @@ pub(super) struct View<'a> {
     /// The services that follow a dependency of other people, each with the end of that chain.
     pub(super) origins: BTreeMap<&'a ArcStr, &'a ArcStr>,
     pub(super) coverage: Coverage<'a>,
-    pub(super) standings: &'a FailingServices,
+    pub(super) states: &'a ServiceStates,
     pub(super) profiles: &'a Profiles,
     pub(super) audience: &'a Audience,
     pub(super) now: Millis,
+}
+
+/// A service of the view that fails in the last sample.
+struct Failing<'a> {
+    name: &'a ArcStr,
+    member: &'a Member,
+    failure: &'a ServiceFailure,
+    /// What it is to the audience, unless it has an excuse.
+    severity: Severity,
 }
 
 /// That a service fails, pages or is down. It is a hash, since a message may keep thousands.
@@ -111,9 +122,9 @@ impl Audience {
         let cut = whole.services.iter().filter(is_cut);
         let origins =
             cut.filter_map(|(name, _)| Some((name, whole.chain_of(name).last()?))).collect();
-        let (standings, profiles) = (&present.standings, &present.profiles);
+        let (states, profiles) = (&present.services, &present.profiles);
         let coverage = present.coverage(whole);
-        Some(View { incident, origins, coverage, standings, profiles, audience: self, now })
+        Some(View { incident, origins, coverage, states, profiles, audience: self, now })
     }
 
     /// Without the services of others, and without those that are muted, unless they were told before
@@ -124,7 +135,7 @@ impl Audience {
         present: &IncidentState,
         was_told: impl Fn(&str) -> bool,
     ) -> Option<Cow<'a, Incident>> {
-        let is_muted = |name: &str| present.standings.get(name).is_some_and(|it| it.is_muted);
+        let is_muted = |name: &str| present.services.get(name).is_some_and(ServiceState::is_muted);
         let audible = incident.services.iter().filter(|(name, _)| !is_muted(name));
         let followed: HashSet<&str> =
             audible.filter_map(|(_, it)| it.dependency.as_deref()).collect();
@@ -168,8 +179,7 @@ impl View<'_> {
 
     /// How bad it is, if that is bad enough for the audience.
     pub(super) fn alarm(&self) -> Option<Severity> {
-        let standings = self.ongoing().filter_map(|(_, _, standing)| standing);
-        let worst = standings.filter(|it| self.is_alarming(it)).map(|it| self.severity(it)).max();
+        let worst = self.failing().filter_map(|failing| failing.alarm()).max();
         worst.filter(|severity| *severity >= self.audience.min_severity)
     }
 
@@ -182,55 +192,55 @@ impl View<'_> {
     pub(super) fn has_outlasted_delay(&self) -> bool {
         let Audience { delay, min_severity, .. } = *self.audience;
         let delay = Millis::try_from(delay.as_millis()).unwrap_or(Millis::MAX);
-        let is_due = |(name, member, standing): (_, &Member, Option<&FailingService>)| {
-            let paged = member.paged_since().filter(|_| min_severity == Severity::Critical);
-            standing.is_some_and(|it| self.is_alarming(it) && self.severity(it) >= min_severity)
-                && has_passed(paged.unwrap_or(member.told_since()), delay, self.now)
-                && !self.coverage.includes(&self.incident, name)
+        let is_due = |failing: Failing<'_>| {
+            let paged = failing.member.paged_since().filter(|_| min_severity == Severity::Critical);
+            failing.alarm() >= Some(min_severity)
+                && has_passed(paged.unwrap_or(failing.member.told_since()), delay, self.now)
+                && !self.coverage.includes(&self.incident, failing.name)
         };
-        delay == 0 || self.ongoing().any(is_due)
+        delay == 0 || self.failing().any(is_due)
     }
 
     /// Whether its cause and its extent are known as well as they will be.
     pub(super) fn is_settled(&self) -> bool {
-        let mut standings = self.ongoing().filter_map(|(_, _, standing)| standing);
-        standings.all(|it| !it.is_unsettled && it.awaited_dependencies.is_empty())
+        self.failing().all(|failing| failing.failure.is_settled)
     }
 
-    /// Whether no service pages, and none may. A pager's page does not wait for the dependents of what has recovered.
-    pub(super) fn is_minor(&self) -> bool {
-        let is_minor = |it: &FailingService| {
-            !it.counts.may_page() || (self.audience.is_pager && self.is_in_grace(it))
+    /// Whether no service pages, and none may.
+    pub(super) fn is_only_ticket(&self) -> bool {
+        // A pager's page does not wait for the dependents of what has recovered.
+        let is_harmless = |failure: &ServiceFailure| {
+            !failure.health.may_page() || (self.audience.is_pager && failure.excuses.is_in_grace)
         };
-        self.ongoing().all(|(_, _, standing)| standing.is_some_and(is_minor))
+        // After a restart, a member is neither known to fail nor to have recovered until it has been probed.
+        let mut ongoing =
+            self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
+        ongoing.all(|(name, _)| self.states.failure(name).is_some_and(is_harmless))
     }
 
     /// Those of the services that follow no dependency, each with whether it is a reason for a message.
     pub(super) fn troubles(&self) -> impl Iterator<Item = (FailureKey, Severity, bool)> {
-        let independent = self.ongoing().filter(|(_, member, _)| member.dependency.is_none());
-        let each = independent.filter_map(|(name, _, standing)| {
-            let (standing, minor) = (standing?, Severity::Warning);
-            let is_alarming =
-                self.is_alarming(standing) && standing.awaited_dependencies.is_empty();
-            let major = Some(self.severity(standing)).filter(|severity| *severity > minor);
+        let independent = self.failing().filter(|failing| failing.member.dependency.is_none());
+        independent.flat_map(|Failing { name, failure, severity, .. }| {
+            let minor = Severity::Warning;
+            let major = Some(severity).filter(|severity| *severity > minor);
             let both = [minor].into_iter().chain(major);
             let both = both.map(move |it| (FailureKey::of(name, it > minor), it));
             // A site that follows the SSH port of its host is another outage, and so is a further node.
-            let parts = standing.parts.iter().map(move |it| FailureKey(hash::check(name, it)));
+            let parts = failure.parts.iter().map(move |it| FailureKey(hash::check(name, it)));
             let all = both.chain(parts.zip(major.into_iter().cycle()));
-            Some(all.map(move |(key, severity)| (key, severity, is_alarming)))
-        });
-        each.flatten()
+            all.map(move |(key, severity)| (key, severity, failure.is_news()))
+        })
     }
 
     /// How far the outage has spread beyond its troubles: which of their services are down, which follow them or
     /// other people's, and whose fix has failed. Each comes with whether it pages.
     pub(super) fn extent(&self) -> impl Iterator<Item = (FailureKey, bool)> {
-        let each = self.ongoing().filter_map(|(name, member, standing)| {
-            let standing = standing?;
-            let pages = self.is_alarming(standing) && self.severity(standing) == Severity::Critical;
+        self.failing().flat_map(|failing| {
+            let Failing { name, member, failure, .. } = failing;
+            let pages = failing.alarm() == Some(Severity::Critical);
             let down =
-                (standing.is_down || member.dependency.is_some()).then(|| FailureKey::down(name));
+                (failure.is_down || member.dependency.is_some()).then(|| FailureKey::down(name));
             let fix = member
                 .description
                 .has_failed_fix
@@ -239,9 +249,8 @@ impl View<'_> {
                 .origins
                 .get(name)
                 .map(|it| FailureKey(hash::check(name, &format!("needs {it}"))));
-            Some(down.into_iter().chain(fix).chain(origin).map(move |key| (key, pages)))
-        });
-        each.flatten()
+            down.into_iter().chain(fix).chain(origin).map(move |key| (key, pages))
+        })
     }
 
     /// The pages with the last of which that of the incident closes. Those of dependents count only if no other
@@ -267,27 +276,19 @@ impl View<'_> {
         self.trackers().any(|it| it.page().is_firing())
     }
 
-    /// A service has no standing while it has neither failed nor recovered since the daemon started.
-    fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member, Option<&FailingService>)> {
+    fn failing(&self) -> impl Iterator<Item = Failing<'_>> {
         let ongoing = self.incident.services.iter().filter(|(_, member)| member.ended.is_none());
-        ongoing.map(|(name, member)| (name, member, self.standings.get(name)))
+        ongoing.filter_map(|(name, member)| {
+            let state = self.states.get(name)?;
+            let severity = state.alarm(!self.audience.is_partial).into();
+            Some(Failing { name, member, failure: state.failure.as_ref()?, severity })
+        })
     }
+}
 
-    /// A dependent whose dependency has just recovered either does so too, or gets its own incident.
-    fn is_in_grace(&self, standing: &FailingService) -> bool {
-        standing.follows.as_ref().is_some_and(|root| !self.standings.contains_key(root))
-    }
-
-    fn is_alarming(&self, standing: &FailingService) -> bool {
-        let is_withheld = standing.is_muted || standing.is_delayed || standing.is_left_to_hub;
-        !(is_withheld || standing.is_unconfirmed || self.is_in_grace(standing))
-    }
-
-    fn severity(&self, standing: &FailingService) -> Severity {
-        if standing.page == Page::Open && !self.audience.is_partial {
-            Severity::Critical
-        } else {
-            Severity::Warning
-        }
+impl Failing<'_> {
+    /// Its severity, if it is a reason for a message.
+    fn alarm(&self) -> Option<Severity> {
+        (!self.failure.excuses.any()).then_some(self.severity)
     }
 }

@@ -283,7 +283,7 @@ pub(super) fn unrecovered(view: &View<'_>) -> Vec<String> {
     let mut found = BTreeMap::<&str, Vec<ArcStr>>::new();
     for name in view.incident.services.keys() {
         let how = match view.last_step(name) {
-            _ if view.standings.contains_key(name) => "still failing, in another incident",
+            _ if view.states.failure(name).is_some() => "still failing, in another incident",
             Some(Step::Moved) => "went on failing, in another incident",
             Some(Step::Removed) => "not recovered, but removed or in maintenance",
             Some(Step::Failed | Step::Recovered) | None => continue,

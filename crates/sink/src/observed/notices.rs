@@ -7,7 +7,6 @@ use arcstr::ArcStr;
 use rollcall_model::{Outcome, Reason, Status, Validity, clock::Timestamp};
 use rollcall_monitor::{
     checks::{Check, discovered},
-    hub,
     notices::{CUT_OFF, Notice, Notices, THROTTLED, Topic},
     state::Stats,
 };
@@ -24,7 +23,7 @@ pub(super) fn add(
     let is_unheard = is_overdue.is_some() || is_unprobed;
     // Most checks add nothing, and their metadata is then not read.
     let adds_nothing = !is_unheard && stats.certificate_expiry.is_none();
-    if adds_nothing || discovered::source(&check.meta) == Some(hub::SOURCE) {
+    if adds_nothing || discovered::has_stated_verdict(&check.meta) {
         return;
     }
     if is_unheard {

@@ -4,16 +4,13 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
-    incident::{ServicePage, list},
+    incident::{ServiceState, list},
     page::{Hold, Page, timing::STARTING},
     service::{Condition, Counts, State},
     workload::{self, Verdict},
 };
 use rollcall_model::{Millis, clock::Timestamp, duration::Period};
-use rollcall_monitor::{
-    blind_spots::{self, Statement},
-    profiles::Profile,
-};
+use rollcall_monitor::{blind_spots::Statement, profiles::Profile};
 use rollcall_sink::{
     messages::Severity,
     recipients::{Recipient, Recipients},
@@ -88,8 +85,8 @@ impl PageExplanation {
         is_visible: impl Fn(&str) -> bool,
     ) -> Option<Self> {
         let (counts, present) =
-            (view.services.sampled().get(service)?.counts, view.incidents.present());
-        let blind_spots = blind_spots::statements(&view.check_table);
+            (view.services.sampled().get(service)?.health.counts(), view.incidents.present());
+        let blind_spots = view.blind_spots();
         let blind_spots = blind_spots.iter().map(Statement::summary).collect();
         if view.incidents.is_partial || view.services.is_partial() {
             let text = format!(
@@ -104,10 +101,10 @@ impl PageExplanation {
                 blind_spots,
             });
         }
-        let follows = present.standings.get(service).and_then(|it| it.follows.as_deref());
+        let follows = present.services.failure(service).and_then(|it| it.follows.as_deref());
         let follows = follows.map(|it| if is_visible(it) { it } else { "a dependency" });
-        let page = present.pages.get(service).cloned().unwrap_or_default();
-        let hub = view.check_table.hub().filter(|_| counts.in_service() > 0);
+        let page = present.services.get(service).cloned().unwrap_or_default();
+        let hub = view.hub().filter(|_| counts.in_service() > 0);
         let found = hub.as_ref().and_then(|it| it.of(service).first());
         let evidence = found.map_or_else(|| evidence(counts), |it| of_verdict(&it.verdict));
         let profile = present.profiles.get(service).cloned().unwrap_or_default();
@@ -119,7 +116,7 @@ impl PageExplanation {
         })
     }
 
-    fn new(service: &str, evidence: &str, known: &ServicePage, follows: Option<&str>) -> Self {
+    fn new(service: &str, evidence: &str, known: &ServiceState, follows: Option<&str>) -> Self {
         let mut reason = None;
         let (state, until, text) = match known.page {
             Page::Open => {
@@ -251,7 +248,7 @@ mod tests {
             (0, Page::Closing { until: 90_000 }, None, None),
         ];
         let texts = all.map(|(failing, page, starting_since, follows)| {
-            let page = ServicePage { page, starting_since, ..ServicePage::default() };
+            let page = ServiceState { page, starting_since, ..ServiceState::default() };
             PageExplanation::new("web", &evidence(Counts::failing_of(failing, 3)), &page, follows)
                 .text
                 + "\n"

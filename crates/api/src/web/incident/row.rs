@@ -120,7 +120,7 @@ impl IncidentRow {
     pub(super) fn new(incident: &Incident, present: &IncidentState, now: Timestamp) -> Self {
         let (began, ended) =
             (Timestamp::from_millis(incident.began), incident.ended.map(Timestamp::from_millis));
-        let Summary { title, reasons } = Summary::of(incident, &present.standings);
+        let Summary { title, reasons } = Summary::of(incident, &present.services);
         let instances: usize = incident.services.values().map(|member| member.peak).sum();
         let count = incident.services.len() + incident.omitted;
         let least = if incident.omitted > 0 { "over " } else { "" };
@@ -132,7 +132,7 @@ impl IncidentRow {
             status: if ended.is_some() {
                 "ended"
             } else {
-                incident.impact(&present.standings).severity()
+                incident.impact(&present.services).severity()
             },
             began: Moment::new(began, now),
             ended: ended.map(|at| Moment::new(at, now)),
@@ -177,7 +177,7 @@ impl ServicePart {
             (directory.view(), &member.description, member.ended.is_some());
         let in_catalog = |text: &str| view.cluster.as_ref().map(|_| link("catalog", "q", text));
         let own_page = directory.service(name).ok().map(|_| link("service", "name", name));
-        let hub = view.check_table.hub().filter(|_| !is_over);
+        let hub = view.hub().filter(|_| !is_over);
         if let Some(workload) = hub.and_then(|it| it.of(name).first().map(Workload::of)) {
             let count = workload.count().unwrap_or_else(|| workload.kind.clone());
             return Self {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 use rollcall_judge::{
-    incident::{Agreement, Millis, Pages, Sample, Trace},
+    incident::{Agreement, Millis, Sample, ServiceStates, Trace},
     page::timing::{RELAPSE, TOGETHER},
 };
 use rollcall_model::clock;
@@ -95,8 +95,9 @@ impl Exchange {
         sample.agreement = Agreement::Needed { groups, leads: peers.iter().all(|it| it.0 > name) };
     }
 
-    pub(super) fn publish(&mut self, shared: &SharedChecks, pages: &Pages) {
-        let decided = pages.iter().filter(|(_, it)| it.page.is_firing() && !it.firing.is_tentative);
+    pub(super) fn publish(&mut self, shared: &SharedChecks, services: &ServiceStates) {
+        let decided =
+            services.all().filter(|(_, it)| it.page.is_firing() && !it.firing.is_tentative);
         self.own.pages = BTreeMap::new();
         for (service, page) in decided.take(MAX_PAGES) {
             let group = page.firing.group.clone().unwrap_or_default();

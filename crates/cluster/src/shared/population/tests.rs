@@ -92,17 +92,17 @@ impl Rig {
     }
 
     /// The page of a service and the checks that it names, after a sample in each of so many seconds.
-    async fn page_after(&self, seconds: u32, service: &str, is_starting: bool) -> (Page, String) {
+    async fn page_after(&self, seconds: u32, service: &str, is_warming_up: bool) -> (Page, String) {
         for _ in 0..seconds {
             sleep(Duration::from_secs(1)).await;
             self.services.sample(
                 &self.catalog,
                 &self.incidents,
-                is_starting,
+                is_warming_up,
                 &self.local.metrics.incidents,
             );
         }
-        let page = self.incidents.present().pages.get(service).cloned().unwrap_or_default();
+        let page = self.incidents.present().services.get(service).cloned().unwrap_or_default();
         (page.page, page.targets.into_keys().collect::<Vec<_>>().join(" "))
     }
 }

@@ -115,7 +115,7 @@ fn a_workload_without_a_pod_reads_as_down_at_once_and_pages_early_if_waiting_can
             report.output(),
             format!("0 of 2 pods serve, 2 starting; no node takes the pod: \"{said}\"")
         );
-        assert_eq!(report.verdict.shown_counts().verdict().condition, service::Condition::Down);
+        assert_eq!(report.verdict.shown_health().verdict().condition, service::Condition::Down);
         assert_eq!(cluster.until(&["web.shop"], 70), seconds, "{message}");
     }
 }

@@ -109,12 +109,14 @@ async fn it_judges_once_namespaces_are_read_or_are_refused_and_not_needed() {
             _ => listed.clone(),
         });
         let senders = CommandSenders::probed(tokio::sync::mpsc::channel(1).0);
+        let check_table = Arc::new(CheckTable::new(Checkpoint::default(), senders));
         let hub = Hub {
             config: Config { namespace_selector: selector.into(), ..Config::default() },
             own: HubConfig::default(),
             client,
             metrics: Metrics::register_for_hub(&Daemon::new()),
-            check_table: Arc::new(CheckTable::new(Checkpoint::default(), senders)),
+            published: Handle::new(Arc::clone(&check_table)),
+            check_table,
             verdicts: Arc::default(),
             contact: watch::channel(Contact::default()).1,
             subjects: watch::Sender::default(),

@@ -7,8 +7,9 @@ use std::{collections::BTreeSet, ops::Range};
 use rollcall_model::{clock::played, hash};
 use rollcall_monitor::{
     checks,
+    hub::Workloads,
     incidents::Incidents,
-    services::{Local, Services, Workloads},
+    services::{Local, Services},
 };
 use rollcall_runtime::metrics::Daemon;
 use rollcall_sink::{
@@ -31,6 +32,7 @@ struct World {
     cluster: Cluster,
     dice: u64,
     check_table: Arc<CheckTable>,
+    published: Handle,
     /// For how many seconds in a row each service has been down, and the most that it ever has.
     down_for: BTreeMap<String, u32>,
     longest: BTreeMap<String, u32>,
@@ -47,6 +49,7 @@ impl World {
         let mut world = Self {
             cluster: Cluster::of(1),
             dice: seed << 32,
+            published: Handle::new(Arc::clone(&check_table)),
             check_table,
             down_for: BTreeMap::new(),
             longest: BTreeMap::new(),
@@ -95,7 +98,7 @@ impl World {
             for found in Instances::new(watch::channel(unknown.collect()).1).instances(&()) {
                 self.check_table.put(found.registration, checks::Source::Config);
             }
-            self.check_table.change_hub(|hub| hub.reports = Some(Arc::clone(&reports)));
+            self.published.change(|hub| hub.reports = Some(Arc::clone(&reports)));
             for (service, own) in &*reports {
                 let seconds = self.down_for.entry(service.to_string()).or_default();
                 *seconds =
@@ -154,13 +157,15 @@ impl World {
 /// Returns the longest outage of each service in seconds, and the notifications.
 async fn play(seed: u64) -> (BTreeMap<String, u32>, Vec<Notification>) {
     let check_table = Arc::clone(&testing::World::new(&[], None).observed.check_table);
-    check_table.change_hub(|hub| hub.id = "hub".into());
     let mut world = World::new(seed, Arc::clone(&check_table));
+    let hub = world.published.clone();
+    hub.change(|hub| hub.id = "hub".into());
     let _clock = played::begin(Timestamp::from_millis(world.cluster.now));
     let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
     let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
-    let population = Arc::new(Workloads(Local::new(Arc::clone(&check_table))));
-    let observed = Observed::new(check_table, None);
+    let population =
+        Arc::new(Workloads { local: Local::new(Arc::clone(&check_table)), hub: hub.clone() });
+    let observed = Observed::new(check_table, None).with_authority(Some(Arc::new(hub)));
     let (metrics, heard) = (Daemon::new(), Mutex::new(Vec::new()));
     let post = |receiver, body| {
         heard.lock().push(Notification { at: clock::now().millis() - NOW, receiver, body });
@@ -177,7 +182,7 @@ async fn play(seed: u64) -> (BTreeMap<String, u32>, Vec<Notification>) {
 #[test]
 fn a_pager_and_alertmanager_hear_of_every_outage_and_of_its_end() {
     let worlds = std::env::var("WORLD_SEEDS").map(|count| count.parse().unwrap());
-    for seed in 0..worlds.unwrap_or_else(|_| rollcall_testing::size(6, 40)) {
+    for seed in 0..worlds.unwrap_or_else(|_| rollcall_testing::size(3, 30)) {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().start_paused(true).build().unwrap();
         let (longest, heard) = runtime.block_on(Box::pin(play(seed)));

@@ -130,7 +130,7 @@ fn an_outage_with_the_severity_warning_is_one_ticket_with_its_cause() {
     };
     assert_eq!(conditions(&cluster), [Condition::Degraded, Condition::Fine, Condition::Fine]);
     assert!(cluster.cause("web.shop").ends_with("the check deep fails with status 503"));
-    assert!(!cluster.report("web.shop").verdict.shown_counts().pages());
+    assert!(!cluster.report("web.shop").verdict.shown_health().pages());
     metadata(&mut cluster.deployments)["annotations"][SEVERITY] = "critical".into();
     cluster.stays(WEB, 9).mend("web-0").until(&[], 99).unwrap();
     assert_eq!(

@@ -167,7 +167,7 @@ fn only_a_daemon_that_has_known_everything_for_ten_minutes_drops_one() {
         ("open", with(&outage("web")), 0),
         ("known only from later on", with(&joined), 0),
         ("stale", IncidentState { is_stale: true, ..over.clone() }, 0),
-        ("starting", IncidentState { is_starting: true, ..over.clone() }, 0),
+        ("starting", IncidentState { is_warming_up: true, ..over.clone() }, 0),
     ] {
         let (mut unused, start) = (Unused::default(), Instant::now());
         assert!(unused.due(&over, start).is_empty(), "{name}");

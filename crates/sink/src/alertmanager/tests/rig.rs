@@ -7,10 +7,10 @@ use arcstr::ArcStr;
 use rollcall_judge::{incident::sample::Failure, service::State};
 use rollcall_model::{Millis, compact::Pairs, hash};
 use rollcall_monitor::{
-    hub::Report,
+    hub::{self, Workloads},
     services::{
-        Local, Services, Workloads,
-        population::{Population, Subject},
+        Local, Services,
+        population::{Handover, Population, Subject},
     },
 };
 use rollcall_runtime::metrics::Daemon;
@@ -42,6 +42,8 @@ pub(super) struct Rig {
     pub(super) is_delivering: bool,
     /// Whether it takes samples by itself.
     pub(super) is_sampling: bool,
+    /// Present if it is a hub.
+    pub(super) hub: Option<hub::Handle>,
     services: Services,
     metrics: Daemon,
     /// The last result of each check.
@@ -55,6 +57,16 @@ impl Rig {
         let rig = Self::of(folder, World::new(ids, None));
         rig.world.observed.complete();
         rig
+    }
+
+    /// A hub that has judged nothing yet.
+    pub(super) fn hub(folder: &Path) -> Self {
+        let mut world = World::new(&[], None);
+        let hub = hub::Handle::new(Arc::clone(&world.observed.check_table));
+        let observed = Observed::new(Arc::clone(&world.observed.check_table), None);
+        world.observed = Arc::new(observed.with_authority(Some(Arc::new(hub.clone()))));
+        world.observed.complete();
+        Self { hub: Some(hub), ..Self::of(folder, world) }
     }
 
     pub(super) fn of(folder: &Path, world: World) -> Self {
@@ -75,6 +87,7 @@ impl Rig {
             paged: RefCell::default(),
             is_delivering: false,
             is_sampling: true,
+            hub: None,
             services: Services::default(),
             metrics: Daemon::new(),
             results: RefCell::default(),
@@ -92,7 +105,7 @@ impl Rig {
         let history = history.unwrap_or_default();
         self.alerter.incidents.publish(IncidentState {
             history,
-            is_starting: true,
+            is_warming_up: true,
             ..IncidentState::default()
         });
         Self { restarted: Some(Instant::now()), ..self }
@@ -119,7 +132,7 @@ impl Rig {
         loop {
             self.sample();
             sleep(Duration::from_millis(100)).await;
-            let page = self.alerter.incidents.present().pages.get("web.shop").map(|it| it.page);
+            let page = self.alerter.incidents.present().services.get("web.shop").map(|it| it.page);
             if matches!(
                 page,
                 Some(Page::Held { reason: Hold::Verifying | Hold::LookingAround, .. })
@@ -133,16 +146,21 @@ impl Rig {
 
     pub(super) fn sample(&self) {
         let observed = Arc::clone(&self.world.observed);
-        let all = Instances(Workloads(Local::new(Arc::clone(&observed.check_table))), observed);
-        let is_starting = self.restarted.is_some_and(|at| at.elapsed().as_secs() < 60);
-        self.services.sample(&all, &self.alerter.incidents, is_starting, &self.metrics.incidents);
+        let local = Local::new(Arc::clone(&observed.check_table));
+        let own: Box<dyn Population> = match self.hub.clone() {
+            Some(hub) => Box::new(Workloads { local, hub }),
+            None => Box::new(local),
+        };
+        let all = Instances(own, observed);
+        let is_warming_up = self.restarted.is_some_and(|at| at.elapsed().as_secs() < 60);
+        self.services.sample(&all, &self.alerter.incidents, is_warming_up, &self.metrics.incidents);
     }
 
     /// Publishes what a sample might say of `web.shop`.
-    pub(super) fn publish(&self, standing: FailingService, page: ServicePage) {
+    pub(super) fn publish(&self, failure: ServiceFailure, state: ServiceState) {
+        let state = ServiceState { failure: Some(failure), ..state };
         self.alerter.incidents.publish(IncidentState {
-            standings: Arc::new([("web.shop".into(), standing)].into()),
-            pages: Arc::new([("web.shop".into(), page)].into()),
+            services: Arc::new(std::iter::once(("web.shop".into(), state)).collect()),
             is_sampled: true,
             ..IncidentState::default()
         });
@@ -179,7 +197,7 @@ impl Rig {
 }
 
 /// Those of the catalog, if there is one, and the others of the check table.
-struct Instances(Workloads, Arc<Observed>);
+struct Instances(Box<dyn Population>, Arc<Observed>);
 
 impl Population for Instances {
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
@@ -214,8 +232,8 @@ impl Population for Instances {
         true
     }
 
-    fn each_verdict(&self, look: &mut dyn FnMut(&dyn Subject, Option<&Report>)) {
-        self.0.each_verdict(look);
+    fn each_stated(&self, look: &mut dyn FnMut(&dyn Subject, Option<Handover<'_>>)) {
+        self.0.each_stated(look);
     }
 }
 

@@ -100,10 +100,11 @@ async fn a_page_that_was_withheld_begins_although_its_check_has_recovered() {
     let folder = Folder::new();
     let rig = three(folder.path()).without_samples();
     rig.pass_all();
-    let standing = FailingService { counts: Counts::failing_of(2, 3), ..FailingService::default() };
+    let failure =
+        ServiceFailure { health: Counts::failing_of(2, 3).into(), ..ServiceFailure::default() };
     let targets = [("c".into(), Counts::failing_of(0, 3))].into();
     rig.run(async {
-        rig.publish(standing, ServicePage { targets, ..open_page() });
+        rig.publish(failure, ServiceState { targets, ..open_page() });
         assert_eq!(rig.pages_after(&["1:a", "2:b"], FAILS).await, "+c");
     })
     .await;

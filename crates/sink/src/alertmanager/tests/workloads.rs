@@ -35,10 +35,10 @@ impl Rig {
         let verdict = Verdict { condition, evidence, ..Verdict::default() };
         let reports =
             [("web.shop".into(), vec![Report { node, ..Report::new(subject, verdict) }])].into();
-        self.world
-            .observed
-            .check_table
-            .change_hub(|hub| (hub.id, hub.reports) = ("own".into(), Some(Arc::new(reports))));
+        self.hub
+            .as_ref()
+            .unwrap()
+            .change(|hub| (hub.id, hub.reports) = ("own".into(), Some(Arc::new(reports))));
     }
 
     /// What begins or ends within two seconds of this verdict.
@@ -70,7 +70,7 @@ impl Rig {
 #[tokio::test(start_paused = true)]
 async fn a_page_replaces_the_ticket_of_a_workload() {
     let folder = Folder::new();
-    let rig = Rig::new(folder.path(), &[]);
+    let rig = Rig::hub(folder.path());
     rig.register_as(hub::SOURCE, "web", &[]);
     let ticket = "RollcallWorkloadDegraded shop web.shop warning";
     let page = "RollcallCheckDown available shop kubernetes web.shop critical";
@@ -94,7 +94,7 @@ async fn a_lost_node_is_a_page_unless_it_was_lost_long_ago() {
         (Condition::Degraded, node::Condition::LongLost, "warning"),
     ] {
         let folder = Folder::new();
-        let rig = Rig::new(folder.path(), &[]);
+        let rig = Rig::hub(folder.path());
         rig.register_as(hub::SOURCE, "web", &[]);
         let expected = [format!("+RollcallNodeLost web web.shop {severity}")];
         rig.run(async { assert_eq!(rig.after(condition, Some(node)).await, expected) }).await;
@@ -151,9 +151,10 @@ async fn a_leader_ends_its_own_page_that_nobody_repeats_once_the_workload_is_bac
         let server = axum::serve(listener, Router::new().route("/api/v2/alerts", list));
 
         let folder = tempfile::tempdir().unwrap();
-        let rig = Rig::new(folder.path(), &[]);
+        let rig = Rig::hub(folder.path());
         rig.judge(condition, None);
-        rig.world.observed.check_table.change_hub(|hub| hub.role = hub::Role::Leader);
+        let hub = rig.hub.as_ref().unwrap();
+        hub.change(|hub| hub.role = hub::Role::Leader);
         let client = Client::for_notifications(
             AlertingConfig::default().destination(&url).unwrap(),
             &rollcall_outbound::Outbound::direct(&rig.world.metrics),
@@ -162,7 +163,7 @@ async fn a_leader_ends_its_own_page_that_nobody_repeats_once_the_workload_is_bac
             Peer::open(client, rig.alerter.timing(), folder.path(), &rig.world.metrics).await;
         tokio::select! {
             ended = server.into_future() => panic!("{ended:?}"),
-            () = rig.alerter.end_orphans(&peer, Duration::from_secs(1800)) => {}
+            () = rig.alerter.end_orphans(hub, &peer, Duration::from_secs(1800)) => {}
         }
         assert_eq!(
             peer.delivery.outbox().len(),

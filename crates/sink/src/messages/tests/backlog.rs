@@ -22,7 +22,7 @@ async fn after(steps: &str) -> Vec<Message> {
     for step in steps.split(' ') {
         match step {
             "away" => status.store(0, Relaxed),
-            "starting" => world.is_starting = true,
+            "starting" => world.is_warming_up = true,
             "down" => _ = world.fail("web"),
             "minor" => _ = world.heal("web-2 web-3").fail("web-1"),
             "up" => _ = world.heal("web"),

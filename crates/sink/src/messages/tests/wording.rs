@@ -69,7 +69,11 @@ fn a_job_and_a_valid_certificate_are_not_called_down() {
         let mut rig = Rig::new(World::of(&["x-1"]));
         rig.world.fail_as("x", &failure);
         assert_eq!(said(&mut rig), expected);
-        assert_eq!(rig.world.standings["x"].brief, expected[0], "alerts and metrics say it too");
+        assert_eq!(
+            rig.world.failure("x").outline.brief,
+            expected[0],
+            "alerts and metrics say it too"
+        );
     }
 }
 

@@ -29,7 +29,7 @@ impl Rig {
     /// The labels `incident` of the pages that are open.
     fn groups(&self) -> Vec<Option<&str>> {
         let mut all: Vec<_> =
-            self.world.pages.values().map(|it| it.firing.group.as_deref()).collect();
+            self.world.services.all().map(|(_, state)| state.firing.group.as_deref()).collect();
         all.dedup();
         all
     }
@@ -55,7 +55,7 @@ fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
         (rig.last().severity, &rig.last().cause[..]),
         (Severity::Critical, &cause.map(String::from)[..])
     );
-    assert_eq!(rig.world.standings["db"].follows, None, "its own page is not withheld");
+    assert_eq!(rig.world.failure("db").follows, None, "its own page is not withheld");
     rig.is_silent_for(60);
     rig.judge("web", Degraded, 2, "n3 is lost");
     assert_eq!(rig.within(1), ["Update: n3.node is down: n3 is silent (affects db and web)"]);
@@ -74,8 +74,8 @@ fn a_database_and_those_that_go_down_after_it_are_one_page_in_any_order() {
         assert_eq!(titles[1..], ["Update: db is down: db crashes (affects api and web)"]);
         assert_eq!(rig.last().lines().last().unwrap(), "See db");
         assert!(matches!(rig.groups()[..], [Some(_)]), "{:?}", rig.groups());
-        assert_eq!(rig.world.standings["web"].follows, None, "no alert is withheld");
-        assert_eq!(rig.world.standings["db"].cause, "db: db crashes");
+        assert_eq!(rig.world.failure("web").follows, None, "no alert is withheld");
+        assert_eq!(rig.world.failure("db").cause, "db: db crashes");
     }
 }
 
@@ -166,7 +166,7 @@ fn a_workload_that_is_degraded_is_a_warning_even_if_no_pod_serves() {
     rig.judge("backup", Degraded, 0, "its Job has failed (twice)");
     assert_eq!(rig.within(1), ["backup fails: its Job has failed (twice)"]);
     assert_eq!(rig.last().severity, Severity::Warning);
-    assert_eq!(rig.world.standings["backup"].brief, "backup: its Job has failed (twice)");
+    assert_eq!(rig.world.failure("backup").outline.brief, "backup: its Job has failed (twice)");
     rig.recover();
     assert_eq!(rig.within(20), ["Resolved after 2s: backup failed"]);
 }
@@ -194,7 +194,7 @@ fn a_workload_that_agents_report_waits_for_their_probes_of_its_dependency() {
     rig.judge("db", Down, 1, "the check sql fails");
     rig.world.verdicts.get_mut("db").unwrap().evidence.failing = 2;
     assert_eq!(rig.within(20).len(), 1);
-    assert_eq!(rig.world.standings["web"].follows.as_deref(), Some("db"));
+    assert_eq!(rig.world.failure("web").follows.as_deref(), Some("db"));
 }
 
 #[test]

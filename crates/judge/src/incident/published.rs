@@ -1,0 +1,263 @@
+//! What a receiver needs to know of a service, gathered from the incidents after each sample.
+
+use std::collections::{BTreeMap, HashMap};
+
+use arcstr::ArcStr;
+
+use rollcall_model::Millis;
+
+use super::{
+    awaited::Awaited,
+    cause::Fact,
+    firing::Firing,
+    pages::Tick,
+    record::{Incident, Member},
+    roots::Roots,
+    sample::{Failing, Sample},
+    why::in_words,
+};
+use crate::{
+    alarm::Excuses,
+    page::{Hold, Page, timing::has_passed},
+    service::{Condition, Counts, Health},
+};
+
+/// Most statements of one service's cause.
+const MAX_FACTS: usize = 4;
+
+/// The services of which there is something to say. One that has no recent incident, no starting instance and no
+/// undecided check is left out.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServiceStates(BTreeMap<ArcStr, ServiceState>);
+
+/// A service at one moment. [`alarm`](crate::alarm) says from this what is told.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
+pub struct ServiceState {
+    /// Present while it fails. A page outlasts that, and a failure need not page.
+    pub failure: Option<ServiceFailure>,
+    pub page: Page,
+    /// Empty unless the page is open or closing.
+    pub firing: Firing,
+    /// The targets of each check that the page names, by the id of the check.
+    pub targets: BTreeMap<ArcStr, Counts>,
+    /// Whether the page of a dependency stands for it, or is about to.
+    pub is_covered: bool,
+    pub is_in_maintenance: bool,
+    /// When the outage behind its last page ended.
+    pub recovered: Option<Millis>,
+    /// Whether its page fires, and a recovery before has not lasted.
+    pub is_recovery_in_doubt: bool,
+    /// Since when it has new instances whose failures do not count yet.
+    pub starting_since: Option<Millis>,
+    /// Whether its probes fail now and then.
+    pub has_suspected_errors: bool,
+    /// A check whose further results will show whether it has intermittent errors, or still has them.
+    pub undecided_check: Option<ArcStr>,
+    /// Present if it pages although a scrape may find it well: it has intermittent errors, or is in a crash loop.
+    pub intermittent: Option<Outline>,
+}
+
+/// How a service fails at present.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServiceFailure {
+    pub outline: Outline,
+    /// The whole cause, with what targets have written about their components.
+    pub cause: String,
+    pub health: Health,
+    /// Whether none of it serves, and not merely for a moment of its intermittent errors.
+    pub is_down: bool,
+    /// The parts that fail, such as nodes, if they are those of a single instance.
+    pub parts: Vec<ArcStr>,
+    /// The service at the end of its chain of dependencies, whose notification stands for it.
+    pub follows: Option<ArcStr>,
+    pub excuses: Excuses,
+    pub awaited: Awaited,
+    /// Whether its cause and its extent are known as well as they will be.
+    pub is_settled: bool,
+}
+
+/// A failure in short.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outline {
+    /// The id of its incident.
+    pub incident: String,
+    pub since: Millis,
+    /// The cause without what targets have written, which may differ at every probe.
+    pub brief: String,
+}
+
+impl ServiceStates {
+    pub(super) fn new(incidents: &[Incident], tick: &Tick<'_>) -> Self {
+        let mut all = Self::default();
+        for (service, since) in tick.sample.starting.values() {
+            let earliest = all.entry(service).starting_since.get_or_insert(*since);
+            *earliest = (*earliest).min(*since);
+        }
+        for (service, check) in &tick.sample.undecided {
+            all.entry(service).undecided_check = Some(check.clone());
+        }
+        for incident in incidents {
+            all.add_pages(incident, tick.sample);
+            if incident.ended.is_none() {
+                all.add_failures(incident, tick);
+            }
+        }
+        all
+    }
+
+    pub fn get(&self, service: &str) -> Option<&ServiceState> {
+        self.0.get(service)
+    }
+
+    /// How a service fails, if it does.
+    pub fn failure(&self, service: &str) -> Option<&ServiceFailure> {
+        self.get(service)?.failure.as_ref()
+    }
+
+    /// All of them, in the order of their names.
+    pub fn all(&self) -> impl Iterator<Item = (&ArcStr, &ServiceState)> + Clone {
+        self.0.iter()
+    }
+
+    /// The failures, in the order of their services' names.
+    pub fn failures(&self) -> impl Iterator<Item = (&ArcStr, &ServiceFailure)> + Clone {
+        self.all().filter_map(|(name, state)| Some((name, state.failure.as_ref()?)))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn entry(&mut self, service: &ArcStr) -> &mut ServiceState {
+        self.0.entry(service.clone()).or_default()
+    }
+
+    /// A service that has left one incident for another is a member of both, so this adds to what it has.
+    fn add_pages(&mut self, incident: &Incident, sample: &Sample) {
+        let mut roots = Roots::new(incident, sample);
+        for (name, member) in &incident.services {
+            let state = self.entry(name);
+            let tracker = &member.tracker;
+            let health = sample.health_of(name);
+            let root = roots.of(name);
+            // A page that was merged into that of a dependency ends with it, unless its service is still down.
+            let closed_with_root = root
+                .and_then(|root| incident.closed_outage_of(root))
+                .filter(|_| !health.with_errors(0).pages());
+            let is_cut_short = closed_with_root.is_some() && tracker.page().is_firing();
+            let page = if is_cut_short { Page::Quiet } else { tracker.page() };
+            if page > state.page {
+                state.set_page(page, member, sample.failing.get(name));
+            }
+            // While it fails, only the incident in which it does so counts.
+            if member.ended.is_none() || !sample.is_failing(name) {
+                state.is_covered =
+                    root.is_some_and(|root| !incident.gets_only_ticket(root, sample));
+            }
+            state.is_in_maintenance = health.verdict().condition == Condition::Maintenance;
+            state.recovered = state.recovered.max(tracker.recovered()).max(closed_with_root);
+            state.is_recovery_in_doubt |= tracker.is_recovery_in_doubt();
+            state.has_suspected_errors =
+                sample.suspected.get(name).is_some_and(|errors| errors.is_recent);
+            // A dependent only repeats the crash loop of its dependency.
+            let is_crash_loop = tracker.is_crash_loop() && member.dependency.is_none();
+            if page.is_firing() && (member.errors.is_some() || is_crash_loop) {
+                let facts: Vec<_> = member.facts(name).collect();
+                state.intermittent = Some(Outline::new(incident, member, &facts));
+            }
+        }
+    }
+
+    fn add_failures(&mut self, incident: &Incident, tick: &Tick<'_>) {
+        let Tick { sample, now, is_warming_up, .. } = *tick;
+        let mut roots = Roots::new(incident, sample);
+        let mut as_dependency: HashMap<_, _> = incident.dependencies().collect();
+        let place = incident.place();
+        for (name, member) in &incident.services {
+            let Some(prospect) = tick.outlook.of(name, member) else { continue };
+            let failing = prospect.failing();
+            // What explains most comes first: a common cause, a dependency, and then what its own probes have found.
+            let shared = place.clone().or_else(|| member.place());
+            let dependency = incident.dependency_of(name).or_else(|| as_dependency.remove(name));
+            let facts = shared.into_iter().chain(dependency).chain(member.facts(name));
+            let facts: Vec<_> = facts.take(MAX_FACTS).collect();
+
+            let follows = roots.of(name).cloned();
+            let excuses = Excuses {
+                is_muted: failing.is_muted(),
+                is_left_to_hub: failing.count > 0 && failing.left_to_hub == failing.count,
+                is_delayed: member.is_delayed(failing, now),
+                is_unconfirmed: is_warming_up && failing.is_unconfirmed(),
+                is_in_grace: follows.as_ref().is_some_and(|root| !sample.is_failing(root)),
+            };
+            let awaited = prospect.awaited();
+            let is_settled = awaited.failing_since.is_none()
+                && awaited.dependencies.is_empty()
+                && !prospect.is_extent_open();
+            let health = sample.health_of(name);
+            self.entry(name).failure = Some(ServiceFailure {
+                outline: Outline::new(incident, member, &facts),
+                cause: sentences(facts.iter().map(|fact| fact.text.as_str())),
+                health,
+                is_down: member.is_down(health),
+                parts: failing.parts.clone(),
+                follows,
+                excuses,
+                awaited,
+                is_settled,
+            });
+        }
+    }
+}
+
+impl FromIterator<(ArcStr, ServiceState)> for ServiceStates {
+    fn from_iter<I: IntoIterator<Item = (ArcStr, ServiceState)>>(states: I) -> Self {
+        Self(states.into_iter().collect())
+    }
+}
+
+impl ServiceState {
+    fn set_page(&mut self, page: Page, member: &Member, failing: Option<&Failing>) {
+        self.page = page;
+        self.firing = member.firing.clone().unwrap_or_default();
+        let targets = |check: &ArcStr| Some(failing?.checks.get(check)?.counts);
+        let checks = self.firing.checks.iter();
+        self.targets =
+            checks.map(|check| (check.clone(), targets(check).unwrap_or_default())).collect();
+    }
+}
+
+impl Outline {
+    fn new(incident: &Incident, member: &Member, facts: &[Fact]) -> Self {
+        let brief = sentences(facts.iter().map(Fact::brief));
+        Self { incident: incident.id.clone(), since: member.since, brief }
+    }
+}
+
+impl Incident {
+    /// When a service recovered whose page has closed since.
+    fn closed_outage_of(&self, service: &str) -> Option<Millis> {
+        let Member { tracker, ended, .. } = self.services.get(service)?;
+        tracker.recovered().filter(|_| ended.is_some() && !tracker.page().is_firing())
+    }
+
+    /// Whether a service fails without paging. Its ticket cannot stand for the page of a dependent.
+    fn gets_only_ticket(&self, service: &str, sample: &Sample) -> bool {
+        sample.is_failing(service)
+            && self.services.get(service).is_some_and(|member| member.tracker.page() == Page::Quiet)
+    }
+}
+
+impl Member {
+    /// A ticket waits for one instance to fail for the whole delay, so that a rolling restart gives none. It also waits
+    /// with a page that is delayed, which it would otherwise give away.
+    fn is_delayed(&self, failing: &Failing, now: Millis) -> bool {
+        matches!(self.tracker.hold(), Some(Hold::Delayed | Hold::Dependency))
+            || (self.tracker.page() != Page::Open && !has_passed(failing.first.0, self.delay, now))
+    }
+}
+
+fn sentences<'a>(facts: impl Iterator<Item = &'a str>) -> String {
+    facts.map(in_words).collect::<Vec<_>>().join(". ")
+}

@@ -1,0 +1,158 @@
+//! The reasons for which a page does not open although the verdict pages, in the order in which they are asked.
+
+use rollcall_model::{Millis, closed_set};
+
+use super::{
+    Tracker,
+    timing::{LOOK_AROUND, PROBE, PROBE_IF_DOWN, has_passed},
+};
+use crate::service::{Condition, Health};
+
+closed_set! {
+    /// Why a page does not open. The API shows these names.
+    pub Hold {
+        /// A window mutes all its failing instances.
+        Muted = "muted",
+        /// Its latest probes have passed, though not enough of them to change the verdict.
+        Recovering = "recovering",
+        /// The verdict has not paged for as long as `notify_after` demands.
+        Delayed = "delayed",
+        /// It is only known to have failed before the daemon restarted.
+        Unconfirmed = "unconfirmed",
+        /// The failing instances are probed again. An instance stays critical until its next probe, so in a rolling
+        /// restart those that are back count together with the one that is away.
+        Verifying = "verifying",
+        /// Its dependencies, or other instances at its place, are probed, since they may show the cause.
+        LookingAround = "looking_around",
+        /// It follows the outage of a dependency, whose page stands for its own and has not opened.
+        Dependency = "dependency",
+    }
+}
+
+impl Hold {
+    /// Whether it is expected to give way to a page. A window may outlast the outage, and a recovery goes on.
+    pub(super) const fn is_temporary(self) -> bool {
+        !matches!(self, Self::Muted | Self::Recovering)
+    }
+}
+
+/// What a sample says about a failing service. `incident::pages` fills it in.
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
+pub(crate) struct Inputs {
+    pub(crate) health: Health,
+    /// Whether the verdict pages even without the failures that are fading.
+    pub(crate) is_current: bool,
+    /// When the instance failed that has just tipped the verdict, if one has.
+    pub(crate) tipped_at: Option<Millis>,
+    /// Each failing instance has been seen to fail at this moment or later.
+    pub(crate) oldest_evidence: Millis,
+    /// For how long the verdict must have paged.
+    pub(crate) delay: Millis,
+    pub(crate) is_muted: bool,
+    pub(crate) is_unconfirmed: bool,
+    /// Whether probes are under way that may show the cause.
+    pub(crate) awaits_cause: bool,
+    /// Whether it follows a dependency whose page has yet to open.
+    pub(crate) awaits_dependency: bool,
+}
+
+/// The hold on a page, with what the next sample needs to go on with it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Wait {
+    pub(super) reason: Hold,
+    /// When it ends at the latest, if that is known.
+    pub(super) until: Option<Millis>,
+    /// Present once the page is due, and waits only for further evidence.
+    pub(super) probing: Option<Probing>,
+}
+
+/// The progress of a page that waits for evidence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Probing {
+    /// When the page fell due. The limits of all holds count from then, so they do not add up.
+    pub(super) since: Millis,
+    /// Each failing instance has to fail a probe that starts at this moment or later.
+    pub(super) verify_after: Millis,
+    /// Whether each has done so once already.
+    pub(super) is_second_round: bool,
+}
+
+/// A row of the table of holds that wait for evidence.
+struct Rule {
+    hold: Hold,
+    applies: bool,
+    /// A hold without a limit relies on its input to end.
+    limit: Option<Millis>,
+}
+
+impl Wait {
+    /// What holds the page of a service whose verdict pages; `None` if it is to open.
+    pub(super) fn next(tracker: &Tracker, inputs: &Inputs, now: Millis) -> Option<Self> {
+        let delay_left = inputs.delay - tracker.downtime.total(now);
+        let (reason, until) = if inputs.is_muted {
+            (Hold::Muted, None)
+        } else if !inputs.is_current {
+            (Hold::Recovering, None)
+        } else if delay_left > 0 {
+            (Hold::Delayed, Some(now + delay_left))
+        } else {
+            return Self::for_evidence(tracker, inputs, now);
+        };
+        Some(Self { reason, until, probing: None })
+    }
+
+    fn for_evidence(tracker: &Tracker, inputs: &Inputs, now: Millis) -> Option<Self> {
+        let is_down = inputs.health.verdict().condition == Condition::Down;
+        let mut probing = Probing::resume(tracker.wait(), inputs, now);
+        // In a rolling restart, an instance that is back may fail one probe by chance.
+        if !is_down && !probing.is_second_round && probing.is_verified(inputs) {
+            probing.verify_after = now;
+            probing.is_second_round = true;
+        }
+        // People have been told of a relapse's cause and extent with the page that is still closing.
+        let is_first = !tracker.is_closing();
+        let rules = [
+            Rule {
+                hold: Hold::Verifying,
+                // Single probes say nothing about intermittent errors, which have been found from many.
+                applies: !probing.is_verified(inputs) && inputs.health.errors().is_none(),
+                limit: Some(if is_down { PROBE_IF_DOWN } else { PROBE }),
+            },
+            Rule { hold: Hold::Unconfirmed, applies: inputs.is_unconfirmed, limit: None },
+            Rule {
+                hold: Hold::LookingAround,
+                applies: is_first && inputs.awaits_cause,
+                limit: Some(LOOK_AROUND),
+            },
+            Rule {
+                hold: Hold::Dependency,
+                applies: is_first && inputs.awaits_dependency,
+                limit: None,
+            },
+        ];
+        let rule = rules.into_iter().find(|rule| {
+            rule.applies && rule.limit.is_none_or(|limit| !has_passed(probing.since, limit, now))
+        })?;
+        let until = rule.limit.map(|limit| probing.since + limit);
+        Some(Self { reason: rule.hold, until, probing: Some(probing) })
+    }
+}
+
+impl Probing {
+    /// Goes on from the `last` hold, or begins.
+    fn resume(last: Option<Wait>, inputs: &Inputs, now: Millis) -> Self {
+        let verify_after = match last {
+            Some(Wait { probing: Some(probing), .. }) => return probing,
+            // The service may have recovered unseen just before its delay ended.
+            Some(Wait { reason: Hold::Delayed, .. }) => now,
+            // The failure that has tipped the verdict needs no further probe.
+            Some(_) | None => inputs.tipped_at.unwrap_or(now),
+        };
+        Self { since: now, verify_after, is_second_round: false }
+    }
+
+    const fn is_verified(&self, inputs: &Inputs) -> bool {
+        inputs.oldest_evidence >= self.verify_after
+    }
+}
