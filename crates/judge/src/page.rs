@@ -25,7 +25,7 @@ use self::{
     downtime::Downtime,
     hold::Wait,
     record::Record,
-    timing::{CLOSING, RELAPSE, has_passed},
+    timing::{CLOSING, RELAPSE, SETTLE, has_passed},
 };
 
 /// So many pages, each opened while the last was closing, are a crash loop.
@@ -194,6 +194,18 @@ impl Tracker {
     pub(crate) fn awaits_probes_since(&self) -> Option<Millis> {
         let wait = self.wait().filter(|wait| wait.reason == Hold::Verifying)?;
         Some(wait.probing?.verify_after)
+    }
+
+    /// Whether a sample with these inputs would leave the page waiting for its failing instances to be probed again.
+    pub(crate) fn would_verify(mut self, inputs: &Inputs, now: Millis) -> bool {
+        self.step(inputs, now);
+        self.hold() == Some(Hold::Verifying)
+    }
+
+    /// Whether the page has been due for so long that [`Hold::Settling`] cannot hold it any more.
+    pub(crate) fn is_past_settling(&self, now: Millis) -> bool {
+        let probing = self.wait().and_then(|wait| wait.probing);
+        probing.is_some_and(|probing| has_passed(probing.since, SETTLE, now))
     }
 
     /// When the verdict last ceased to page.

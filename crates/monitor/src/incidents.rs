@@ -101,9 +101,8 @@ impl IncidentState {
     /// For how long it can be relied on if no status changes.
     pub(super) fn valid_for(&self) -> Duration {
         let mut failures = self.services.failures().map(|(_, failure)| failure);
-        let is_closing = |(_, state): (_, &ServiceState)| {
-            matches!(state.page, Page::Closing { .. }) || state.firing.is_tentative
-        };
+        let is_closing =
+            |(_, state): (_, &ServiceState)| matches!(state.page, Page::Closing { .. });
         // A probe that passes again is no change, but is what an unsettled failure waits for.
         if failures.clone().any(|failure| !failure.is_settled) {
             Duration::ZERO

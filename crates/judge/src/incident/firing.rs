@@ -4,7 +4,6 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeSet, HashMap},
-    mem,
 };
 
 use arcstr::ArcStr;
@@ -14,7 +13,7 @@ use rollcall_model::Millis;
 
 use super::sample::Failing;
 use crate::{
-    page::timing::{LOOK_AROUND, PROBE, has_passed},
+    page::timing::{LOOK_AROUND, has_passed},
     service::{Counts, Health, State},
 };
 
@@ -28,9 +27,6 @@ pub struct Firing {
     pub since: Millis,
     /// The id of an incident, which it shares with the pages that are to ring as one.
     pub group: Option<ArcStr>,
-    /// Whether another daemon may yet decide on another group. No alert begins meanwhile.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_tentative: bool,
     /// The checks that it names.
     pub checks: BTreeSet<ArcStr>,
     /// Whether its service has been down altogether, or may have been unseen.
@@ -51,31 +47,28 @@ pub enum Agreement {
     Impossible,
 }
 
-impl Firing {
-    /// Settles a tentative group. If the outage `is_lone`, no other daemon has a reason to give it one.
-    pub(super) fn agree(
-        &mut self,
-        service: &str,
-        agreement: &Agreement,
-        is_lone: bool,
-        now: Millis,
-    ) {
-        if !mem::take(&mut self.is_tentative) {
-            return;
-        }
-        match agreement {
-            Agreement::Needless => {}
-            Agreement::Needed { groups, .. } if groups.contains_key(service) => {
-                self.group.clone_from(&groups[service]);
-            }
-            Agreement::Needed { leads, .. } => {
-                let is_plain = is_lone && self.group.is_none();
-                self.is_tentative = !(*leads || is_plain || has_passed(self.since, PROBE, now));
-            }
-            Agreement::Impossible => self.group = None,
-        }
+impl Agreement {
+    /// Whether another daemon has opened the page of a service.
+    pub(super) fn is_open_elsewhere(&self, service: &str) -> bool {
+        matches!(self, Self::Needed { groups, .. } if groups.contains_key(service))
     }
 
+    /// Whether it is for another daemon to decide on the group of a service's page, and none has.
+    pub(super) fn is_pending(&self, service: &str) -> bool {
+        matches!(self, Self::Needed { leads: false, .. }) && !self.is_open_elsewhere(service)
+    }
+
+    /// The group for the page of a service that opens now. `own` is the one that this daemon would give it.
+    pub(super) fn group(&self, service: &str, own: Option<ArcStr>) -> Option<ArcStr> {
+        match self {
+            Self::Needless => own,
+            Self::Needed { groups, .. } => groups.get(service).cloned().unwrap_or(own),
+            Self::Impossible => None,
+        }
+    }
+}
+
+impl Firing {
     /// Takes in that a service has just gone down. In the first moments of an outage that is no news.
     pub(super) fn note_down(&mut self, service: &ArcStr, now: Millis) {
         if has_passed(self.since, LOOK_AROUND, now) && self.now_down.len() < MAX_NOW_DOWN {

@@ -166,9 +166,10 @@ impl History {
     /// Opens and closes pages, and merges the incidents of a burst. Those with the ids `told` had a page before.
     fn follow_pages(&mut self, tick: &Tick<'_>, told: &[String]) {
         let Tick { sample, now, .. } = *tick;
+        let is_lone = self.active.iter().filter(|it| now < it.opened + BURST_TIME).count() <= 1;
         let all = self.active.iter_mut().enumerate();
         let due = all.filter_map(|(index, it)| {
-            let ring = it.step_pages(tick);
+            let ring = it.step_pages(tick, is_lone);
             // Services that bring their pages from another incident ring anew, unless that has ended with it.
             let is_new = it.is_firing() && !told.iter().any(|id| it.is_known_as(id));
             Some((index, if is_new { Ring::First } else { ring? }))
@@ -176,10 +177,9 @@ impl History {
         let due = due.collect();
         let together = self.rings.limit(&mut self.active, due, now);
         let burst = together.first().map(|index| self.active[*index].group(now));
-        let is_lone = self.active.iter().filter(|it| now < it.opened + BURST_TIME).count() <= 1;
         for (index, incident) in self.active.iter_mut().enumerate() {
             let burst = burst.as_ref().filter(|_| together.contains(&index));
-            incident.describe_pages(tick, burst, is_lone);
+            incident.describe_pages(tick, burst);
             incident.takes_warnings &= !incident.is_firing();
         }
         bursts::limit_warnings(&mut self.active, sample, now);

@@ -16,7 +16,7 @@ use super::{
     firing::{Agreement, Firing},
     record::{Incident, Member},
     roots::Roots,
-    sample::{Failing, Sample},
+    sample::Sample,
 };
 use crate::{
     page::{Inputs, Page, timing::RELAPSE},
@@ -40,8 +40,12 @@ struct Rooted {
 }
 
 impl Incident {
-    /// Call it once the incident has its services and its common cause. Returns whether somebody is woken.
-    pub(super) fn step_pages(&mut self, tick: &Tick<'_>) -> Option<Ring> {
+    /// Call it once the incident has its services and its common cause. It `is_lone` if there is no other recent incident.
+    /// Returns whether somebody is woken.
+    pub(super) fn step_pages(&mut self, tick: &Tick<'_>, is_lone: bool) -> Option<Ring> {
+        let awaits_extent = self.is_settling(tick);
+        // Beside other incidents, a burst may give a page a group. Without any reason for one, the daemons agree anyway.
+        let may_be_grouped = !is_lone || self.has_company(tick.now);
         let mut has_rung_before = false;
         let mut has_new_root = false;
         for Rooted { name, root } in &self.roots_first(tick.sample) {
@@ -51,7 +55,13 @@ impl Incident {
             member.follow_closing(name, tick);
             let was_firing = member.tracker.page().is_firing();
             if let Some(inputs) = member.inputs(name, tick) {
-                member.step(name, &Inputs { awaits_dependency, ..inputs }, tick);
+                let awaits_agreement = tick.sample.agreement.is_pending(name)
+                    && (may_be_grouped || (root.is_none() && may_get_company(name, tick.sample)));
+                member.step(
+                    name,
+                    &Inputs { awaits_dependency, awaits_extent, awaits_agreement, ..inputs },
+                    tick,
+                );
             }
             has_rung_before |= was_firing;
             has_new_root |= root.is_none() && !was_firing && member.tracker.page().is_firing();
@@ -64,14 +74,8 @@ impl Incident {
         }
     }
 
-    /// Call it after [`Self::step_pages`]. New pages get the group of a `burst`, if the incident is in one. It `is_lone` if
-    /// there is no other recent incident.
-    pub(super) fn describe_pages(
-        &mut self,
-        tick: &Tick<'_>,
-        burst: Option<&ArcStr>,
-        is_lone: bool,
-    ) {
+    /// Call it after [`Self::step_pages`]. New pages get the group of a `burst`, if the incident is in one.
+    pub(super) fn describe_pages(&mut self, tick: &Tick<'_>, burst: Option<&ArcStr>) {
         let Tick { sample, now, .. } = *tick;
         let is_shared = burst.is_some() || self.has_company(now);
         let group = burst.cloned().unwrap_or_else(|| self.group(now));
@@ -84,14 +88,12 @@ impl Incident {
             let health = sample.health_of(name);
             let is_down = member.is_down(health);
             let firing = member.firing.get_or_insert_with(|| {
-                let needs_group =
-                    is_shared || (root.is_none() && may_get_company(name, failing, sample));
+                let needs_group = is_shared || (root.is_none() && may_get_company(name, sample));
                 // A daemon that cannot hear the others learns only later that their instances were down too.
                 let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
-                let group = needs_group.then(|| group.clone());
-                Firing { since: now, group, was_down, is_tentative: true, ..Firing::default() }
+                let group = sample.agreement.group(name, needs_group.then(|| group.clone()));
+                Firing { since: now, group, was_down, ..Firing::default() }
             });
-            firing.agree(name, &sample.agreement, is_lone, now);
             firing.name_checks(failing, health);
             if is_down && !mem::replace(&mut firing.was_down, true) {
                 // The page of the root stands for it, so that one has to tell as well.
@@ -104,6 +106,26 @@ impl Incident {
                 }
             }
         }
+    }
+
+    /// Whether its first pages are to wait for what else fails. They wait together, so that one message names them all.
+    fn is_settling(&self, tick: &Tick<'_>) -> bool {
+        let Tick { sample, now, .. } = *tick;
+        // Once one page opens, people are told anyway, and the others would only be left out of that message.
+        let ends_wait = |(name, member): (&ArcStr, &Member)| {
+            member.tracker.page().is_firing()
+                || member.tracker.is_past_settling(now)
+                || sample.agreement.is_open_elsewhere(name)
+        };
+        let may_change = |(name, member): (&ArcStr, &Member)| {
+            tick.outlook.of(name, member).is_some_and(|prospect| prospect.is_extent_open())
+                || member
+                    .inputs(name, tick)
+                    .is_some_and(|inputs| member.tracker.would_verify(&inputs, now))
+        };
+        self.services.keys().any(|name| sample.pages(name))
+            && !self.services.iter().any(ends_wait)
+            && self.services.iter().any(may_change)
     }
 
     /// The group for its pages that open now.
@@ -165,11 +187,12 @@ impl Incident {
 
 /// Whether other pages may yet join that of a service. It then needs a group from its start, since an alert cannot get
 /// a label later.
-fn may_get_company(service: &str, failing: &Failing, sample: &Sample) -> bool {
+fn may_get_company(service: &str, sample: &Sample) -> bool {
     // A dependency may turn out to be the cause. In a cluster, that chance is not worth the wait for an agreement.
     let may_follow =
         sample.has_dependencies(service) && matches!(sample.agreement, Agreement::Needless);
-    may_follow || failing.rests_on.iter().any(|reliance| reliance.foundation.spreads_slowly())
+    let rests_on = &sample.failing[service].rests_on;
+    may_follow || rests_on.iter().any(|reliance| reliance.foundation.spreads_slowly())
 }
 
 impl Member {
@@ -188,6 +211,8 @@ impl Member {
             is_unconfirmed: tick.is_warming_up && failing.is_unconfirmed(),
             awaits_cause: prospect.is_cause_open(),
             awaits_dependency: false,
+            awaits_extent: false,
+            awaits_agreement: false,
         })
     }
 
@@ -233,9 +258,6 @@ impl Member {
             .expire(is_deleted || health.verdict().condition == Condition::Maintenance, now);
         if !self.tracker.page().is_firing() {
             self.firing = None;
-        }
-        if let Some(firing) = &mut self.firing {
-            firing.agree(name, &sample.agreement, false, now);
         }
     }
 

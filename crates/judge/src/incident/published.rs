@@ -73,7 +73,8 @@ pub struct ServiceFailure {
     pub follows: Option<ArcStr>,
     pub excuses: Excuses,
     pub awaited: Awaited,
-    /// Whether its cause and its extent are known as well as they will be.
+    /// Whether its cause and its extent are known as well as they will be, and so is whether it pages. The first message
+    /// about a ticket waits for that.
     pub is_settled: bool,
 }
 
@@ -192,7 +193,7 @@ impl ServiceStates {
                 is_in_grace: follows.as_ref().is_some_and(|root| !sample.is_failing(root)),
             };
             let awaited = prospect.awaited();
-            let is_settled = awaited.failing_since.is_none()
+            let is_settled = !member.tracker.hold().is_some_and(Hold::is_brief)
                 && awaited.dependencies.is_empty()
                 && !prospect.is_extent_open();
             let health = sample.health_of(name);

@@ -4,7 +4,7 @@ use rollcall_model::{Millis, closed_set};
 
 use super::{
     Tracker,
-    timing::{LOOK_AROUND, PROBE, PROBE_IF_DOWN, has_passed},
+    timing::{AGREE, LOOK_AROUND, PROBE, PROBE_IF_DOWN, SETTLE, has_passed},
 };
 use crate::service::{Condition, Health};
 
@@ -26,6 +26,10 @@ closed_set! {
         LookingAround = "looking_around",
         /// It follows the outage of a dependency, whose page stands for its own and has not opened.
         Dependency = "dependency",
+        /// Probes are about to show what else fails in its incident, so that the first message can name all of it.
+        Settling = "settling",
+        /// Another daemon of the cluster decides with which other pages it rings. An alert cannot change its group later.
+        Agreeing = "agreeing",
     }
 }
 
@@ -33,6 +37,11 @@ impl Hold {
     /// Whether it is expected to give way to a page. A window may outlast the outage, and a recovery goes on.
     pub(super) const fn is_temporary(self) -> bool {
         !matches!(self, Self::Muted | Self::Recovering)
+    }
+
+    /// Whether it ends within seconds, so that a ticket would only be followed by the page.
+    pub(crate) const fn is_brief(self) -> bool {
+        matches!(self, Self::Verifying | Self::LookingAround | Self::Settling | Self::Agreeing)
     }
 }
 
@@ -55,6 +64,10 @@ pub(crate) struct Inputs {
     pub(crate) awaits_cause: bool,
     /// Whether it follows a dependency whose page has yet to open.
     pub(crate) awaits_dependency: bool,
+    /// Whether probes are under way that may add to its incident, of which nobody has been told yet.
+    pub(crate) awaits_extent: bool,
+    /// Whether another daemon has yet to say which group the page gets.
+    pub(crate) awaits_agreement: bool,
 }
 
 /// The hold on a page, with what the next sample needs to go on with it.
@@ -70,7 +83,7 @@ pub(super) struct Wait {
 /// The progress of a page that waits for evidence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Probing {
-    /// When the page fell due. The limits of all holds count from then, so they do not add up.
+    /// When the page fell due. The limits of the holds for probes count from then, so they do not add up.
     pub(super) since: Millis,
     /// Each failing instance has to fail a probe that starts at this moment or later.
     pub(super) verify_after: Millis,
@@ -83,7 +96,13 @@ struct Rule {
     hold: Hold,
     applies: bool,
     /// A hold without a limit relies on its input to end.
-    limit: Option<Millis>,
+    limit: Option<Limit>,
+}
+
+#[derive(Clone, Copy)]
+struct Limit {
+    since: Millis,
+    length: Millis,
 }
 
 impl Wait {
@@ -112,29 +131,41 @@ impl Wait {
         }
         // People have been told of a relapse's cause and extent with the page that is still closing.
         let is_first = !tracker.is_closing();
+        let from_due = |length| Some(Limit { since: probing.since, length });
+        // The daemon that decides goes through the same holds first, so its time counts only from their end.
+        let agreeing_since = match tracker.wait() {
+            Some(Wait { reason: Hold::Agreeing, until: Some(until), .. }) => until - AGREE,
+            Some(_) | None => now,
+        };
         let rules = [
             Rule {
                 hold: Hold::Verifying,
                 // Single probes say nothing about intermittent errors, which have been found from many.
                 applies: !probing.is_verified(inputs) && inputs.health.errors().is_none(),
-                limit: Some(if is_down { PROBE_IF_DOWN } else { PROBE }),
+                limit: from_due(if is_down { PROBE_IF_DOWN } else { PROBE }),
             },
             Rule { hold: Hold::Unconfirmed, applies: inputs.is_unconfirmed, limit: None },
             Rule {
                 hold: Hold::LookingAround,
                 applies: is_first && inputs.awaits_cause,
-                limit: Some(LOOK_AROUND),
+                limit: from_due(LOOK_AROUND),
             },
             Rule {
                 hold: Hold::Dependency,
                 applies: is_first && inputs.awaits_dependency,
                 limit: None,
             },
+            Rule { hold: Hold::Settling, applies: inputs.awaits_extent, limit: from_due(SETTLE) },
+            Rule {
+                hold: Hold::Agreeing,
+                applies: is_first && inputs.awaits_agreement,
+                limit: Some(Limit { since: agreeing_since, length: AGREE }),
+            },
         ];
-        let rule = rules.into_iter().find(|rule| {
-            rule.applies && rule.limit.is_none_or(|limit| !has_passed(probing.since, limit, now))
-        })?;
-        let until = rule.limit.map(|limit| probing.since + limit);
+        let has_run_out = |limit: Limit| has_passed(limit.since, limit.length, now);
+        let rule =
+            rules.into_iter().find(|rule| rule.applies && !rule.limit.is_some_and(has_run_out))?;
+        let until = rule.limit.map(|limit| limit.since + limit.length);
         Some(Self { reason: rule.hold, until, probing: Some(probing) })
     }
 }

@@ -74,7 +74,8 @@ impl From<Hold> for Reason {
             Hold::Delayed => Self::Delayed,
             Hold::Unconfirmed => Self::Unconfirmed,
             Hold::Verifying => Self::Verifying,
-            Hold::LookingAround => Self::LookingAround,
+            // The next sample finds the reason anew, so a similar one serves for those that have no name here.
+            Hold::LookingAround | Hold::Settling | Hold::Agreeing => Self::LookingAround,
             Hold::Dependency => Self::Dependency,
         }
     }

@@ -52,7 +52,6 @@ impl Context<'_> {
     fn may_begin(&self, alert: &Alert, is_unverified: bool, has_recovered: bool) -> bool {
         let state = self.service.state;
         match &state.failure {
-            _ if state.firing.is_tentative => false,
             // The next sample will say more, unless the failure is over.
             None => is_unverified && has_recovered && !state.is_covered,
             // A daemon that sends no pages cannot know whether the dependency has one.

@@ -1,7 +1,7 @@
 //! Decides without I/O which messages a receiver is due.
 //!
-//! Bad news goes out as soon as its picture has settled. Good news waits until the page has closed. Only a chat,
-//! where a relapse wakes nobody, hears sooner of a recovery that nothing has put in doubt.
+//! A page is told as soon as it has opened, and a ticket as soon as its picture has settled. Good news waits until the page has
+//! closed. Only a chat, where a relapse wakes nobody, hears sooner of a recovery that nothing has put in doubt.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -12,7 +12,7 @@ use rollcall_judge::{
     incident::{History, Millis},
     page::{
         Tracker,
-        timing::{LOOK_AROUND, PROBE, RECOVERY, RELAPSE, UPDATE, has_passed},
+        timing::{LOOK_AROUND, RECOVERY, RELAPSE, UPDATE, has_passed},
     },
 };
 use rollcall_monitor::incidents::IncidentState;
@@ -30,11 +30,8 @@ use super::{
 pub(super) struct Plan {
     /// The incidents that it takes to be open, by the key of their messages.
     told: BTreeMap<String, Told>,
-    /// Since when each that is still untold has been worth a message, by its id.
+    /// Since when each ticket that is still untold has been worth a message, by the id of its incident.
     waiting: HashMap<String, Millis>,
-    /// The messages of those among them that are to ring. They do so even if the failure is no longer seen:
-    /// the service has recovered meanwhile, or its checks have been replaced.
-    drafts: HashMap<String, Message>,
     /// The ends that a relapse can still take back, by the incident's id.
     ended: HashMap<String, Arc<Message>>,
     /// That of the incidents that have been told, by the key of their messages.
@@ -78,17 +75,12 @@ impl Plan {
         let keys: Vec<_> = self.told.keys().cloned().collect();
         let (mut unmatched, waiting) =
             (self.take_told(&present.history, audience), std::mem::take(&mut self.waiting));
-        let (mut due, mut drafts) = (Vec::new(), std::mem::take(&mut self.drafts));
+        let mut due = Vec::new();
         self.attention.clear();
         for incident in present.history.incidents() {
             let mut told: Vec<_> =
                 incident.ids().filter_map(|id| unmatched.remove(id)).flatten().collect();
-            let draft = incident.ids().find_map(|id| drafts.remove(id)).filter(|_| {
-                let view = audience.view((incident, present), |_| false, now);
-                view.is_some_and(|it| it.is_firing() && it.alarm() != Some(Severity::Critical))
-            });
-            if told.is_empty() && (incident.ended.is_some() || draft.is_some()) {
-                due.extend(draft);
+            if told.is_empty() && incident.ended.is_some() {
                 continue;
             }
             let was_told = |name: &str| {
@@ -194,6 +186,14 @@ impl Plan {
     ) -> Option<Message> {
         let (severity, id) =
             (view.alarm().filter(|_| view.has_outlasted_delay())?, &view.incident.id);
+        // A page has waited for its picture before it opened.
+        if severity == Severity::Warning
+            && !view.is_settled()
+            && !has_passed(since, LOOK_AROUND, view.now)
+        {
+            self.waiting.insert(id.clone(), since);
+            return None;
+        }
         let key = if open.contains(id) { format!("{id}-{}", view.now / 1000) } else { id.clone() };
         let mut message = Message::new(view, &key, Event::Opened, severity);
         message.memory.is_alone = is_alone;
@@ -202,14 +202,6 @@ impl Plan {
             if end.memory.lead == message.memory.lead {
                 message.title.insert_str(0, "Again: ");
             }
-        }
-        // Alertmanager has an open page already, so a pager waits only for the probes that are under way.
-        let rings = view.audience.is_pager && severity == Severity::Critical;
-        let limit = if rings { PROBE } else { LOOK_AROUND };
-        if !view.is_settled() && !has_passed(since, limit, view.now) {
-            self.waiting.insert(id.clone(), since);
-            self.drafts.extend(rings.then(|| (id.clone(), message)));
-            return None;
         }
         Some(message)
     }

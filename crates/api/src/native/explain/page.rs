@@ -197,6 +197,8 @@ const fn in_words(hold: Hold) -> &'static str {
         Hold::Verifying => "what fails is being probed again",
         Hold::LookingAround => "its dependencies and neighbours are being probed for the cause",
         Hold::Dependency => "it fails with a dependency, whose page has not opened",
+        Hold::Settling => "probes are about to show what else fails",
+        Hold::Agreeing => "another daemon is about to say which pages ring with it",
     }
 }
 

@@ -96,8 +96,7 @@ impl Exchange {
     }
 
     pub(super) fn publish(&mut self, shared: &SharedChecks, services: &ServiceStates) {
-        let decided =
-            services.all().filter(|(_, it)| it.page.is_firing() && !it.firing.is_tentative);
+        let decided = services.all().filter(|(_, state)| state.page.is_firing());
         self.own.pages = BTreeMap::new();
         for (service, page) in decided.take(MAX_PAGES) {
             let group = page.firing.group.clone().unwrap_or_default();
