@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A successor of the hub reads it: a new field needs a default.
+/// What a workload has served with. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Baseline {
     /// The most pods that have served steadily at the same time; `None` until it has wanted any.

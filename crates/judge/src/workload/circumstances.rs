@@ -5,7 +5,13 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Link, MINUTE, Millis, pod::Pod};
+use rollcall_model::Millis;
+
+use super::{
+    pod::{Image, Pod},
+    timing::MINUTE,
+    verdict::Link,
+};
 use crate::page::timing::RELAPSE;
 
 /// How long before a failure a rollout is mentioned, and an outage.
@@ -18,26 +24,30 @@ const NOTICED_WITHIN: Millis = 15_000;
 /// Times that differ by less are not told apart.
 const SAME_TIME: Millis = 1000;
 
-/// A successor of the hub reads it: a new field needs a default.
+/// The recent past of a workload. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Circumstances {
-    /// Those of the pods that it had last, and the images of the newest by container.
+    /// The releases of the pods that it had last.
     releases: Vec<u64>,
-    images: Vec<(ArcStr, ArcStr)>,
+    /// The images of the newest of these pods.
+    images: Vec<Image>,
     pub(super) rollout: Option<Rollout>,
     /// When its condition last became worse, unless it is fine.
     began: Option<Millis>,
-    /// What is said of that moment.
+    /// What the cause says of an outage around that moment.
     need: Option<String>,
+    /// What the cause says of a rollout before that moment.
     change: Option<String>,
     #[serde(default)]
     pub(super) link: Option<Link>,
 }
 
+/// The appearance of a new release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Rollout {
     at: Millis,
     release: u64,
+    /// The change in words, such as `image web:1.8 replaced web:1.7`.
     what: String,
 }
 
@@ -61,16 +71,19 @@ pub struct Need {
 impl Circumstances {
     /// Notes a rollout if a pod is of a release that no pod was before.
     pub(super) fn follow_pods(&mut self, pods: &[&Pod], now: Millis) {
-        self.rollout.take_if(|it| (now - it.at).abs() > ROLLOUT_WITHIN);
-        let live = || pods.iter().filter(|it| !it.is_ending);
-        let Some(newest) = live().max_by_key(|it| it.created) else { return };
+        if self.rollout.as_ref().is_some_and(|rollout| (now - rollout.at).abs() > ROLLOUT_WITHIN) {
+            self.rollout = None;
+        }
+        let live = || pods.iter().filter(|pod| !pod.is_ending);
+        let Some(newest) = live().max_by_key(|pod| pod.created) else { return };
         if self.releases.is_empty() {
-            if let Some(old) = live().find(|it| it.release != newest.release) {
-                let first = live().filter(|it| it.release == newest.release);
-                let at = first.map(|it| it.created).min().unwrap_or(now);
+            // When a workload is first seen, only pods of two releases show a rollout.
+            if let Some(old) = live().find(|pod| pod.release != newest.release) {
+                let of_newest = live().filter(|pod| pod.release == newest.release);
+                let at = of_newest.map(|pod| pod.created).min().unwrap_or(now);
                 self.rollout = Some(Rollout::new(&old.images, newest, at));
             }
-        } else if let Some(new) = live().find(|it| !self.releases.contains(&it.release)) {
+        } else if let Some(new) = live().find(|pod| !self.releases.contains(&pod.release)) {
             self.rollout = Some(Rollout::new(&self.images, new, now));
         }
         self.releases.clear();
@@ -79,52 +92,64 @@ impl Circumstances {
                 self.releases.push(pod.release);
             }
         }
-        // It has been taken back.
-        self.rollout.take_if(|it| !self.releases.contains(&it.release));
+        // A rollout of which no pod is left has been taken back.
+        if self.rollout.as_ref().is_some_and(|rollout| !self.releases.contains(&rollout.release)) {
+            self.rollout = None;
+        }
         self.images.clone_from(&newest.images);
     }
 
+    /// Notes that the condition has become worse, and words the rollout that came shortly before.
     pub(super) fn worsen(&mut self, at: Millis) {
         self.began = Some(at);
-        let recent =
-            self.rollout.as_ref().filter(|it| (0..=ROLLOUT_WITHIN).contains(&(at - it.at)));
-        if let Some(Rollout { what, at: then, .. }) = recent {
-            self.change = Some(format!("{what} {}", earlier(at - then)));
+        let Some(rollout) = &self.rollout else { return };
+        let age = at - rollout.at;
+        if (0..=ROLLOUT_WITHIN).contains(&age) {
+            self.change = Some(format!("{} {}", rollout.what, earlier(age)));
         }
     }
 
     pub(super) fn recover(&mut self) {
-        (self.began, self.need, self.change, self.link) = (None, None, None, None);
+        self.began = None;
+        self.need = None;
+        self.change = None;
+        self.link = None;
     }
 
     pub(super) fn awaits_needs(&self, now: Millis) -> bool {
-        self.began.is_some_and(|it| (now - it).abs() <= NOTICED_WITHIN)
+        self.began.is_some_and(|began| (now - began).abs() <= NOTICED_WITHIN)
     }
 
     /// Takes the first of the needs that went down around the failure.
     pub(super) fn add_ties(&mut self, Ties { needs, group }: Ties) {
         let Some(began) = self.began else { return };
-        self.link = self.link.take().or(group.map(|group| Link { group, summary: None }));
-        let recent = needs.into_iter().filter(|it| began - it.out_since <= OUTAGE_WITHIN);
-        if let Some(Need { statement, link, out_since }) = recent.min_by_key(|it| it.out_since) {
-            self.need = Some(format!("{statement} {}", earlier(began - out_since)));
-            if began - out_since <= RELAPSE {
-                self.link = Some(link);
-            }
+        if self.link.is_none() {
+            self.link = group.map(|group| Link { group, summary: None });
+        }
+        let recent = needs.into_iter().filter(|need| began - need.out_since <= OUTAGE_WITHIN);
+        let Some(first) = recent.min_by_key(|need| need.out_since) else { return };
+        let age = began - first.out_since;
+        self.need = Some(format!("{} {}", first.statement, earlier(age)));
+        // An older outage is worth a mention, but is another incident.
+        if age <= RELAPSE {
+            self.link = Some(first.link);
         }
     }
 
-    /// After a failed fix, the rollout that began the outage would read as that of the fix.
+    /// What is added to the cause.
     pub(super) fn statements(&self, has_failed_fix: bool) -> impl Iterator<Item = &String> {
-        self.need.iter().chain(self.change.as_ref().filter(|_| !has_failed_fix))
+        // After a failed fix, the rollout that began the outage would read as that of the fix.
+        let change = if has_failed_fix { None } else { self.change.as_ref() };
+        self.need.iter().chain(change)
     }
 }
 
 impl Rollout {
-    fn new(before: &[(ArcStr, ArcStr)], pod: &Pod, at: Millis) -> Self {
-        let replaced = pod.images.iter().find_map(|(container, image)| {
-            let (_, old) = before.iter().find(|(name, old)| name == container && old != image)?;
-            Some(format!("image {image} replaced {old}"))
+    fn new(before: &[Image], pod: &Pod, at: Millis) -> Self {
+        let replaced = pod.images.iter().find_map(|new| {
+            let old =
+                before.iter().find(|old| old.container == new.container && old.name != new.name)?;
+            Some(format!("image {} replaced {}", new.name, old.name))
         });
         let what = replaced.unwrap_or_else(|| "a new revision was rolled out".to_owned());
         Self { at, release: pod.release, what }

@@ -5,9 +5,12 @@ use std::collections::HashMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use rollcall_model::closed_set;
+use rollcall_model::{Millis, closed_set};
 
-use super::{Evidence, LONG_AGO, Millis, STEADY, Verdict};
+use super::{
+    timing::{LONG_AGO, STEADY},
+    verdict::{self, Evidence, Verdict},
+};
 use crate::quote::quoted;
 
 /// How long a node may call itself not ready. A kubelet that starts does so until it has heard from its runtime.
@@ -28,7 +31,7 @@ pub struct Node {
 pub enum Status {
     #[default]
     Ready,
-    /// It has not been ready since it was created.
+    /// The node has not been ready since it was created.
     New,
     /// With kubelet's message.
     NotReady(ArcStr),
@@ -41,7 +44,7 @@ pub enum Status {
 pub enum Mark {
     #[default]
     None,
-    /// It is cordoned or being deleted. That excuses the node, but not the pods that die with it.
+    /// The node is cordoned or being deleted. That excuses the node, but not the pods that die with it.
     Cordon,
     /// A taint or a condition announces its removal.
     RemovalTaint,
@@ -66,7 +69,7 @@ closed_set! {
 pub(super) enum Effect {
     Ready,
     Joining,
-    /// It is not ready, but may be again in a moment.
+    /// The node is not ready, but may be again in a moment.
     Doubtful,
     Failed,
     Removed,
@@ -74,7 +77,7 @@ pub(super) enum Effect {
 
 /// The verdict on a node. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memory {
+pub struct Tracker {
     pub condition: Condition,
     since: Millis,
     /// The mark that it had when it stopped being ready; `None` while it is ready.
@@ -84,37 +87,37 @@ pub struct Memory {
 
 /// The verdicts on all nodes, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Nodes(pub HashMap<ArcStr, Memory, foldhash::fast::RandomState>);
+pub struct Nodes(pub HashMap<ArcStr, Tracker, foldhash::fast::RandomState>);
 
 /// What holds for all nodes at one moment.
 #[derive(Debug, Clone, Copy)]
-pub struct Setting {
+pub struct Context {
     /// Whether the API server has only just returned, so that kubelets may not have reached it yet.
     pub is_after_outage: bool,
     pub is_installation: bool,
     pub now: Millis,
 }
 
-impl Memory {
+impl Tracker {
     /// The next verdict on a node. There is no `last` one when it is first seen.
-    pub fn judge(last: Option<Self>, node: &Node, setting: Setting) -> Self {
-        let Setting { is_after_outage, is_installation, now } = setting;
+    pub fn judge(last: Option<Self>, node: &Node, context: Context) -> Self {
+        let Context { is_after_outage, is_installation, now } = context;
         let last = last.unwrap_or_default();
         let is_lost = matches!(last.condition, Condition::Lost | Condition::LongLost);
         let lasted = (now - node.since).abs();
         let is_joining =
             last.condition == Condition::Joining || (!is_lost && node.status == Status::New);
-        let (cause, may_return) = match &node.status {
+        let cause = match &node.status {
             Status::Ready if is_lost && lasted < STEADY => return last,
             Status::Ready => return Self { since: node.since.min(now), ..Self::default() },
             _ if is_joining => return Self { condition: Condition::Joining, ..Self::default() },
             _ if is_lost => return last,
-            Status::NotReady(message) => (
-                format!("its kubelet calls it not ready{}", quoted(message)),
-                lasted < KUBELET_START,
-            ),
-            Status::New | Status::Silent => ("its kubelet has stopped reporting".to_owned(), false),
+            Status::NotReady(message) => {
+                format!("its kubelet calls it not ready{}", quoted(message))
+            }
+            Status::New | Status::Silent => "its kubelet has stopped reporting".to_owned(),
         };
+        let may_return = matches!(node.status, Status::NotReady(_)) && lasted < KUBELET_START;
         // A mark that is set after the loss excuses nothing, and neither does one that is taken back.
         let mark = match node.mark {
             Mark::Cordon => last.mark.unwrap_or(Mark::Cordon),
@@ -139,16 +142,17 @@ impl Memory {
         }
     }
 
-    /// The same verdict in the form of those on workloads.
+    /// The verdict in the form of those on workloads.
     pub fn verdict(&self, name: &ArcStr) -> Verdict {
         let condition = match self.condition {
-            Condition::Lost => super::Condition::Down,
-            Condition::LongLost => super::Condition::Degraded,
+            Condition::Lost => verdict::Condition::Down,
+            Condition::LongLost => verdict::Condition::Degraded,
             Condition::Ready | Condition::Joining | Condition::Leaving => {
                 return Verdict { since: self.since, ..Verdict::default() };
             }
         };
-        let (cause, node) = (format!("node {name} is lost: {}", self.cause), Some(name.clone()));
+        let cause = format!("node {name} is lost: {}", self.cause);
+        let node = Some(name.clone());
         let evidence = Evidence { cause, node, failing: 1, ..Evidence::default() };
         Verdict { condition, since: self.since, evidence, ..Verdict::default() }
     }
@@ -157,8 +161,8 @@ impl Memory {
 impl Nodes {
     /// Whether one has only just been lost. Kubernetes marks a few a second, so it may not have come to others.
     pub fn are_being_lost(&self, now: Millis) -> bool {
-        let mut lost = self.0.values().filter(|it| it.condition == Condition::Lost);
-        lost.any(|it| (now - it.since).abs() < NEXT_LOSS)
+        let mut lost = self.0.values().filter(|node| node.condition == Condition::Lost);
+        lost.any(|node| (now - node.since).abs() < NEXT_LOSS)
     }
 
     /// Whether Kubernetes calls a node ready, and the hub does not take it for lost.

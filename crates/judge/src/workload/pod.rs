@@ -3,10 +3,13 @@
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::{
-    MINUTE, Millis, Setting,
-    node::{self, Nodes},
+    input::Context,
+    node::{Effect, Nodes},
     probe::Failure,
+    timing::MINUTE,
 };
 
 /// A container that has been restarted so often, and ran for less than that, is in a crash loop.
@@ -25,11 +28,12 @@ const RESTART: Millis = 30_000;
 /// How long kubelet may take to report the result of a probe.
 const REPORT: Millis = 3000;
 
+/// How a pod counts. `docs/reference/hub.md` has the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// It has to be replaced.
+    /// A pod that has to be replaced.
     Ignored,
-    /// It does not count, and neither does its place.
+    /// A pod that does not count, and neither does its place.
     Excused,
     Serving,
     Starting,
@@ -38,6 +42,16 @@ pub(super) enum State {
 }
 
 impl State {
+    /// Whether such a pod is part of the tally.
+    pub(super) const fn counts(self) -> bool {
+        !matches!(self, Self::Ignored | Self::Excused)
+    }
+
+    /// Whether such a pod counts, but does not serve.
+    pub(super) const fn is_out(self) -> bool {
+        matches!(self, Self::Starting | Self::Failing | Self::Blocked)
+    }
+
     pub(super) const fn is_trouble(self) -> bool {
         matches!(self, Self::Failing | Self::Blocked)
     }
@@ -52,8 +66,8 @@ pub struct Pod {
     pub created: Millis,
     /// Tells apart the pods of different templates.
     pub revision: Option<ArcStr>,
-    /// Its containers with their images, and a hash of these and the revision.
-    pub images: Vec<(ArcStr, ArcStr)>,
+    pub images: Vec<Image>,
+    /// A hash of the images and the revision.
     pub release: u64,
     /// Whether it has ended, is being deleted, or is about to be.
     pub is_ending: bool,
@@ -66,8 +80,9 @@ pub struct Pod {
     pub readiness: Readiness,
     /// How long its readiness probe needs to find it ready.
     pub probe_period: Millis,
-    /// How long kubelet lets it take to start, and how long its annotation does.
+    /// How long kubelet lets it take to start.
     pub startup_budget: Millis,
+    /// How long its annotation lets it take to start.
     pub startup_grace: Option<Millis>,
     /// The end of a container that has not been ready since.
     pub exit: Option<Exit>,
@@ -75,9 +90,20 @@ pub struct Pod {
     /// The init container that the others wait for.
     pub pending_init: Option<ArcStr>,
     pub eviction: Option<Box<Eviction>>,
-    /// What its agent reports, and whether that has counted too recently for a recovery to be proved.
+    /// What its agent reports.
     pub failures: Vec<Failure>,
+    /// Whether a report has counted too recently for a recovery to be proved.
     pub has_just_failed: bool,
+}
+
+/// The image that a container runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(ArcStr, ArcStr)", into = "(ArcStr, ArcStr)")]
+pub struct Image {
+    /// The name of the container.
+    pub container: ArcStr,
+    /// The name of the image, such as `web:1.8`.
+    pub name: ArcStr,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -87,16 +113,17 @@ pub enum Readiness {
     Ready {
         since: Millis,
     },
-    /// It was ready until then.
+    /// The pod was ready until then.
     Lost {
         since: Millis,
     },
 }
 
+/// The end of one run of a container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Exit {
     pub container: ArcStr,
-    /// `None` if kubelet has lost its record of the exit. The times are then upper bounds.
+    /// The exit code; `None` if kubelet has lost its record of the exit. The times are then upper bounds.
     pub code: Option<i32>,
     pub is_out_of_memory: bool,
     pub memory_limit: Option<ArcStr>,
@@ -112,7 +139,7 @@ pub struct Exit {
     pub run: Millis,
 }
 
-/// That kubelet, the scheduler or a drain has taken a pod away. A successor of the hub reads it.
+/// The removal of a pod by kubelet, the scheduler or a drain. A successor of the hub reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Eviction {
     pub pod: ArcStr,
@@ -133,9 +160,9 @@ pub enum Obstacle {
     Setup,
     /// The scheduler's message, if a volume claim does not exist.
     NoClaim(ArcStr),
-    /// The same if no node is of the kind that it asks for.
+    /// The scheduler's message, if no node is of the kind that it asks for.
     NoSuchNode(ArcStr),
-    /// The same for any other reason, such as lack of room.
+    /// The scheduler's message for any other reason, such as lack of room.
     Unschedulable(ArcStr),
     /// A container that runs.
     StartupProbe(ArcStr),
@@ -143,6 +170,18 @@ pub enum Obstacle {
     Init(ArcStr),
     /// The type of a condition.
     Gate(ArcStr),
+}
+
+impl From<(ArcStr, ArcStr)> for Image {
+    fn from((container, name): (ArcStr, ArcStr)) -> Self {
+        Self { container, name }
+    }
+}
+
+impl From<Image> for (ArcStr, ArcStr) {
+    fn from(image: Image) -> Self {
+        (image.container, image.name)
+    }
 }
 
 impl Obstacle {
@@ -162,60 +201,91 @@ impl Exit {
 }
 
 impl Pod {
-    /// `None` if it is starting or blocked, according to how long it has waited.
-    pub(super) fn state(&self, setting: Setting<'_>, is_per_node: bool) -> Option<State> {
-        use node::Effect::{Doubtful, Failed, Joining, Ready, Removed};
-        let Setting { nodes, outage_ended, now, .. } = setting;
-        let node = self.node.as_ref().map_or(Ready, |name| nodes.effect_of(name));
-        let node_ready = self.node.as_ref().map_or(Millis::MIN, |name| nodes.ready_since(name));
+    /// The state of the pod; `None` if it is starting or blocked, according to how long it has waited.
+    pub(super) fn state(&self, context: Context<'_>, is_per_node: bool) -> Option<State> {
+        let Context { nodes, now, .. } = context;
+        let node = self.node.as_ref().map_or(Effect::Ready, |name| nodes.effect_of(name));
         let is_excused = !self.is_ending && self.excused_until.is_some_and(|until| now < until);
-        // Without the API server, its agent could not withdraw a report, and a controller may well have failed.
-        let is_reported = |ready_since: Millis| {
-            let since = ready_since.max(outage_ended.unwrap_or(Millis::MIN));
-            self.failure().map(|it| !it.is_in_doubt(since, now))
-        };
-        let state = match (node, self.readiness) {
-            _ if is_excused || (is_per_node && node != Ready) => State::Excused,
-            _ if self.is_ending || node == Removed => State::Ignored,
-            // Its controller tries again elsewhere.
-            (Failed, _) if self.may_complete => State::Ignored,
-            (Failed, _) => State::Failing,
-            _ if self.may_complete && self.is_stuck() => return None,
-            (_, Readiness::Ready { since }) => match is_reported(since) {
-                Some(true) => State::Failing,
-                Some(false) => State::Starting,
-                None => State::Serving,
-            },
-            (Doubtful, _) => State::Starting,
-            _ if self.may_complete => return None,
-            // It starts with its node.
-            (_, Readiness::Lost { since }) if is_per_node && since <= node_ready => return None,
+        // A DaemonSet wants pods only on the nodes that are ready.
+        if is_excused || (is_per_node && node != Effect::Ready) {
+            return Some(State::Excused);
+        }
+        if self.is_ending || node == Effect::Removed {
+            return Some(State::Ignored);
+        }
+        if node == Effect::Failed {
+            // The controller of a Job tries again elsewhere.
+            return Some(if self.may_complete { State::Ignored } else { State::Failing });
+        }
+        // The pod of a Job counts as ready once any container has run, although the next may be stuck.
+        if self.may_complete && self.is_stuck() {
+            return None;
+        }
+        if let Readiness::Ready { since } = self.readiness {
+            return Some(self.reported_state(since, context).unwrap_or(State::Serving));
+        }
+        // Kubernetes calls the pods of a node unready when the node is, and this one may be back in a moment.
+        if node == Effect::Doubtful {
+            return Some(State::Starting);
+        }
+        // A Job that is still retrying has not failed.
+        if self.may_complete {
+            return None;
+        }
+        self.unready_state(context, is_per_node)
+    }
+
+    /// The [state](Self::state) of a pod that is meant to serve, and is not ready although its node has not failed.
+    fn unready_state(&self, context: Context<'_>, is_per_node: bool) -> Option<State> {
+        let Context { nodes, outage_ended, now, .. } = context;
+        let node_ready = self.node.as_ref().map_or(Millis::MIN, |name| nodes.ready_since(name));
+        // The pod of a DaemonSet starts with its node.
+        if let Readiness::Lost { since } = self.readiness
+            && is_per_node
+            && since <= node_ready
+        {
+            return None;
+        }
+        if let Some(exit) = &self.exit {
             // Controllers exit when they lose the API server, and wait for kubelet to try them again.
-            _ if self.exit.as_ref().zip(outage_ended).is_some_and(|(exit, ended)| {
-                exit.at <= ended && now - ended < BACK_OFF + RESTART
-            }) =>
+            if outage_ended
+                .is_some_and(|ended| exit.at <= ended && now - ended < BACK_OFF + RESTART)
             {
-                State::Starting
+                return Some(State::Starting);
             }
-            _ if self.run_in_crash_loop().is_some() => State::Failing,
-            _ if self.exit.as_ref().is_some_and(|exit| now - exit.at < RESTART) => State::Starting,
-            _ if is_reported(node_ready) == Some(true) => State::Failing,
-            // A kubelet that has been restarted calls pods unready until it has probed them.
-            (_, Readiness::Lost { since })
-                if now - since.max(node_ready) < self.readiness_lag() =>
-            {
-                State::Starting
+            if exit.is_loop() {
+                return Some(State::Failing);
             }
-            (_, Readiness::Lost { .. }) => State::Failing,
-            (Ready | Joining | Removed, Readiness::Never) => return None,
-        };
-        Some(state)
+            // A container may crash once and come back without a page.
+            if now - exit.at < RESTART {
+                return Some(State::Starting);
+            }
+        }
+        if self.reported_state(node_ready, context) == Some(State::Failing) {
+            return Some(State::Failing);
+        }
+        // A pod that has never been ready has its allowance.
+        let Readiness::Lost { since } = self.readiness else { return None };
+        // A kubelet that has been restarted calls pods unready until it has probed them.
+        let may_be_unprobed = now - since.max(node_ready) < self.readiness_lag();
+        Some(if may_be_unprobed { State::Starting } else { State::Failing })
+    }
+
+    /// The state by its agent's report, if there is one: failing, or starting while the report is in doubt.
+    fn reported_state(&self, ready_since: Millis, context: Context<'_>) -> Option<State> {
+        let failure = self.failure()?;
+        // Without the API server, its agent could not withdraw a report, and a controller may well have failed.
+        let since = ready_since.max(context.outage_ended.unwrap_or(Millis::MIN));
+        let is_in_doubt = failure.is_in_doubt(since, context.now);
+        Some(if is_in_doubt { State::Starting } else { State::Failing })
     }
 
     /// What its agent reports, as far as that counts. Until it has been ready it has its allowance.
     pub(super) fn failure(&self) -> Option<&Failure> {
-        let counts = self.readiness != Readiness::Never && !self.may_complete;
-        Failure::of_pod(&self.failures, self.readiness).filter(|_| counts)
+        if self.readiness == Readiness::Never || self.may_complete {
+            return None;
+        }
+        Failure::of_pod(&self.failures, self.readiness)
     }
 
     /// Since when it is ready, unless its agent has only just found it failing.
@@ -248,7 +318,7 @@ impl Pod {
 
     /// Its node, if that has failed.
     pub(super) fn lost_node(&self, nodes: &Nodes) -> Option<&ArcStr> {
-        self.node.as_ref().filter(|name| nodes.effect_of(name) == node::Effect::Failed)
+        self.node.as_ref().filter(|name| nodes.effect_of(name) == Effect::Failed)
     }
 
     /// Its node, if that has come back and nothing else is known to keep the pod from being ready.
@@ -273,10 +343,10 @@ impl Pod {
 
     /// Whether its own program fails, as it would without something that it needs.
     pub(super) fn fails_while_running(&self) -> bool {
-        self.exit.as_ref().map_or_else(
-            || self.obstacle.as_ref().is_none_or(Obstacle::lets_run),
-            |it| !it.is_out_of_memory && !it.has_not_run,
-        )
+        if let Some(exit) = &self.exit {
+            return !exit.is_out_of_memory && !exit.has_not_run;
+        }
+        self.obstacle.as_ref().is_none_or(Obstacle::lets_run)
     }
 
     /// Whether it has not begun to run in time.
@@ -284,6 +354,7 @@ impl Pod {
         self.readiness == Readiness::Never && now - self.created >= allowance
     }
 
+    /// How long it may take to become ready. `grace` is the time for pods that ask for no other.
     pub(super) fn allowance(&self, grace: Millis) -> Millis {
         let budget = if self.startup_budget > 0 { self.startup_budget + MINUTE } else { 0 };
         self.startup_grace.unwrap_or(grace.max(budget))
@@ -292,11 +363,16 @@ impl Pod {
     /// Since when it has not served, as far as that is known.
     pub(super) fn out_since(&self) -> Millis {
         // Without a readiness probe it is ready between all crashes.
-        let has_looped =
-            self.exit.as_ref().is_some_and(|it| it.is_loop() && it.restarts >= HOUR_OF_RESTARTS);
+        if let Some(exit) = &self.exit
+            && exit.is_loop()
+            && exit.restarts >= HOUR_OF_RESTARTS
+        {
+            return self.created;
+        }
         match self.readiness {
-            _ if has_looped => self.created,
-            Readiness::Ready { since } => self.failure().map_or(since, |it| it.since.max(since)),
+            Readiness::Ready { since } => {
+                self.failure().map_or(since, |failure| failure.since.max(since))
+            }
             Readiness::Lost { since } => since,
             Readiness::Never => self.created,
         }

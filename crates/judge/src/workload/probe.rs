@@ -2,9 +2,9 @@
 
 use arcstr::ArcStr;
 
-use rollcall_model::Reason;
+use rollcall_model::{Millis, Reason};
 
-use super::{MINUTE, Millis, pod::Readiness};
+use super::{pod::Readiness, timing::MINUTE};
 use crate::{
     quote::quoted,
     reason::{is_response, with_reason},
@@ -19,7 +19,7 @@ pub(super) const CONFIRMATION: Millis = 5000;
 /// What a check is to kubelet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Role {
-    /// It decides whether the container is ready.
+    /// The check decides whether the container is ready.
     Readiness,
     /// The container is restarted if it fails.
     Liveness,
@@ -62,22 +62,37 @@ impl Failure {
             || matches!(self.code, Some(502 | 504))
     }
 
-    /// The one that says most of a pod. kubelet gets through where a network policy, a mesh or a list of allowed
-    /// addresses stops an agent. So if one of kubelet's own probes gets no response, failures without a response count
-    /// only once kubelet agrees: it calls the pod unready soon after they began.
+    /// The failure that says most of a pod, among those that are believed.
+    ///
+    /// kubelet gets through where a network policy, a mesh or a list of allowed addresses stops an agent. So if one of
+    /// kubelet's own probes gets no response, failures without a response count only once kubelet agrees.
     pub fn of_pod(all: &[Self], readiness: Readiness) -> Option<&Self> {
-        let is_agreed = |it: &Self| match readiness {
-            Readiness::Lost { since } => since - it.since <= MINUTE,
+        let believed = all.iter().filter(|failure| failure.is_believed(all, readiness));
+        believed.min_by_key(|failure| (!failure.has_responded(), failure.since))
+    }
+
+    /// Whether it is the pod's failure, rather than a sign that the agent is kept out. `all` are those of the pod.
+    fn is_believed(&self, all: &[Self], readiness: Readiness) -> bool {
+        // A copy of kubelet's probe that has never passed may never get through.
+        if self.role != Role::Other && !self.has_passed {
+            return false;
+        }
+        if self.has_responded() {
+            return true;
+        }
+        let mut stopped = all.iter().filter(|other| other.may_be_stopped(readiness));
+        // What has always stopped one probe does not explain the failure of another that has passed.
+        !stopped.any(|other| other.has_passed || !self.has_passed)
+    }
+
+    /// Whether it is one of kubelet's probes, and gets no response although kubelet seems to. kubelet agrees with a
+    /// failure by calling the pod unready soon after that began.
+    fn may_be_stopped(&self, readiness: Readiness) -> bool {
+        let kubelet_agrees = match readiness {
+            Readiness::Lost { since } => since - self.since <= MINUTE,
             Readiness::Never | Readiness::Ready { .. } => false,
         };
-        let stopped =
-            all.iter().filter(|it| it.role != Role::Other && !it.has_responded() && !is_agreed(it));
-        // What has always stopped one probe does not explain the failure of another that has passed.
-        let is_stopped = |own: &Self| stopped.clone().any(|it| it.has_passed || !own.has_passed);
-        let believed = all.iter().filter(|it| {
-            (it.role == Role::Other || it.has_passed) && (it.has_responded() || !is_stopped(it))
-        });
-        believed.min_by_key(|it| (!it.has_responded(), it.since))
+        self.role != Role::Other && !self.has_responded() && !kubelet_agrees
     }
 
     /// Whether a further probe has yet to show that it lasts: the pod has become ready since, or may only have

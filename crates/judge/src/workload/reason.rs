@@ -1,8 +1,12 @@
 //! Words what keeps some pods from serving. Every statement is a fact that Kubernetes or an agent has reported.
 
+use rollcall_model::Millis;
+
 use super::{
-    MINUTE, Millis, PRECISION, Run, Survey,
+    input::Run,
     pod::{Exit, LOOP_RUN, Obstacle, Pod},
+    survey::Survey,
+    timing::{MINUTE, PRECISION},
     warning::{Finding, Inquiry, Topic, Warning},
 };
 use crate::quote::quoted;
@@ -11,60 +15,83 @@ use crate::quote::quoted;
 #[derive(Debug, Default)]
 pub(super) struct Reason<'a> {
     pub(super) text: String,
-    /// The pod that it is said of, and the end of a container whose log says more.
+    /// The pod that it is said of.
     pub(super) pod: Option<&'a Pod>,
+    /// The end of a container whose log says more.
     pub(super) crash: Option<&'a Exit>,
+    /// The Event that would explain more.
     pub(super) inquiry: Option<Inquiry>,
     /// Whether it is also true of a pod that is merely starting.
     pub(super) is_vague: bool,
 }
 
 impl<'a> Reason<'a> {
-    /// `None` if nothing is known of these pods. The `warning` answers its last inquiry.
+    /// The reason that explains most about the pods that are `out`; `None` if nothing is known of them. The `warning`
+    /// answers its last inquiry.
     pub(super) fn of(
         survey: &Survey<'a>,
         out: &[&'a Pod],
         warning: Option<&Warning>,
     ) -> Option<Self> {
-        let Survey { controller, pods, tally, .. } = survey;
-        let with_exit = |pod: &'a Pod| Some((pod, pod.exit.as_ref()?));
+        let Survey { controller, tally, .. } = survey;
         if let Some(Run { name, failure: Some(failure), .. }) = &controller.run
             && tally.blocked == 0
         {
-            let last = pods.iter().filter_map(|it| with_exit(it.0)).max_by_key(|it| it.1.at);
-            let last = last.map(|(pod, exit)| Self::of_exit(pod, exit, None)).unwrap_or_default();
-            let separator = if last.text.is_empty() { "" } else { "; " };
-            let text = format!("Job {name} has failed{}{separator}{}", quoted(failure), last.text);
-            return Some(Self { text, inquiry: None, ..last });
+            return Some(Self::of_failed_job(survey, name, failure));
         }
-        let exits = out.iter().filter(|pod| !pod.may_complete).filter_map(|pod| with_exit(pod));
-        let exit = exits.max_by_key(|(pod, it)| (it.is_out_of_memory, it.is_loop(), &pod.name));
+        // The pods of a Job are meant to exit.
+        let exits = out.iter().filter(|pod| !pod.may_complete);
+        let exits = exits.filter_map(|pod| Some((*pod, pod.exit.as_ref()?)));
+        let worst_exit =
+            exits.max_by_key(|(pod, exit)| (exit.is_out_of_memory, exit.is_loop(), &pod.name));
         let obstacles = out.iter().filter_map(|pod| Some((*pod, pod.obstacle.as_ref()?)));
-        let obstacle = obstacles.min_by_key(|(pod, it)| (*it, &pod.name));
-        // It says how a probe fails.
-        let reported = out.iter().find_map(|pod| Some((*pod, pod.failure()?)));
-        let plain = |pod, text| Self { text, pod, ..Self::default() };
-        Some(match (exit, obstacle, &controller.replica_failure, reported) {
-            (Some((pod, Exit { container, code: Some(0), is_out_of_memory: false, .. })), ..)
-                if survey.is_idle_by_design() =>
-            {
+        let worst_obstacle = obstacles.min_by_key(|(pod, obstacle)| (*obstacle, &pod.name));
+
+        if let Some((pod, exit)) = worst_exit {
+            if exit.code == Some(0) && !exit.is_out_of_memory && survey.is_idle_by_design() {
+                let container = &exit.container;
                 let text = format!(
                     "container {container} has ended with exit code 0, and waits for its restart"
                 );
-                plain(Some(pod), text)
+                return Some(Self::plain(pod, text));
             }
-            (Some((pod, it)), ..) if it.is_out_of_memory || it.has_not_run || it.is_loop() => {
-                Self::of_exit(pod, it, warning)
+            if exit.is_out_of_memory || exit.has_not_run || exit.is_loop() {
+                return Some(Self::of_exit(pod, exit, warning));
             }
-            (_, Some((pod, it)), ..) if !it.lets_run() => Self::of_obstacle(pod, it, warning),
-            (_, _, Some((_, message)), _) => {
-                plain(None, format!("pods cannot be created{}", quoted(message)))
-            }
-            (Some((pod, it)), ..) => Self::of_exit(pod, it, warning),
-            (.., Some((pod, failure))) => plain(Some(pod), failure.describe()),
-            (_, Some((pod, it)), ..) => Self::of_obstacle(pod, it, warning),
-            _ => return None,
-        })
+        }
+        if let Some((pod, obstacle)) = worst_obstacle
+            && !obstacle.lets_run()
+        {
+            return Some(Self::of_obstacle(pod, obstacle, warning));
+        }
+        if let Some(refusal) = &controller.replica_failure {
+            let text = format!("pods cannot be created{}", quoted(&refusal.reason));
+            return Some(Self { text, ..Self::default() });
+        }
+        if let Some((pod, exit)) = worst_exit {
+            return Some(Self::of_exit(pod, exit, warning));
+        }
+        // An agent's report comes before the remaining obstacles, since it says how a probe fails.
+        if let Some((pod, failure)) = out.iter().find_map(|pod| Some((*pod, pod.failure()?))) {
+            return Some(Self::plain(pod, failure.describe()));
+        }
+        let (pod, obstacle) = worst_obstacle?;
+        Some(Self::of_obstacle(pod, obstacle, warning))
+    }
+
+    /// A statement about a pod, to which neither a log nor an Event adds anything.
+    pub(super) fn plain(pod: &'a Pod, text: String) -> Self {
+        Self { text, pod: Some(pod), ..Self::default() }
+    }
+
+    /// The failure of a Job, with the last exit among its pods.
+    fn of_failed_job(survey: &Survey<'a>, name: &str, failure: &str) -> Self {
+        let exits = survey.all_pods().filter_map(|pod| Some((pod, pod.exit.as_ref()?)));
+        let last = exits.max_by_key(|(_, exit)| exit.at);
+        let last = last.map(|(pod, exit)| Self::of_exit(pod, exit, None)).unwrap_or_default();
+        let separator = if last.text.is_empty() { "" } else { "; " };
+        let text = format!("Job {name} has failed{}{separator}{}", quoted(failure), last.text);
+        Self { text, inquiry: None, ..last }
     }
 
     fn of_exit(pod: &'a Pod, exit: &'a Exit, warning: Option<&Warning>) -> Self {
@@ -83,12 +110,10 @@ impl<'a> Reason<'a> {
             (Some(code), _) => format!("has ended with exit code {code}"),
             (None, _) => "has not been ready since its restart".to_owned(),
         };
-        let kill = warning.filter(|_| exit.may_be_killed).and_then(|it| {
-            let probes = [(Finding::LivenessKill, "liveness"), (Finding::StartupKill, "startup")];
-            let (_, probe) = probes.iter().find(|(finding, _)| *finding == it.finding)?;
-            Some(format!("; its {probe} probe has failed{}", quoted(&it.message)))
-        });
-        let (container, said) = (container(pod, &exit.container), quoted(&exit.message));
+        let kill = if exit.may_be_killed { warning.and_then(kill_by_probe) } else { None };
+        let container = container(pod, &exit.container);
+        let said = quoted(&exit.message);
+        let has_crashed = !exit.has_not_run && !exit.is_out_of_memory;
         let inquiry = Inquiry {
             container: Some(exit.container.clone()),
             ..about(pod, Topic::Kill, exit.at - LOOP_RUN)
@@ -96,7 +121,7 @@ impl<'a> Reason<'a> {
         Self {
             text: format!("{container} {what}{said}{}", kill.unwrap_or_default()),
             pod: Some(pod),
-            crash: Some(exit).filter(|it| !it.has_not_run && !it.is_out_of_memory),
+            crash: has_crashed.then_some(exit),
             inquiry: exit.may_be_killed.then_some(inquiry),
             is_vague: false,
         }
@@ -104,15 +129,16 @@ impl<'a> Reason<'a> {
 
     fn of_obstacle(pod: &'a Pod, obstacle: &Obstacle, warning: Option<&Warning>) -> Self {
         let inquiry = inquiry_into(pod, obstacle);
-        let warning =
-            warning.filter(|it| inquiry.as_ref().is_some_and(|of| of.topic == it.finding.topic()));
+        // The warning answers the last inquiry, which may have been into something else.
+        let topic = inquiry.as_ref().map(|inquiry| inquiry.topic);
+        let warning = warning.filter(|warning| topic == Some(warning.finding.topic()));
         let (what, said) = match obstacle {
             Obstacle::Image(image, why) => (format!("the image {image} cannot be pulled"), &**why),
             Obstacle::Configuration(name, why) => {
                 (format!("{} cannot be created", container(pod, name)), &**why)
             }
             Obstacle::Waiting(name, why) => (format!("{} waits", container(pod, name)), &**why),
-            Obstacle::Setup => (setup(warning.map(|it| it.finding)).to_owned(), ""),
+            Obstacle::Setup => (setup(warning.map(|warning| warning.finding)).to_owned(), ""),
             Obstacle::NoClaim(why) | Obstacle::NoSuchNode(why) | Obstacle::Unschedulable(why) => {
                 ("no node takes the pod".to_owned(), &**why)
             }
@@ -126,7 +152,7 @@ impl<'a> Reason<'a> {
             Obstacle::Gate(name) => (format!("the readiness gate {name} is closed"), ""),
         };
         let is_vague = obstacle.lets_run() || (*obstacle == Obstacle::Setup && warning.is_none());
-        let text = what + &quoted(warning.map_or(said, |it| &it.message));
+        let text = what + &quoted(warning.map_or(said, |warning| &warning.message));
         Self { text, pod: Some(pod), crash: None, inquiry, is_vague }
     }
 }
@@ -138,6 +164,7 @@ pub(super) fn inquiry_into_creation(survey: &Survey<'_>) -> Option<Inquiry> {
     (survey.tally.serving < survey.tally.wanted).then_some(inquiry)
 }
 
+/// The inquiry into an obstacle about which Events say more than the status of the pod.
 fn inquiry_into(pod: &Pod, obstacle: &Obstacle) -> Option<Inquiry> {
     match obstacle {
         Obstacle::Image(_, why) if why.is_empty() => Some(about(pod, Topic::Pull, pod.created)),
@@ -157,9 +184,21 @@ fn inquiry_into(pod: &Pod, obstacle: &Obstacle) -> Option<Inquiry> {
     }
 }
 
-/// An earlier pod of a `StatefulSet` has had the same name.
+/// An inquiry into a pod, back to its creation at most: an earlier pod of a `StatefulSet` has had the same name.
 fn about(pod: &Pod, topic: Topic, since: Millis) -> Inquiry {
     Inquiry { topic, pod: Some(pod.name.clone()), container: None, since: since.max(pod.created) }
+}
+
+/// What to add to an exit, if the warning says that a probe has had the container killed.
+fn kill_by_probe(warning: &Warning) -> Option<String> {
+    let probe = if warning.finding == Finding::LivenessKill {
+        "liveness"
+    } else if warning.finding == Finding::StartupKill {
+        "startup"
+    } else {
+        return None;
+    };
+    Some(format!("; its {probe} probe has failed{}", quoted(&warning.message)))
 }
 
 const fn setup(finding: Option<Finding>) -> &'static str {

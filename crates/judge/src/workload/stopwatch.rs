@@ -12,19 +12,25 @@ pub(super) struct Stopwatch {
 }
 
 impl Stopwatch {
-    /// `began` is given while it is so, and counts if it is not running. Only a `pause` stops it.
+    /// Takes in whether it is so at present. `began` is given while it is, and counts if the watch is not running.
+    /// The watch stops only once it has not been so for a whole `pause`.
     pub(super) fn follow(&mut self, began: Option<Millis>, pause: Millis, now: Millis) {
         if let Some(began) = began {
             // A wall clock that is set back must not hold up a verdict.
             *self = Self { since: Some(self.since.unwrap_or(began).min(now)), ended: None };
-        } else if self.since.is_some() && (now - *self.ended.get_or_insert(now)).abs() >= pause {
-            self.since = None;
+        } else if self.is_running() {
+            let ended = *self.ended.get_or_insert(now);
+            if (now - ended).abs() >= pause {
+                self.since = None;
+            }
         }
     }
 
     /// Has it run only from this moment on, if it is running.
     pub(super) fn restart(&mut self, at: Option<Millis>) {
-        self.since = self.since.and(self.since.max(at));
+        if self.is_running() {
+            self.since = self.since.max(at);
+        }
     }
 
     pub(super) fn skip(&mut self, time: Millis) {
@@ -45,6 +51,7 @@ impl Stopwatch {
         self.ended
     }
 
+    /// Whether it has run for at least this `time`.
     pub(super) fn shows(&self, time: Millis, now: Millis) -> bool {
         self.since.is_some_and(|since| now - since >= time)
     }

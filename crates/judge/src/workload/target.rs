@@ -5,16 +5,19 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+use rollcall_model::Millis;
+
 use super::{
-    Condition, Evidence, MINUTE, Millis, STEADY, Tally, Verdict,
     probe::{CONFIRMATION, Failure, REPORT_DELAY},
+    timing::{MINUTE, STEADY},
+    verdict::{Condition, Evidence, Tally, Verdict},
 };
 
 /// The longest wait for a workload to show the failure of a target that leads to it. Kubernetes needs
 /// almost as long to notice a dead node.
 const MAX_LAG: Millis = MINUTE;
 
-/// The same while it is busy with other dead nodes.
+/// The longest wait while Kubernetes is busy with other dead nodes.
 const MAX_BACKLOG: Millis = 5 * MINUTE;
 
 /// What is behind a check. Of several workloads, the last in this order counts.
@@ -28,9 +31,9 @@ pub enum Backend {
     /// A service that is down, but never pages.
     DownWithoutPage(ArcStr),
     Starting,
-    /// The name of its service.
+    /// A workload that is down, by the name of its service.
     Down(ArcStr),
-    /// With how long it may take until a failure of it is noticed.
+    /// A workload that serves, with how long it may take until a failure of it is noticed.
     Serving {
         lag: Millis,
     },
@@ -40,13 +43,13 @@ pub enum Backend {
 #[derive(Debug, Clone, Default)]
 pub struct Target {
     /// The checks that fail for all its agents.
-    pub failing: Vec<(Failure, Backend)>,
+    pub failing: Vec<FailingCheck>,
     /// A hash of these agents; `None` if there are none.
     pub agents: Option<u64>,
     /// Whether it has none because the hub has no room to hand it to them.
     pub is_left_out: bool,
     pub are_nodes_being_lost: bool,
-    /// The longest of its checks.
+    /// The longest interval of its checks.
     pub interval: Millis,
     /// Until when a check may fail that has never passed, because the target is new.
     pub starts_until: Millis,
@@ -54,19 +57,30 @@ pub struct Target {
     pub outage_ended: Option<Millis>,
 }
 
+/// A check of a target that fails for all its agents.
+#[derive(Debug, Clone)]
+pub struct FailingCheck {
+    /// What the agents report.
+    pub failure: Failure,
+    /// What the check's requests lead to, which may explain the failure.
+    pub backend: Backend,
+}
+
 /// The verdict on a target. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memory {
+pub struct Tracker {
     pub verdict: Verdict,
     /// The services whose outages explain all its failures.
     pub follows: Vec<ArcStr>,
     /// Whether it has failed by itself, and until when it does not count as recovered from that.
     held_until: Option<Millis>,
+    /// The last [`Target::agents`].
     agents: Option<u64>,
-    /// By the id of a failing check.
+    /// The wait of each failing check, by its id.
     waits: BTreeMap<ArcStr, Wait>,
 }
 
+/// The wait for a backend to show the failure of a check, which is often a mere symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Wait {
     since: Millis,
@@ -96,6 +110,7 @@ impl Wait {
                 self.explained = Some(now);
                 return false;
             }
+            // A dead node would explain the failure, and Kubernetes is slow to notice one.
             Backend::Serving { .. } if failure.is_silence() => MAX_LAG,
             Backend::Serving { lag } => *lag,
             Backend::Unknown
@@ -111,80 +126,111 @@ impl Wait {
     }
 }
 
-impl Memory {
+impl Tracker {
     /// Whether the next verdict depends on this one.
     pub fn is_open(&self) -> bool {
         self.verdict.condition != Condition::Fine || !self.waits.is_empty()
     }
 
+    /// The next verdict on a target.
     pub fn judge(mut self, target: &Target, now: Millis) -> Self {
-        let mut waits = std::mem::take(&mut self.waits);
-        let (mut own, mut following) = (None, Vec::new());
-        for (failure, backend) in &target.failing {
-            let wait = waits.remove(&failure.check).unwrap_or(Wait { since: now, explained: None });
-            let wait = self.waits.entry(failure.check.clone()).or_insert(wait);
-            wait.explained = wait.explained.max(target.outage_ended);
-            let is_starting = !failure.has_passed && now < target.starts_until;
-            let awaits_node = target.are_nodes_being_lost
-                && self.held_until.is_none()
-                && failure.is_silence()
-                && matches!(backend, Backend::Serving { .. })
-                && (now - wait.since).abs() < MAX_BACKLOG;
-            if wait.is_over(failure, backend, now) && !is_starting && !awaits_node {
-                own.get_or_insert((failure, backend));
-            } else if let Backend::Down(service) = backend {
-                following.push(((failure, backend), service.clone()));
+        let mut last_waits = std::mem::take(&mut self.waits);
+        let mut first_own = None;
+        let mut first_following = None;
+        let mut follows = Vec::new();
+        for check in &target.failing {
+            let last_wait = last_waits.remove(&check.failure.check);
+            if self.follow_check(check, last_wait, target, now) {
+                first_own.get_or_insert(check);
+            } else if let Backend::Down(service) = &check.backend {
+                first_following.get_or_insert(check);
+                follows.push(service.clone());
             }
         }
-        self.hold(own.is_some(), target, now);
-        let found = own.or(following.first().map(|it| it.0));
-        let explaining = following.into_iter().filter(|_| own.is_none());
-        self.follows = explaining.map(|it| it.1).collect();
-        let was_fine = self.verdict.condition == Condition::Fine;
-        let since = if was_fine { now } else { self.verdict.since };
-        let pods = Tally { wanted: 1, ..Tally::default() };
-        let (down, condition) = (Tally { failing: 1, ..pods }, Condition::Down);
-        self.verdict = match found {
-            Some((failure, backend)) => {
-                let evidence = evidence(failure, backend);
-                Verdict { condition, since, evidence, pods: down, ..Verdict::default() }
-            }
-            None if self.held_until.is_some() => {
-                Verdict { is_recovering: true, pods: down, ..self.verdict }
-            }
-            None if target.is_left_out => {
-                let cause = "no agent probes it, because the Leases of its agents are full".into();
-                let evidence = Evidence { cause, failing: 1, ..Evidence::default() };
-                let condition = Condition::Degraded;
-                Verdict { condition, since, evidence, pods, ..Verdict::default() }
-            }
-            None if target.failing.is_empty() => {
-                Verdict { pods: Tally { serving: 1, ..pods }, ..Verdict::default() }
-            }
-            None => Verdict { pods: Tally { starting: 1, ..pods }, ..Verdict::default() },
-        };
+        // With a failure of its own, the target does not merely join the incident of a workload.
+        if first_own.is_some() {
+            follows.clear();
+        }
+        self.follows = follows;
+        self.hold(first_own.is_some(), target, now);
+        self.conclude(first_own.or(first_following), target, now);
         self
     }
 
-    /// Reports list only failures. So an agent that has just taken a target over is as silent as after a recovery.
+    /// Goes on with the wait of a failing check, or begins one. Returns whether the failure is the target's own.
+    fn follow_check(
+        &mut self,
+        check: &FailingCheck,
+        last_wait: Option<Wait>,
+        target: &Target,
+        now: Millis,
+    ) -> bool {
+        let FailingCheck { failure, backend } = check;
+        let wait = last_wait.unwrap_or(Wait { since: now, explained: None });
+        let wait = self.waits.entry(failure.check.clone()).or_insert(wait);
+        wait.explained = wait.explained.max(target.outage_ended);
+        let is_within_grace = !failure.has_passed && now < target.starts_until;
+        // Kubernetes marks only a few lost nodes a second, and may not have come to those of the backend.
+        let awaits_node = target.are_nodes_being_lost
+            && self.held_until.is_none()
+            && failure.is_silence()
+            && matches!(backend, Backend::Serving { .. })
+            && (now - wait.since).abs() < MAX_BACKLOG;
+        wait.is_over(failure, backend, now) && !is_within_grace && !awaits_node
+    }
+
+    /// Keeps a target that has failed by itself down until its recovery is believed.
     fn hold(&mut self, fails_by_itself: bool, target: &Target, now: Millis) {
-        let before = std::mem::replace(&mut self.agents, target.agents);
+        let last_agents = std::mem::replace(&mut self.agents, target.agents);
         if self.held_until.is_none() && !fails_by_itself {
             return;
         }
         let longest = now + target.interval + MINUTE;
-        let until = match self.held_until {
-            _ if !target.failing.is_empty() => now + STEADY,
-            Some(until) => until.min(longest),
-            None => now,
+        let has_other_agents = last_agents.is_some() && last_agents != target.agents;
+        let until = if has_other_agents || target.agents.is_none() {
+            // Reports list only failures. So an agent that has just taken a target over is as silent as after a
+            // recovery.
+            longest
+        } else if target.failing.is_empty() {
+            self.held_until.map_or(now, |until| until.min(longest))
+        } else {
+            now + STEADY
         };
-        let is_new = before.is_some() && before != target.agents;
-        let until = if is_new || target.agents.is_none() { longest } else { until };
-        self.held_until = Some(until).filter(|it| now < *it);
+        self.held_until = (now < until).then_some(until);
+    }
+
+    /// Replaces the verdict, in which the target counts as one pod. `cause` is the check for which it is down, if any.
+    fn conclude(&mut self, cause: Option<&FailingCheck>, target: &Target, now: Millis) {
+        let was_fine = self.verdict.condition == Condition::Fine;
+        let since = if was_fine { now } else { self.verdict.since };
+        let pods = Tally { wanted: 1, ..Tally::default() };
+        if let Some(check) = cause {
+            self.verdict = Verdict {
+                condition: Condition::Down,
+                since,
+                evidence: evidence(check),
+                pods: Tally { failing: 1, ..pods },
+                ..Verdict::default()
+            };
+        } else if self.held_until.is_some() {
+            self.verdict.is_recovering = true;
+            self.verdict.pods = Tally { failing: 1, ..pods };
+        } else if target.is_left_out {
+            let cause = "no agent probes it, because the Leases of its agents are full".into();
+            let evidence = Evidence { cause, failing: 1, ..Evidence::default() };
+            let condition = Condition::Degraded;
+            self.verdict = Verdict { condition, since, evidence, pods, ..Verdict::default() };
+        } else if target.failing.is_empty() {
+            self.verdict = Verdict { pods: Tally { serving: 1, ..pods }, ..Verdict::default() };
+        } else {
+            // All its failures are still being waited out.
+            self.verdict = Verdict { pods: Tally { starting: 1, ..pods }, ..Verdict::default() };
+        }
     }
 }
 
-fn evidence(failure: &Failure, backend: &Backend) -> Evidence {
+fn evidence(check: &FailingCheck) -> Evidence {
+    let FailingCheck { failure, backend } = check;
     let behind = match backend {
         Backend::Down(service) | Backend::DownWithoutPage(service) => {
             format!("; {service} behind it is down")

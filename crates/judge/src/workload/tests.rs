@@ -5,9 +5,11 @@ mod pods;
 mod sequences;
 mod workloads;
 
+use rollcall_model::Millis;
+
 use super::{
     Condition::{self, Degraded, Down, Fine},
-    Controller, Kind, MINUTE, Memory, Millis, Setting, Tally,
+    Context, Controller, Kind, MINUTE, Tally, Tracker,
     node::{self, Mark, Node, Nodes, Status},
     pod::{Exit, Obstacle, Pod, Readiness},
 };
@@ -20,7 +22,7 @@ struct World {
     controller: Controller,
     pods: Vec<Pod>,
     nodes: [Option<Node>; 3],
-    memory: Option<Memory>,
+    tracker: Option<Tracker>,
     verdicts: Nodes,
     is_installation: bool,
     outage_ended: Option<Millis>,
@@ -37,7 +39,7 @@ impl World {
             controller: Controller { wanted: Some(replicas), ..Controller::default() },
             pods: Vec::new(),
             nodes: [0; 3].map(|_| Some(Node::default())),
-            memory: None,
+            tracker: None,
             verdicts: Nodes::default(),
             is_installation: false,
             outage_ended: None,
@@ -139,14 +141,15 @@ impl World {
             let mut last = std::mem::take(&mut self.verdicts).0;
             for (nth, node) in self.nodes.iter().enumerate() {
                 let (name, Some(node)) = (format!("node{nth}"), node) else { continue };
-                let setting = node::Setting { is_after_outage, is_installation, now };
-                let memory = node::Memory::judge(last.remove(&*name), node, setting);
-                self.verdicts.0.insert(name.into(), memory);
+                let context = node::Context { is_after_outage, is_installation, now };
+                let tracker = node::Tracker::judge(last.remove(&*name), node, context);
+                self.verdicts.0.insert(name.into(), tracker);
             }
-            let setting =
-                Setting { nodes: &self.verdicts, grace: GRACE, is_installation, outage_ended, now };
+            let context =
+                Context { nodes: &self.verdicts, grace: GRACE, is_installation, outage_ended, now };
             let pods: Vec<_> = self.pods.iter().collect();
-            self.memory = Some(Memory::judge(self.memory.take(), &self.controller, &pods, setting));
+            self.tracker =
+                Some(Tracker::judge(self.tracker.take(), &self.controller, &pods, context));
             self.is_installation = false;
             if self.condition() != self.history.last().copied().unwrap_or(Fine) {
                 self.history.push(self.condition());
@@ -156,7 +159,7 @@ impl World {
     }
 
     fn condition(&self) -> Condition {
-        self.memory.as_ref().unwrap().verdict.condition
+        self.tracker.as_ref().unwrap().verdict.condition
     }
 
     /// After how many seconds, within an hour, it has this condition.
@@ -167,12 +170,12 @@ impl World {
     /// Serving, starting, failing and blocked.
     fn tally(&self) -> [usize; 4] {
         let Tally { serving, starting, failing, blocked, .. } =
-            self.memory.as_ref().unwrap().verdict.pods;
+            self.tracker.as_ref().unwrap().verdict.pods;
         [serving, starting, failing, blocked]
     }
 
     fn cause(&self) -> &str {
-        &self.memory.as_ref().unwrap().verdict.evidence.cause
+        &self.tracker.as_ref().unwrap().verdict.evidence.cause
     }
 
     fn node(&self, nth: usize) -> node::Condition {
@@ -187,7 +190,7 @@ fn missing_image() -> Obstacle {
 #[test]
 fn the_counts_of_a_verdict_page_if_and_only_if_it_is_down() {
     let mut world = World::of(3);
-    let pages = |world: &World| world.memory.as_ref().unwrap().verdict.health().pages();
+    let pages = |world: &World| world.tracker.as_ref().unwrap().verdict.health().pages();
     world.replace(0).replace(0).until(Degraded);
     assert_eq!((world.tally(), pages(&world)), ([1, 0, 0, 2], false));
     world.unready(0).until(Down);

@@ -4,6 +4,7 @@ use arcstr::ArcStr;
 
 use rollcall_model::Millis;
 
+/// What an inquiry asks about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Topic {
     Pull,
@@ -21,7 +22,7 @@ pub enum Topic {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inquiry {
     pub topic: Topic,
-    /// `None` for the controller.
+    /// The pod that the Event is about; `None` for the controller.
     pub pod: Option<ArcStr>,
     pub container: Option<ArcStr>,
     /// Older Events are about something else.
@@ -37,6 +38,7 @@ pub struct Warning {
     pub noticed: Millis,
 }
 
+/// What a Warning Event says has gone wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Finding {
     Pull,

@@ -1,6 +1,7 @@
 //! The rows of the table of pods, and the allowance.
 
 use super::*;
+use crate::workload::ReplicaFailure;
 
 const SERVING: [usize; 4] = [1, 0, 0, 0];
 const STARTING: [usize; 4] = [0, 1, 0, 0];
@@ -79,7 +80,8 @@ fn a_missing_pod_is_blocked_after_the_allowance_or_a_minute_of_refusals() {
     let mut world = World::of(1);
     world.pods.clear();
     assert_eq!(until(&mut world.clone(), BLOCKED), Some(301));
-    world.controller.replica_failure = Some((world.now, "exceeded quota".into()));
+    world.controller.replica_failure =
+        Some(ReplicaFailure { since: world.now, reason: "exceeded quota".into() });
     assert_eq!(until(&mut world, BLOCKED), Some(60));
     assert_eq!(
         world.cause(),

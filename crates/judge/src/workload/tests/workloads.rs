@@ -263,7 +263,7 @@ fn a_hub_that_starts_finds_a_shortfall_as_old_as_its_pods() {
 fn time_without_the_api_server_does_not_count() {
     let mut world = World::of(1);
     world.replace(0).wait(100).now += 10 * MINUTE;
-    world.memory.as_mut().unwrap().skip(10 * MINUTE);
+    world.tracker.as_mut().unwrap().skip(10 * MINUTE);
     assert_eq!(world.until(Down), Some(201));
 }
 
@@ -271,11 +271,11 @@ fn time_without_the_api_server_does_not_count() {
 fn a_successor_goes_on_with_the_verdict_that_people_were_told() {
     let mut leader = World::of(1);
     leader.crash(0, 30, 5).until(Down);
-    let told = serde_json::to_string(&leader.ready(0).wait(20).memory).unwrap();
-    let mut successor = World { memory: None, ..leader.clone() };
+    let told = serde_json::to_string(&leader.ready(0).wait(20).tracker).unwrap();
+    let mut successor = World { tracker: None, ..leader.clone() };
     assert_eq!(successor.wait(1).condition(), Fine);
-    successor.memory.as_mut().unwrap().adopt(serde_json::from_str(&told).unwrap());
-    assert_eq!(successor.wait(1).memory, leader.wait(2).memory);
+    successor.tracker.as_mut().unwrap().adopt(serde_json::from_str(&told).unwrap());
+    assert_eq!(successor.wait(1).tracker, leader.wait(2).tracker);
 }
 
 /// A leader that has become ready again half a minute ago, beside three pods that have never been.
@@ -299,6 +299,6 @@ fn a_successor_gives_blocked_pods_no_new_allowance() {
     let mut world = leader_with_standbys();
     world.until(Degraded).unwrap();
     world.unready(0).until(Down).unwrap();
-    world.memory = serde_json::from_str(&serde_json::to_string(&world.memory).unwrap()).unwrap();
+    world.tracker = serde_json::from_str(&serde_json::to_string(&world.tracker).unwrap()).unwrap();
     assert_eq!(world.ready(0).wait(1).tally(), [1, 0, 0, 3]);
 }
