@@ -132,11 +132,11 @@ mod tests {
         };
         let state = State::hiding(Instant::now(), String::new());
         switch.observed.check_table.blind_spots().set(Cause::Abstaining, Some(state));
-        let is_blind = || switch.check().is_err_and(|it| it.contains("`abstaining`"));
+        let is_withheld = || switch.check().is_err_and(|reason| reason.contains("`abstaining`"));
         sleep(Duration::from_secs(59)).await;
-        assert!(!is_blind());
+        assert!(!is_withheld());
         sleep(Duration::from_secs(1)).await;
-        assert!(is_blind());
+        assert!(is_withheld());
     }
 
     #[tokio::test(start_paused = true)]

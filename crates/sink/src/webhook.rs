@@ -252,8 +252,8 @@ impl Poster {
     /// Compares all that the receiver knows, or should know, with the present state.
     fn review(&self, review: &mut Review, snapshot: &Snapshot) {
         let mut subjects: BTreeSet<_> = self.delivery.outbox().subjects().cloned().collect();
-        let surveyed = snapshot.survey.iter().filter(|(_, (service, _))| self.wants(service));
-        subjects.extend(surveyed.map(|(key, (service, _))| Subject::new(service, key)));
+        let surveyed = snapshot.survey.iter().filter(|(_, check)| self.wants(&check.service));
+        subjects.extend(surveyed.map(|(key, check)| Subject::new(&check.service, key)));
         subjects.extend(review.late.iter().cloned());
         review.lost_events.take_if(|at| at.elapsed() > AFTER_LOSS);
         let before = std::mem::take(&mut review.differences);

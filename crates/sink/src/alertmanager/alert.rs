@@ -57,6 +57,7 @@ const AUTHORITY_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 /// What an alert is about: all its labels but [`DAEMON`], [`INCIDENT`] and those of its service.
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
+/// An alert that fires or has ended, in the form in which it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alert {
     pub(super) labels: Labels,
@@ -66,7 +67,7 @@ pub(super) struct Alert {
     /// The value of [`INCIDENT`]. It is fixed when the alert begins, since another would be another alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) incident: Option<ArcStr>,
-    /// They are fixed in the same way, and take precedence over `alerting.labels`.
+    /// The labels of its service. They are fixed in the same way, and take precedence over `alerting.labels`.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
     pub(super) service_labels: Pairs,
     pub(super) annotations: BTreeMap<String, String>,
@@ -81,6 +82,16 @@ pub(super) struct Alert {
     pub(super) is_shared: bool,
 }
 
+/// All labels of an alert, by which Alertmanager tells it from others.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Identity {
+    pub(super) labels: Labels,
+    daemon: Option<ArcStr>,
+    incident: Option<ArcStr>,
+    service_labels: Vec<(ArcStr, ArcStr)>,
+}
+
+/// An alert as Alertmanager's API takes it.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Postable<'a> {
@@ -118,7 +129,10 @@ impl Alert {
     /// Whether it is about the certificate of a check that passes, so that no status shows its end.
     pub(super) fn is_of_passing_check(&self) -> bool {
         label(&self.labels, "alertname") == CERTIFICATE
-            && self.annotations.get("reason").is_none_or(|it| it != Reason::TlsExpired.as_str())
+            && self
+                .annotations
+                .get("reason")
+                .is_none_or(|reason| reason != Reason::TlsExpired.as_str())
     }
 
     /// Whether it carries a stated verdict. The files of alerts have only the labels to tell that by.
@@ -135,8 +149,21 @@ impl Alert {
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
     /// warnings there can be thousands, whose cause changes with each further one.
     pub(super) fn explains_more(&self, before: &Self) -> bool {
-        let (cause, known) = (self.annotations.get(CAUSE), before.annotations.get(CAUSE));
+        let cause = self.annotations.get(CAUSE);
+        let known = before.annotations.get(CAUSE);
         cause.is_some() && (known.is_none() || (cause != known && self.severity() == "critical"))
+    }
+
+    /// This alert with the start and the labels of the `known` one. With other labels, Alertmanager would take it for
+    /// a new alert.
+    pub(super) fn continuing(self, known: &Self) -> Self {
+        Self {
+            daemon: known.daemon.clone(),
+            incident: known.incident.clone(),
+            service_labels: known.service_labels.clone(),
+            since_ms: known.since_ms,
+            ..self
+        }
     }
 
     pub(super) fn ended(&self, at: Timestamp) -> Arc<Self> {
@@ -190,7 +217,7 @@ impl Alert {
 }
 
 impl Notification for Alert {
-    type Subject = (Labels, ([Option<ArcStr>; 2], Vec<(ArcStr, ArcStr)>));
+    type Subject = Identity;
 
     const IS_SUPERSEDED: bool = true;
     const EXPIRES: bool = true;
@@ -198,11 +225,14 @@ impl Notification for Alert {
     const BATCH: usize = 256;
 
     fn subject(&self) -> Self::Subject {
-        let of_service = self.service_labels.iter().map(|(name, it)| (name.clone(), it.clone()));
-        (
-            Arc::clone(&self.labels),
-            ([self.daemon.clone(), self.incident.clone()], of_service.collect()),
-        )
+        let of_service =
+            self.service_labels.iter().map(|(name, value)| (name.clone(), value.clone()));
+        Identity {
+            labels: Arc::clone(&self.labels),
+            daemon: self.daemon.clone(),
+            incident: self.incident.clone(),
+            service_labels: of_service.collect(),
+        }
     }
 
     fn is_end(&self) -> bool {
@@ -222,7 +252,7 @@ impl Notification for Alert {
         let pairs = self.labels.iter().chain(&self.annotations);
         let texts: usize = pairs.map(|(name, value)| name.len() + value.len() + 6).sum();
         let own: usize =
-            self.service_labels.iter().map(|(name, it)| name.len() + it.len() + 6).sum();
+            self.service_labels.iter().map(|(name, value)| name.len() + value.len() + 6).sum();
         texts + own + self.link.as_ref().map_or(0, String::len) + 200
     }
 

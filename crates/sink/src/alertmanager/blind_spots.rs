@@ -36,17 +36,17 @@ pub(super) fn evaluate(
     ledger: &Ledger,
     now: Timestamp,
 ) -> Findings {
-    let due = notices.iter().flat_map(|it| it.due.values());
-    let due: Vec<_> = due.filter_map(|it| Statement::of(it, "")).collect();
+    let due = notices.iter().flat_map(|notices| notices.due.values());
+    let due: Vec<_> = due.filter_map(|notice| Statement::of(notice, "")).collect();
     let may_last = |cause: Cause| {
-        due.iter().all(|it| it.cause != cause)
-            && notices.is_none_or(|it| it.lasting.contains(&cause))
+        due.iter().all(|statement| statement.cause != cause)
+            && notices.is_none_or(|notices| notices.lasting.contains(&cause))
     };
-    let known = ledger.firing().map(|it| &it.labels);
-    let undecided = known.filter(|it| Cause::named(label(it, LABEL)).is_some_and(may_last));
+    let known = ledger.firing().map(|alert| &alert.labels);
+    let undecided = known.filter(|labels| Cause::named(label(labels, LABEL)).is_some_and(may_last));
     Findings {
         undecided: undecided.cloned().collect(),
-        firing: due.iter().map(|it| template.blind_spot(it, now)).collect(),
+        firing: due.iter().map(|statement| template.blind_spot(statement, now)).collect(),
         exists: true,
         ..Findings::default()
     }

@@ -28,11 +28,21 @@ const RECHECK_PAUSE: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(super) struct Doubts {
     pub(super) stall: Stall,
-    /// With since when, by both clocks.
-    checks: HashMap<CheckKey, (Timestamp, Instant)>,
+    /// The checks whose failure a further probe has yet to confirm.
+    checks: HashMap<CheckKey, Doubt>,
+    /// When probes out of turn were last asked for.
     rechecked: Option<Instant>,
     /// Whether the check table has commands to send.
     has_commands: bool,
+}
+
+/// The beginning of the doubt about one check, by both clocks.
+#[derive(Debug, Clone, Copy)]
+struct Doubt {
+    /// Only a probe that starts at this moment or later confirms the failure.
+    since: Timestamp,
+    /// The doubt ends [`CONFIRMATION`] after this moment at the latest.
+    began: Instant,
 }
 
 impl Doubts {
@@ -44,15 +54,16 @@ impl Doubts {
         if !is_due {
             return false;
         }
-        let since = (clock::now(), Instant::now());
+        let doubt = Doubt { since: clock::now(), began: Instant::now() };
         for check in observed.check_table.walk().flatten() {
             if check.slot.is_shared() && is_failing(check.slot.status()) {
-                self.checks.entry(check.key()).or_insert(since);
+                self.checks.entry(check.key()).or_insert(doubt);
             }
         }
         if self.rechecked.is_none_or(|at| at.elapsed() >= RECHECK_PAUSE) {
             observed.check_table.recheck_all(self.checks.keys().cloned());
-            (self.rechecked, self.has_commands) = (Some(since.1), true);
+            self.rechecked = Some(doubt.began);
+            self.has_commands = true;
         }
         true
     }
@@ -63,15 +74,17 @@ impl Doubts {
             check_table.sent().await;
         }
         let mut services = Vec::new();
-        self.checks.retain(|key, (since, began)| {
+        self.checks.retain(|key, doubt| {
             let Some(check) = check_table.check(key) else { return false };
             let stats = check.slot.read_numbers();
             // After a success the status is about to change, or the next probe fails.
-            let is_confirmed =
-                stats.last_started >= Some(*since) && stats.last_outcome != Some(Outcome::Success);
+            let is_confirmed = stats.last_started >= Some(doubt.since)
+                && stats.last_outcome != Some(Outcome::Success);
             let is_settled =
-                is_confirmed || !is_failing(stats.status) || began.elapsed() >= CONFIRMATION;
-            services.extend(is_settled.then(|| check.service.clone()));
+                is_confirmed || !is_failing(stats.status) || doubt.began.elapsed() >= CONFIRMATION;
+            if is_settled {
+                services.push(check.service.clone());
+            }
             !is_settled
         });
         services

@@ -35,7 +35,7 @@ pub(super) struct Findings {
 /// The shared checks of a service that other daemons probe.
 #[derive(Debug, Default)]
 pub(super) struct Elsewhere {
-    /// By target.
+    /// The checks of each such target.
     checks: HashMap<ArcStr, Vec<SharedCheck>>,
     /// Whether all this may be out of date.
     pub(super) is_stale: bool,
@@ -47,8 +47,21 @@ pub(super) enum Outcome {
     Over,
     /// The catalog's status is older than the alert. The new owner may be about to find the failure.
     NotStored,
-    /// As far as is known.
+    /// The failure lasts, as far as is known.
     GoesOn,
+}
+
+impl Findings {
+    /// Why an alert is over, if not by a recovery.
+    pub(super) fn closed_by(&self, labels: &Labels) -> Option<&'static str> {
+        if self.in_maintenance.contains(labels) {
+            Some("maintenance")
+        } else if self.replaced.contains(labels) {
+            Some("page")
+        } else {
+            None
+        }
+    }
 }
 
 impl Elsewhere {
@@ -58,8 +71,8 @@ impl Elsewhere {
             return found;
         }
         let here: HashSet<_> = here.iter().map(|view| &view.instance.id).collect();
-        for one in shared.iter().filter(|it| !here.contains(&it.instance)) {
-            found.checks.entry(one.instance.shared()).or_default().push(one.clone());
+        for check in shared.iter().filter(|check| !here.contains(&check.instance)) {
+            found.checks.entry(check.instance.shared()).or_default().push(check.clone());
         }
         found
     }
@@ -71,10 +84,14 @@ impl Elsewhere {
 
     /// What the catalog says about an alert whose target has moved.
     pub(super) fn outcome(&self, alert: &Alert) -> Outcome {
+        if self.is_stale {
+            return Outcome::GoesOn;
+        }
         let [name, target, id] =
-            ["alertname", "target", "check"].map(|it| label(&alert.labels, it));
+            ["alertname", "target", "check"].map(|key| label(&alert.labels, key));
         // A check has no id until it has a status.
-        let is_meant = |it: &&SharedCheck| it.check.as_ref().is_none_or(|it| it.as_str() == id);
+        let is_meant =
+            |shared: &&SharedCheck| shared.check.as_ref().is_none_or(|check| check.as_str() == id);
         let of_check = |check: &SharedCheck| match check.status {
             Status::Critical | Status::Unknown => Outcome::GoesOn,
             Status::Warning if name == CERTIFICATE => Outcome::GoesOn,
@@ -86,10 +103,6 @@ impl Elsewhere {
             Status::Passing | Status::Warning | Status::Maintenance => Outcome::Over,
         };
         let checks = self.checks.get(target).into_iter().flatten().filter(is_meant);
-        if self.is_stale {
-            Outcome::GoesOn
-        } else {
-            checks.map(of_check).max().unwrap_or(Outcome::Over)
-        }
+        checks.map(of_check).max().unwrap_or(Outcome::Over)
     }
 }

@@ -23,13 +23,15 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Withholds the alerts that may not begin, keeps the pages that go on, and adds labels and annotations.
+    ///
     /// If the findings `have_recovered` checks, they take these as critical, only so that their alerts can be ended.
     pub(super) fn apply(&self, findings: &mut Findings, have_recovered: bool) {
         self.add_updates(findings);
         findings.firing.retain(|alert| {
             let is_unverified = findings.unverified.contains(&alert.labels);
             if self.ledger.knows(self.name, &alert.labels) {
-                // It keeps what it has said.
+                // A page that is not verified keeps what it has said.
                 return !(alert.is_page() && is_unverified);
             }
             !is_of_outage(alert) || self.may_begin(alert, is_unverified, have_recovered)
@@ -48,6 +50,8 @@ impl Context<'_> {
         }
     }
 
+    /// Whether a new alert about an outage may enter the ledger.
+    ///
     /// One that `is_unverified` is not sent. Another daemon may have sent it, so it must be known here to be ended.
     fn may_begin(&self, alert: &Alert, is_unverified: bool, has_recovered: bool) -> bool {
         let state = self.service.state;
@@ -66,22 +70,30 @@ impl Context<'_> {
     /// Gives all alerts the labels, the description and the runbook of their service.
     fn add_profile(&self, findings: &mut Findings) {
         let Service { profile, state, instances, .. } = self.service;
-        // A certificate can be due before its service has been sampled.
-        let unsampled = || {
-            let all =
-                instances.iter().filter(|_| state.failure.is_none() && !findings.firing.is_empty());
-            Profile::of_all(all.map(|it| &*it.instance.meta), &self.rules.template.label_keys)
+        let profile = match profile {
+            Some(profile) => Some(profile.clone()),
+            // A certificate can be due before its service has been sampled.
+            None if state.failure.is_none() && !findings.firing.is_empty() => {
+                let metadata = instances.iter().map(|view| &*view.instance.meta);
+                Profile::of_all(metadata, &self.rules.template.label_keys)
+            }
+            None => None,
         };
-        let Profile { labels, description, runbook_url, .. } =
-            profile.cloned().or_else(unsampled).unwrap_or_default();
-        let of_page = self.ledger.pages(self.name).next().map(|it| &it.service_labels);
+        let Profile { labels, description, runbook_url, .. } = profile.unwrap_or_default();
+        let first_page = self.ledger.pages(self.name).next();
         let said = [("service_description", description), ("service_runbook_url", runbook_url)];
         for alert in &mut findings.firing {
-            alert.service_labels.clone_from(of_page.filter(|_| alert.is_page()).unwrap_or(&labels));
-            let said = said
-                .iter()
-                .filter_map(|(name, it)| Some(((*name).to_owned(), it.as_ref()?.to_string())));
-            alert.annotations.extend(said);
+            let service_labels = match first_page {
+                // A further page of a service joins its first, also if the labels have changed since.
+                Some(page) if alert.is_page() => &page.service_labels,
+                Some(_) | None => &labels,
+            };
+            alert.service_labels.clone_from(service_labels);
+            for (name, text) in &said {
+                if let Some(text) = text {
+                    alert.annotations.insert((*name).to_owned(), text.to_string());
+                }
+            }
         }
     }
 
@@ -89,9 +101,9 @@ impl Context<'_> {
     /// joins its first. Lost nodes have a route of their own.
     fn label_pages(&self, findings: &mut Findings) {
         let first = self.ledger.pages(self.name).next();
-        let incident = first.map_or(&self.service.state.firing.group, |it| &it.incident);
-        let pages = findings.firing.iter_mut().filter(|it| it.is_page());
-        for page in pages.filter(|it| label(&it.labels, "alertname") == CHECK_DOWN) {
+        let incident = first.map_or(&self.service.state.firing.group, |page| &page.incident);
+        let pages = findings.firing.iter_mut().filter(|alert| alert.is_page());
+        for page in pages.filter(|page| label(&page.labels, "alertname") == CHECK_DOWN) {
             page.incident.clone_from(incident);
         }
     }

@@ -9,18 +9,20 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+mod moved;
+
 use rollcall_judge::page::timing::{RELAPSE, has_passed};
 use rollcall_model::{
     ServiceName,
     clock::{self, Timestamp},
 };
-use rollcall_monitor::cluster::CONFIRMATION;
 use rollcall_runtime::files;
 
+use self::moved::{Moved, end_moved};
 use super::{
     alert::{Alert, CLOSED_BY, DAEMON, Labels, label},
     blind_spots::DAEMON_ITSELF,
-    findings::{Elsewhere, Findings, Outcome},
+    findings::Findings,
 };
 
 /// For how long the end of an alert is repeated, for an Alertmanager that restarts before it has
@@ -30,25 +32,19 @@ const RESOLVED_FOR: Duration = Duration::from_secs(15 * 60);
 /// Most ends that are repeated. Each has been sent once before it is forgotten.
 const MAX_RESOLVED: usize = 5000;
 
-/// How long after a target has moved the catalog is believed about it. A daemon that returns to the
-/// cluster may learn of the move before it learns of the status.
-const SETTLING: Duration = Duration::from_secs(3);
-
-/// Alerts whose targets another daemon probes, with since when.
-type Moved = BTreeMap<Labels, (Arc<Alert>, Timestamp)>;
-
+/// What this daemon knows of its alerts, from one round of evaluation to the next.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// Alerts whose targets another daemon probes since then. They are not repeated, but ended: that
-    /// daemon may never have sent them, or have ended them before this one sent them last.
-    moved: BTreeMap<ServiceName, Moved>,
+    /// The alerts whose targets another daemon probes. They are not repeated, but ended.
+    moved: BTreeMap<ServiceName, BTreeMap<Labels, Moved>>,
     firing: BTreeMap<ServiceName, BTreeMap<Labels, Arc<Alert>>>,
+    /// The ends that are repeated.
     resolved: BTreeMap<Labels, Arc<Alert>>,
-    /// Those from the file that no probe has confirmed yet.
+    /// The alerts from the file that no probe has confirmed yet.
     restored: BTreeSet<Labels>,
-    /// Those that an Alertmanager holds, with when that was last known.
+    /// The alerts that an Alertmanager holds, with when that was last known.
     delivered: BTreeMap<Labels, Timestamp>,
-    /// Those that are not sent while they fire: they expire unless somebody who knows sends them. Among
+    /// The alerts that are not sent while they fire: they expire unless somebody who knows sends them. Among
     /// them are those of a check's former owner, which must be known here to be ended.
     suspended: BTreeSet<Labels>,
     /// The certificates that seem to have been renewed, with since when.
@@ -78,26 +74,24 @@ impl Ledger {
             if let Some(daemon) = Arc::make_mut(&mut alert.labels).remove(DAEMON) {
                 alert.daemon = Some(daemon.into());
             }
+            let labels = Arc::clone(&alert.labels);
             if alert.is_shared {
                 // Other daemons have probed its target meanwhile.
-                let moved = ledger.moved.entry(service).or_default();
-                moved.insert(Arc::clone(&alert.labels), (alert.into(), clock::now()));
+                let moved = Moved { alert: alert.into(), since: clock::now() };
+                ledger.moved.entry(service).or_default().insert(labels, moved);
                 continue;
             }
-            ledger.restored.insert(Arc::clone(&alert.labels));
-            let delivered = delivered_ms.map(Timestamp::from_millis);
-            ledger.delivered.extend(delivered.map(|at| (Arc::clone(&alert.labels), at)));
-            ledger
-                .firing
-                .entry(service)
-                .or_default()
-                .insert(Arc::clone(&alert.labels), alert.into());
+            ledger.restored.insert(Arc::clone(&labels));
+            if let Some(millis) = delivered_ms {
+                ledger.delivered.insert(Arc::clone(&labels), Timestamp::from_millis(millis));
+            }
+            ledger.firing.entry(service).or_default().insert(labels, alert.into());
         }
         ledger
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {
-        let moved = self.moved.values().flat_map(BTreeMap::values).map(|(alert, _)| alert);
+        let moved = self.moved.values().flat_map(BTreeMap::values).map(|moved| &moved.alert);
         // An alert about a whole shared check is kept up by the owners of its targets.
         let all = self.firing.values().flat_map(BTreeMap::values).chain(moved);
         let all = all.filter(|alert| !alert.is_shared || alert.labels.contains_key("target"));
@@ -129,9 +123,10 @@ impl Ledger {
 
     /// The services whose alerts may change by time alone: a target has just moved.
     pub(super) fn settling(&self, now: Timestamp) -> impl Iterator<Item = ServiceName> {
-        let recent = self.moved.iter().filter(move |(_, alerts)| {
-            alerts.values().any(|(_, at)| now.since(*at) < SETTLING * 3)
-        });
+        let recent = self
+            .moved
+            .iter()
+            .filter(move |(_, alerts)| alerts.values().any(|moved| moved.is_settling(now)));
         recent.map(|(service, _)| service).cloned()
     }
 
@@ -148,7 +143,7 @@ impl Ledger {
     /// The pages of a service.
     pub(super) fn pages(&self, service: &ServiceName) -> impl Iterator<Item = &Arc<Alert>> {
         let all = self.firing.get(service).into_iter().flat_map(BTreeMap::values);
-        all.filter(|it| it.is_page())
+        all.filter(|alert| alert.is_page())
     }
 
     /// Takes over what the rules say about a service, and returns the alerts that have begun, ended or
@@ -156,51 +151,54 @@ impl Ledger {
     pub(super) fn update(
         &mut self,
         service: &ServiceName,
-        findings: Findings,
+        mut findings: Findings,
         is_complete: bool,
         now: Timestamp,
     ) -> Vec<Arc<Alert>> {
-        let Findings { firing, undecided, unverified, verified, exists, elsewhere, .. } = findings;
         let mut before = self.firing.remove(service).unwrap_or_default();
         let mut moved = self.moved.remove(service).unwrap_or_default();
-        let (mut after, mut changed) = (BTreeMap::new(), Vec::new());
-        for alert in firing {
+        let mut after = BTreeMap::new();
+        let mut changed = Vec::new();
+        for alert in std::mem::take(&mut findings.firing) {
             moved.remove(&alert.labels);
-            let (known, is_unverified) =
-                (before.remove(&alert.labels), unverified.contains(&alert.labels));
-            let (alert, is_news) = self.fire(alert, known.as_deref(), is_unverified);
-            changed.extend(is_news.then(|| Arc::clone(&alert)));
+            let known = before.remove(&alert.labels);
+            let is_unverified = findings.unverified.contains(&alert.labels);
+            let alert = Arc::new(match &known {
+                Some(known) => alert.continuing(known),
+                None => alert,
+            });
+            let is_news = self.fire(&alert, known.as_deref(), is_unverified);
+            if is_news {
+                changed.push(Arc::clone(&alert));
+            }
             after.insert(Arc::clone(&alert.labels), alert);
         }
+        // What is left of `before` no longer follows from the rules: it has moved, stays as it is, or ends.
+        let Findings { undecided, unverified, verified, elsewhere, .. } = &findings;
         for (labels, alert) in
-            before.extract_if(.., |labels, it| it.is_shared && elsewhere.owns(labels))
+            before.extract_if(.., |labels, alert| alert.is_shared && elsewhere.owns(labels))
         {
             self.suspended.remove(&labels);
-            moved.insert(labels, (alert, now));
+            moved.insert(labels, Moved { alert, since: now });
         }
-        changed.extend(end_moved(&mut moved, &elsewhere, &undecided, now));
-        for (labels, mut alert) in before {
-            let is_open = undecided.contains(&labels) || self.doubts_renewal(&alert, now);
-            if is_open || !(exists || is_complete) {
-                if verified.contains(&labels) {
-                    changed.extend(self.suspended.remove(&labels).then(|| Arc::clone(&alert)));
-                } else if unverified.contains(&labels) {
-                    self.suspended.insert(Arc::clone(&labels));
-                }
-                after.insert(labels, alert);
-            } else {
-                let reasons =
-                    [(&findings.in_maintenance, "maintenance"), (&findings.replaced, "page")];
-                if let Some((_, reason)) = reasons.iter().find(|(all, _)| all.contains(&labels)) {
-                    Arc::make_mut(&mut alert)
-                        .annotations
-                        .insert(CLOSED_BY.into(), (*reason).into());
-                }
-                // People read the time between its start and its end as the length of the outage.
-                let recovered =
-                    findings.recovered.filter(|at| alert.is_page() && *at > alert.since_ms);
-                changed.push(self.end(&alert, recovered.map_or(now, Timestamp::from_millis)));
+        changed.extend(end_moved(&mut moved, elsewhere, undecided, now));
+        let may_be_unlisted = !findings.exists && !is_complete;
+        for (labels, alert) in before {
+            let stays =
+                undecided.contains(&labels) || self.doubts_renewal(&alert, now) || may_be_unlisted;
+            if !stays {
+                changed.push(self.end(alert, &findings, now));
+                continue;
             }
+            if verified.contains(&labels) {
+                let was_suspended = self.suspended.remove(&labels);
+                if was_suspended {
+                    changed.push(Arc::clone(&alert));
+                }
+            } else if unverified.contains(&labels) {
+                self.suspended.insert(Arc::clone(&labels));
+            }
+            after.insert(labels, alert);
         }
         if !moved.is_empty() {
             self.moved.insert(service.clone(), moved);
@@ -217,44 +215,41 @@ impl Ledger {
             return false;
         }
         // Another daemon may end it a moment sooner, and a repetition would then be a new alert.
-        self.suspended.extend((!alert.has_one_sender()).then(|| Arc::clone(&alert.labels)));
+        if !alert.has_one_sender() {
+            self.suspended.insert(Arc::clone(&alert.labels));
+        }
         let since = self.renewed.entry(Arc::clone(&alert.labels)).or_insert(now);
         !has_passed(since.millis(), RELAPSE, now.millis())
     }
 
-    /// Continues the `known` alert, if there is one. Returns it, and whether it is to be sent now.
-    fn fire(
-        &mut self,
-        alert: Alert,
-        known: Option<&Alert>,
-        is_unverified: bool,
-    ) -> (Arc<Alert>, bool) {
-        // With other labels, Alertmanager would take it for a new alert.
-        let Alert { since_ms, daemon, incident, service_labels, .. } = known.unwrap_or(&alert);
-        let (since_ms, daemon, incident) = (*since_ms, daemon.clone(), incident.clone());
-        let service_labels = service_labels.clone();
-        let alert = Arc::new(Alert { daemon, incident, service_labels, since_ms, ..alert });
+    /// Takes note that an alert fires, as it may have been `known` to. Returns whether it is to be sent now.
+    fn fire(&mut self, alert: &Alert, known: Option<&Alert>, is_unverified: bool) -> bool {
         self.renewed.remove(&alert.labels);
         if is_unverified {
             self.suspended.insert(Arc::clone(&alert.labels));
-            return (alert, false);
+            return false;
         }
-        // Not `||`: it must leave both sets.
-        let was_withheld =
-            self.restored.remove(&alert.labels) | self.suspended.remove(&alert.labels);
-        let is_news = was_withheld || known.is_none_or(|known| alert.explains_more(known));
+        let was_restored = self.restored.remove(&alert.labels);
+        let was_suspended = self.suspended.remove(&alert.labels);
+        let is_news =
+            was_restored || was_suspended || known.is_none_or(|known| alert.explains_more(known));
         if is_news {
             self.resolved.remove(&alert.labels);
         }
-        (alert, is_news)
+        is_news
     }
 
-    /// Returns the end of an alert.
-    fn end(&mut self, alert: &Alert, now: Timestamp) -> Arc<Alert> {
+    /// Returns the end of an alert, which says why it is over if that is no recovery.
+    fn end(&mut self, mut alert: Arc<Alert>, findings: &Findings, now: Timestamp) -> Arc<Alert> {
+        if let Some(reason) = findings.closed_by(&alert.labels) {
+            Arc::make_mut(&mut alert).annotations.insert(CLOSED_BY.into(), reason.into());
+        }
         self.restored.remove(&alert.labels);
         self.renewed.remove(&alert.labels);
         self.suspended.remove(&alert.labels);
-        let alert = alert.ended(now);
+        // People read the time between its start and its end as the length of the outage.
+        let recovered = findings.recovered.filter(|at| alert.is_page() && *at > alert.since_ms);
+        let alert = alert.ended(recovered.map_or(now, Timestamp::from_millis));
         // Repeated later, the end could undo the next alert, which another daemon has sent.
         if alert.daemon.is_some() && !alert.is_shared {
             self.repeat_end(Arc::clone(&alert));
@@ -267,7 +262,7 @@ impl Ledger {
         self.resolved.insert(Arc::clone(&alert.labels), alert);
         if self.resolved.len() > MAX_RESOLVED {
             let mut all: Vec<_> = std::mem::take(&mut self.resolved).into_iter().collect();
-            all.sort_by_cached_key(|(_, it)| (it.severity() == "critical", it.ended_ms));
+            all.sort_by_cached_key(|(_, end)| (end.severity() == "critical", end.ended_ms));
             // Many at once, so that sorting is rare.
             self.resolved = all.into_iter().skip(MAX_RESOLVED / 4).collect();
         }
@@ -280,27 +275,6 @@ impl Ledger {
         let firing = self.firing().filter(|alert| !self.suspended.contains(&alert.labels));
         firing.chain(self.resolved.values()).cloned().collect()
     }
-}
-
-/// Removes the alerts that are over, and returns their ends. A target that is back here has ended its
-/// alert unless that is `undecided`.
-fn end_moved(
-    moved: &mut Moved,
-    elsewhere: &Elsewhere,
-    undecided: &BTreeSet<Labels>,
-    now: Timestamp,
-) -> Vec<Arc<Alert>> {
-    let over = moved.extract_if(.., |labels, (alert, at)| {
-        if !elsewhere.owns(labels) {
-            return !(undecided.contains(labels) || elsewhere.is_stale);
-        }
-        match elsewhere.outcome(alert) {
-            Outcome::Over => now.since(*at) >= SETTLING,
-            Outcome::NotStored => now.since(*at) >= CONFIRMATION,
-            Outcome::GoesOn => false,
-        }
-    });
-    over.map(|(_, (alert, _))| alert.ended(now)).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Ends the alerts that a predecessor of an authority has sent, and that it does not know of.
 //!
-//! The alerts for stated verdicts are valid for a day. If the authority's state is lost, or a replica of Alertmanager misses an
-//! end, one goes on firing, and the next outage of its service would page nobody. So the daemon asks what Alertmanager holds.
+//! The alerts for stated verdicts are valid for a day. If the authority's state is lost, or a replica of Alertmanager
+//! misses an end, one goes on firing, and the next outage of its service would page nobody. So the daemon asks what
+//! Alertmanager holds.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -39,8 +40,8 @@ impl Listed {
         Timestamp::parse(&self.updated_at).is_some_and(|updated| now.since(updated) >= silence)
     }
 
-    /// Its end, if it is an alert of this authority, and its service has recovered or is gone. Another cluster's may have the
-    /// same labels, or the same id if the two share a certificate authority.
+    /// The end of this alert, if it is one of this authority, and its service has recovered or is gone. Another
+    /// cluster's may have the same labels, or the same id if the two share a certificate authority.
     pub(super) fn end(
         mut self,
         authority: &dyn Authority,
@@ -57,7 +58,7 @@ impl Listed {
             .first()
             .and_then(|ruling| ruling.alarm);
         let [daemon, incident] =
-            [DAEMON, INCIDENT].map(|it| self.labels.remove(it).map(Into::into));
+            [DAEMON, INCIDENT].map(|name| self.labels.remove(name).map(Into::into));
         let alert = Alert {
             labels: Arc::new(self.labels),
             daemon,

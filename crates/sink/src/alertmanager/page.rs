@@ -30,18 +30,21 @@ impl Rules {
         let Some(targets) = state.targets.get(any.definition.id.as_str()) else { return };
         let counts =
             state.failure.as_ref().map(|failure| failure.health.counts()).unwrap_or_default();
-        let (alert, is_verified) = match here.critical.first() {
-            _ if counts.errors().is_some() => (self.template.service_down(any, counts, now), true),
-            Some(check) => (self.template.check_down(check, *targets, now), here.has_evidence),
+        let (alert, is_verified) = if counts.errors().is_some() {
+            // Intermittent errors have been found from many probes, and need no target that is critical.
+            (self.template.service_down(any, counts, now), true)
+        } else if let Some(check) = here.critical.first() {
+            (self.template.check_down(check, *targets, now), here.has_evidence)
+        } else if counts.pages() && targets.failing() == 0 && here.unknown.is_empty() {
             // The page keeps its name while other checks fail in its place.
-            None if counts.pages() && targets.failing() == 0 && here.unknown.is_empty() => {
-                (self.template.service_down(any, counts, now), !snapshot.is_catalog_stale)
-            }
-            None => return,
+            (self.template.service_down(any, counts, now), !snapshot.is_catalog_stale)
+        } else {
+            return;
         };
         if state.page == Page::Open && is_verified {
             findings.firing.push(alert);
         } else if alert.is_shared {
+            // It is not sent. Another daemon may have sent it, so it must be known here to be ended.
             findings.unverified.insert(Arc::clone(&alert.labels));
             findings.firing.push(alert);
         }
@@ -51,7 +54,8 @@ impl Rules {
 impl Context<'_> {
     /// Adds a copy of the page for each service that has gone down since. Alertmanager notifies only of new alerts.
     pub(super) fn add_updates(&self, findings: &mut Findings) {
-        let first = findings.firing.iter().find(|it| label(&it.labels, "alertname") == CHECK_DOWN);
+        let first =
+            findings.firing.iter().find(|alert| label(&alert.labels, "alertname") == CHECK_DOWN);
         let Some(first) = first.cloned() else { return };
         for service in &self.service.state.firing.now_down {
             let mut update = first.clone();
@@ -75,7 +79,7 @@ impl Context<'_> {
             if state.is_in_maintenance {
                 findings.in_maintenance.insert(Arc::clone(&labels));
             }
-            if findings.firing.iter().any(|it| it.labels == labels)
+            if findings.firing.iter().any(|firing| firing.labels == labels)
                 || findings.in_maintenance.contains(&labels)
                 || !self.goes_on(alert, findings)
             {
@@ -84,19 +88,23 @@ impl Context<'_> {
             findings.undecided.insert(Arc::clone(&labels));
             let is_current =
                 state.page == Page::Open && self.is_named(alert) && !snapshot.is_catalog_stale;
-            if !is_current && (alert.daemon.is_none() || alert.is_shared) {
+            // Another daemon may end the same alert, and a repetition would then ring again.
+            let has_other_senders = alert.daemon.is_none() || alert.is_shared;
+            if !is_current && has_other_senders {
                 findings.unverified.insert(labels);
             }
         }
     }
 
+    /// Whether an alert for the page stays, although the rules do not raise it any more.
     fn goes_on(&self, alert: &Alert, findings: &Findings) -> bool {
         let state = self.service.state;
         match state.page {
             Page::Open if self.name.as_str() == NODE_INSTANCE => !self.is_open_for_others(alert),
+            // An alert for a check that the page has ceased to name stays until another is sent in its place.
             Page::Open => {
                 let is_sent =
-                    |it: &Alert| it.is_page() && !findings.unverified.contains(&it.labels);
+                    |other: &Alert| other.is_page() && !findings.unverified.contains(&other.labels);
                 self.is_named(alert) || !findings.firing.iter().any(is_sent)
             }
             Page::Held { .. } | Page::Closing { .. } => true,
@@ -105,15 +113,17 @@ impl Context<'_> {
         }
     }
 
+    /// Whether the page names the check of this alert.
     fn is_named(&self, alert: &Alert) -> bool {
         self.service.state.targets.contains_key(label(&alert.labels, "check"))
     }
 
-    /// Each node has alerts of its own, which do not wait for another node to recover.
+    /// Whether the page of the nodes is open only because of other nodes than that of this alert. Each node has alerts
+    /// of its own, which do not wait for another node to recover.
     fn is_open_for_others(&self, alert: &Alert) -> bool {
-        self.service.state.failure.as_ref().is_some_and(|it| {
-            let is_own_well = !it.parts.is_empty() && !it.parts.contains(&self.rules.node.name);
-            !self.is_named(alert) || (is_own_well && !alert.is_shared)
-        })
+        let Some(failure) = &self.service.state.failure else { return false };
+        let is_own_well =
+            !failure.parts.is_empty() && !failure.parts.contains(&self.rules.node.name);
+        !self.is_named(alert) || (is_own_well && !alert.is_shared)
     }
 }

@@ -48,14 +48,21 @@ pub(super) struct Peer {
     may_be_cut_off: AtomicBool,
     /// Whether a replica has missed the last post.
     is_partial: AtomicBool,
-    /// The latest ends, with when they were posted.
-    ends: Mutex<VecDeque<(Instant, Arc<Alert>)>>,
-    /// Has it contacted at once.
+    /// The latest ends, in the order in which they were posted.
+    ends: Mutex<VecDeque<PostedEnd>>,
+    /// Wakes [`Self::contact`] ahead of its time.
     contact_due: Notify,
     /// Ends a request that repeats an alert about a shared check.
     withdrawn: Notify,
     /// By how many milliseconds its clock is ahead. It judges `endsAt` by that clock.
     skew_ms: AtomicI64,
+}
+
+/// The end of an alert, kept for a replica that may have missed it.
+#[derive(Debug)]
+struct PostedEnd {
+    at: Instant,
+    alert: Arc<Alert>,
 }
 
 impl Peer {
@@ -139,8 +146,9 @@ impl Peer {
     pub(super) async fn orphans(&self, silence: Duration) -> Vec<Listed> {
         let now = Timestamp::from_millis(clock::now().millis() + self.skew_ms.load(Relaxed));
         let answers = self.client.get_from_all(orphans::FILTER).await;
-        let lists = answers.iter().filter_map(|it| serde_json::from_slice::<Vec<Listed>>(it).ok());
-        lists.flatten().filter(|it| it.is_orphan(silence, now)).collect()
+        let lists =
+            answers.iter().filter_map(|body| serde_json::from_slice::<Vec<Listed>>(body).ok());
+        lists.flatten().filter(|alert| alert.is_orphan(silence, now)).collect()
     }
 
     /// Sends the ends again that a replica has missed, or it would go on paging. It gets the alerts that fire with
@@ -148,13 +156,14 @@ impl Peer {
     fn catch_up(&self, missed_since: Option<Instant>, posted: &[Arc<Alert>]) {
         let mut ends = self.ends.lock();
         if let Some(since) = missed_since {
-            let first = ends.partition_point(|(at, _)| *at < since);
-            let mut missed: Vec<_> = ends.drain(first..).map(|(_, end)| end).collect();
-            missed.retain(|it| self.delivery.outbox().latest(&it.subject()).is_none());
+            let first = ends.partition_point(|end| end.at < since);
+            let mut missed: Vec<_> = ends.drain(first..).map(|end| end.alert).collect();
+            // An alert that has begun again must not be ended.
+            missed.retain(|end| self.delivery.outbox().latest(&end.subject()).is_none());
             self.delivery.extend(missed);
         }
-        let new = posted.iter().filter(|it| it.is_end() && it.has_one_sender());
-        ends.extend(new.map(|it| (Instant::now(), Arc::clone(it))));
+        let new = posted.iter().filter(|alert| alert.is_end() && alert.has_one_sender());
+        ends.extend(new.map(|alert| PostedEnd { at: Instant::now(), alert: Arc::clone(alert) }));
         let excess = ends.len().saturating_sub(MAX_ENDS);
         ends.drain(..excess);
     }
@@ -162,20 +171,25 @@ impl Peer {
     /// Posts once. Returns whether the answer has shown that the times were wrong.
     async fn post(&self, batch: &[Arc<Alert>]) -> Result<bool, Error> {
         self.client.ready().await;
-        let (sent, used) = (clock::now(), self.skew_ms.load(Relaxed));
-        let alerts: Vec<_> =
-            batch.iter().map(|it| it.postable(sent, it.valid_for(self.timing), used)).collect();
+        let sent = clock::now();
+        let used = self.skew_ms.load(Relaxed);
+        let alerts: Vec<_> = batch
+            .iter()
+            .map(|alert| alert.postable(sent, alert.valid_for(self.timing), used))
+            .collect();
         let body = serde_json::to_vec(&alerts).expect("maps of strings are JSON");
         let posted = self.reachability.observe(self.client.post_json_to_all(body)).await?;
         self.catch_up(posted.missed_since, batch);
-        if !self.is_partial.swap(posted.is_partial, Relaxed) && posted.is_partial {
+        let was_partial = self.is_partial.swap(posted.is_partial, Relaxed);
+        if posted.is_partial && !was_partial {
             warn!(receiver = self.client.name(), "A replica of Alertmanager does not take alerts");
             self.contact_due.notify_waiters();
         }
         let Some(date) = date(posted.answer.headers()) else { return Ok(false) };
-        let found = skew(used, (sent, clock::now()), date);
+        let found = skew(used, sent, clock::now(), date);
         if self.skew_ms.swap(found, Relaxed) != found && found != 0 {
-            let (receiver, ahead_seconds) = (self.client.name(), found / 1000);
+            let receiver = self.client.name();
+            let ahead_seconds = found / 1000;
             warn!(receiver, ahead_seconds, "Alertmanager's clock differs; alerts get its time");
         }
         Ok(found != used)
@@ -204,7 +218,7 @@ impl Receiver<Alert> for Peer {
 
 /// By how many milliseconds a server's clock is ahead, if it gave this `date` to a request that was
 /// under way between two moments. The `known` value stays as long as it can be true.
-fn skew(known: i64, (sent, answered): (Timestamp, Timestamp), date: Timestamp) -> i64 {
+fn skew(known: i64, sent: Timestamp, answered: Timestamp, date: Timestamp) -> i64 {
     // A date is cut to whole seconds, and servers renew it only now and then.
     const SLACK_MS: i64 = 1000;
     let least = date.millis() - answered.millis();
@@ -229,7 +243,7 @@ mod tests {
             (300_400, 1000, 1300, 300_400),
             (300_000, 1000, 1000, 0),
         ] {
-            assert_eq!(skew(known, (at(1000), at(answered)), at(date)), expected, "{known} {date}");
+            assert_eq!(skew(known, at(1000), at(answered), at(date)), expected, "{known} {date}");
         }
     }
 }

@@ -15,17 +15,19 @@ const PROMPT: Duration = Duration::from_secs(2);
 /// How long after the end of a partition probes may still fail because of it, and etcd be missing.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// From when on the Alertmanager counts as reachable; `None` while requests fail or hang.
 #[derive(Debug)]
-pub(super) struct Reachability(Mutex<Option<Instant>>);
+pub(super) struct Reachability {
+    /// From when on the Alertmanager counts as reachable; `None` while requests fail or hang.
+    from: Mutex<Option<Instant>>,
+}
 
 impl Reachability {
     pub(super) fn new() -> Self {
-        Self(Mutex::new(Some(Instant::now())))
+        Self { from: Mutex::new(Some(Instant::now())) }
     }
 
     pub(super) fn is_reachable(&self) -> bool {
-        self.0.lock().is_some_and(|from| from <= Instant::now())
+        self.from.lock().is_some_and(|from| from <= Instant::now())
     }
 
     /// Awaits a request, and learns from how it goes.
@@ -37,11 +39,15 @@ impl Reachability {
         let result = if let Ok(result) = timeout(PROMPT, &mut request).await {
             result
         } else {
-            *self.0.lock() = None;
+            *self.from.lock() = None;
             request.await
         };
-        let mut from = self.0.lock();
-        *from = result.is_ok().then(|| from.unwrap_or_else(|| Instant::now() + RECOVERY));
+        let mut from = self.from.lock();
+        if result.is_err() {
+            *from = None;
+        } else if from.is_none() {
+            *from = Some(Instant::now() + RECOVERY);
+        }
         result
     }
 }

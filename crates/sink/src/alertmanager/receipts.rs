@@ -28,7 +28,7 @@ pub(super) fn delivered(peers: &[Peer], max_age: Duration) -> BTreeSet<Labels> {
         let recent = outbox.delivered().filter(|(subject, at)| {
             at.elapsed() < max_age && (peer.is_accepting() || !outbox.is_waiting(subject))
         });
-        all.extend(recent.map(|((labels, _), _)| Labels::clone(labels)));
+        all.extend(recent.map(|(subject, _)| Labels::clone(&subject.labels)));
     }
     all
 }
@@ -42,14 +42,15 @@ impl Receipts {
         metrics: &Metrics,
     ) {
         fn values(labels: &Labels) -> [&str; 5] {
-            ["alertname", "service_name", "check", "protocol", "target"].map(|it| label(labels, it))
+            ["alertname", "service_name", "check", "protocol", "target"]
+                .map(|name| label(labels, name))
         }
         // Alerts that differ only in severity share a series.
         let missing: BTreeSet<_> = missing.iter().map(|alert| values(&alert.labels)).collect();
-        let delivered = arrived.iter().filter(|it| {
-            it.labels.contains_key("service_name")
-                && !it.labels.contains_key(NOW_DOWN)
-                && !missing.contains(&values(&it.labels))
+        let delivered = arrived.iter().filter(|alert| {
+            alert.labels.contains_key("service_name")
+                && !alert.labels.contains_key(NOW_DOWN)
+                && !missing.contains(&values(&alert.labels))
         });
         let (of_targets, of_checks): (Vec<&&Arc<Alert>>, Vec<_>) =
             delivered.partition(|alert| alert.labels.contains_key("target"));

@@ -31,6 +31,7 @@ use crate::{
 #[derive(Debug)]
 pub struct Rules {
     pub(super) template: Template,
+    /// Whether this daemon sends pages.
     pub(super) check_down: bool,
     probes_targets: bool,
     /// This daemon's part of the service `_node`.
@@ -74,21 +75,28 @@ pub(super) struct Targets<'a> {
     in_maintenance: Vec<&'a Check>,
     /// Whether a present result of this daemon shows a failure.
     pub(super) has_evidence: bool,
-    /// Those that have long been without a result, and whether any has been for a short time.
+    /// The checks that have long been without a result.
     overdue: Vec<&'a Check>,
+    /// Whether any has been without a result for a short time.
     is_awaited: bool,
+    /// One of the checks, for the labels that all have in common.
     pub(super) any: Option<&'a Check>,
 }
 
 impl<'a> Targets<'a> {
     fn add(&mut self, check: &'a Check, Condition { status, evidence }: Condition) {
         self.any = Some(check);
-        self.is_awaited |= evidence == Evidence::Awaited;
-        self.overdue.extend((evidence == Evidence::Overdue).then_some(check));
+        match evidence {
+            Evidence::Awaited => self.is_awaited = true,
+            Evidence::Overdue => self.overdue.push(check),
+            Evidence::Current | Evidence::Unconfirmed => {}
+        }
         match status {
             Status::Critical => {
                 self.critical.push(check);
-                self.has_evidence |= evidence != Evidence::Unconfirmed;
+                if evidence != Evidence::Unconfirmed {
+                    self.has_evidence = true;
+                }
             }
             Status::Unknown => self.unknown.push(check),
             Status::Maintenance => self.in_maintenance.push(check),
@@ -133,13 +141,16 @@ impl Rules {
         let Service { instances, shared, snapshot, doubts, .. } = service;
         let failing: HashSet<_> = failing.iter().collect();
         let mut findings = Findings {
-            exists: instances.iter().any(|it| !discovered::has_stated_verdict(&it.instance.meta)),
+            exists: instances
+                .iter()
+                .any(|view| !discovered::has_stated_verdict(&view.instance.meta)),
             elsewhere: Elsewhere::new(shared, instances, snapshot.is_catalog_stale),
             ..Findings::default()
         };
         let mut checks = BTreeMap::<_, Targets<'_>>::new();
-        let views = instances.iter().filter(|it| it.instance.service.as_str() != self.exempt);
-        for check in views.flat_map(|view| &view.checks).filter(|it| !is_judged_elsewhere(it)) {
+        let views = instances.iter().filter(|view| view.instance.service.as_str() != self.exempt);
+        for check in views.flat_map(|view| &view.checks).filter(|check| !is_judged_elsewhere(check))
+        {
             let key = (check.definition.id.as_str(), check.definition.probe.probe_type().as_str());
             let condition = if !failing.is_empty() && failing.contains(&check.key()) {
                 Condition { status: Status::Critical, evidence: Evidence::Unconfirmed }
@@ -159,7 +170,9 @@ impl Rules {
         }
         for targets in checks.values() {
             let awaits_sample = !targets.critical.is_empty() && service.state.failure.is_none();
-            findings.is_awaited |= targets.is_awaited || awaits_sample;
+            if targets.is_awaited || awaits_sample {
+                findings.is_awaited = true;
+            }
             self.judge_targets(targets, now, &mut findings);
             if self.check_down {
                 self.add_page(service, targets, now, &mut findings);
@@ -171,6 +184,7 @@ impl Rules {
     /// Keeps the alerts about a target from being sent, and from ending.
     fn await_confirmation(&self, check: &Check, status: Status, findings: &mut Findings) {
         let mut all = vec![self.template.labels(TARGET_DOWN, check)];
+        // If a check warns of an expiry by itself, its passing says that no alert about the certificate is due.
         if status != Status::Passing || !check.definition.probe.judges_expiry() {
             all.extend(self.certificate_labels(check));
         }
@@ -181,14 +195,10 @@ impl Rules {
     /// Adds the warnings about the checks of one id and protocol.
     fn judge_targets(&self, targets: &Targets<'_>, now: Timestamp, findings: &mut Findings) {
         let Targets { critical, unknown, overdue, is_awaited, any, .. } = targets;
-        match (overdue.first(), any) {
-            (Some(check), _) => {
-                findings.firing.push(self.template.check_unknown(check, overdue.len(), now));
-            }
-            (None, Some(check)) if *is_awaited => {
-                findings.undecided.insert(self.template.labels(CHECK_UNKNOWN, check));
-            }
-            (None, _) => {}
+        if let Some(check) = overdue.first() {
+            findings.firing.push(self.template.check_unknown(check, overdue.len(), now));
+        } else if *is_awaited && let Some(check) = any {
+            findings.undecided.insert(self.template.labels(CHECK_UNKNOWN, check));
         }
         findings.firing.extend(critical.iter().map(|check| self.template.target_down(check, now)));
         let labels = |check: &&Check| self.template.labels(TARGET_DOWN, check);
@@ -196,7 +206,7 @@ impl Rules {
         findings.in_maintenance.extend(targets.in_maintenance.iter().map(labels));
     }
 
-    /// Those of the page and of the warning about a certificate.
+    /// The labels of the page and of the warning about a certificate.
     fn certificate_labels(&self, check: &Check) -> [Labels; 2] {
         SEVERITIES.map(|severity| {
             let mut labels = self.template.labels(CERTIFICATE, check);
@@ -215,9 +225,9 @@ impl Rules {
         findings: &mut Findings,
     ) {
         let serves = matches!(status, Status::Passing | Status::Warning);
-        let Some(notice) =
-            notices::expiring(check, &check.slot.read_numbers(), now).filter(|_| serves)
-        else {
+        let notice =
+            if serves { notices::expiring(check, &check.slot.read_numbers(), now) } else { None };
+        let Some(notice) = notice else {
             let is_renewed = status == Status::Passing && check.slot.lifetimes().own().is_some();
             // Other trouble does not renew it.
             if !is_renewed && status != Status::Maintenance {
@@ -230,9 +240,8 @@ impl Rules {
             return;
         };
         let alert = self.template.certificate(check, now);
-        if Alarm::of_certificate(notice.is_urgent, profiles::never_pages(&check.meta))
-            == Alarm::Page
-        {
+        let alarm = Alarm::of_certificate(notice.is_urgent, profiles::never_pages(&check.meta));
+        if alarm == Alarm::Page {
             let [labels, _] = self.certificate_labels(check);
             findings.firing.push(Alert { labels, ..alert.clone() });
         }

@@ -10,7 +10,10 @@ use rollcall_judge::{alarm::Alarm, incident::list, service::Counts};
 use rollcall_model::{clock, duration::Period};
 use rollcall_outbound::http::Client;
 
-use super::{alert::Alert, template::Template};
+use super::{
+    alert::Alert,
+    template::{Kind, Template},
+};
 use crate::{AlertingConfig, farewell, messages::Severity, samples::TestPage};
 
 /// How long a test alert fires. Alertmanager notifies nobody of one that ends within its route's `group_wait`.
@@ -44,7 +47,7 @@ pub(crate) fn without_service(config: &AlertingConfig) -> Vec<u8> {
 /// The body with the alert that says that all receivers have been removed. Nobody is left to end it.
 pub(crate) fn farewell(config: &AlertingConfig, node_name: &str) -> Vec<u8> {
     let mut alert = Template::new(config, node_name, false).of_daemon(
-        ("RollcallReceiversRemoved", "warning"),
+        Kind { name: "RollcallReceiversRemoved", severity: "warning" },
         &farewell::headline(node_name),
         farewell::EFFECT,
         clock::now(),
@@ -62,7 +65,8 @@ pub(crate) fn of_page(
     node_name: &str,
 ) -> Vec<u8> {
     let TestPage { service, profile, severity, check, ruling, is_in_cluster } = page;
-    let (template, now) = (Template::new(config, node_name, *is_in_cluster), clock::now());
+    let template = Template::new(config, node_name, *is_in_cluster);
+    let now = clock::now();
     let is_page = *severity == Severity::Critical;
     let mut alert = match (ruling, check) {
         (Some(ruling), _) => {
@@ -91,7 +95,7 @@ pub(crate) fn of_page(
 /// What Alertmanager says of a test alert that it has accepted.
 #[derive(Debug)]
 pub(crate) enum Fate {
-    /// It does not answer `GET`, as behind a proxy that allows only posts.
+    /// Alertmanager does not answer `GET`, as behind a proxy that allows only posts.
     Unreadable,
     Missing,
     Listed(Listed),
@@ -152,7 +156,7 @@ impl Listed {
 }
 
 impl Status {
-    /// Such as `silenced by 5f0c…`.
+    /// What keeps the alert from being notified, such as `silenced by 5f0c…`.
     fn obstacles(&self) -> Vec<ArcStr> {
         let all = [
             ("silenced by", &self.silenced_by),
@@ -177,7 +181,8 @@ impl fmt::Display for Fate {
             }
             Self::Listed(alert) => alert,
         };
-        let names: Vec<_> = receivers.iter().map(|to| arcstr::format!("`{}`", to.name)).collect();
+        let names: Vec<_> =
+            receivers.iter().map(|receiver| arcstr::format!("`{}`", receiver.name)).collect();
         write!(f, "routed to {}", list(&names, MAX_NAMED))?;
         match &status.obstacles()[..] {
             [] => write!(f, ", neither silenced nor inhibited; it ends in {}", Period::from(LASTS)),

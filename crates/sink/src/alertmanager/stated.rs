@@ -11,7 +11,8 @@ use super::{
 };
 
 impl Rules {
-    /// What follows for a service from its `rulings`, of which the worst comes first. `issuer` is the id of their authority.
+    /// What follows for a service from its `rulings`, of which the worst comes first. `issuer` is the id of their
+    /// authority.
     pub(super) fn evaluate_rulings(
         &self,
         service: Service<'_>,
@@ -26,14 +27,14 @@ impl Rules {
             let ticket = self.template.of_ruling(ruling, Alarm::Ticket, now);
             let instance =
                 service.instances.iter().find(|view| view.instance.id == ruling.instance);
-            let is_in_maintenance = instance.is_some_and(|view| view.maintenance.is_some());
+            if instance.is_some_and(|view| view.maintenance.is_some()) {
+                findings.in_maintenance.extend([page.labels, ticket.labels]);
+                continue;
+            }
             // Workloads of different kinds may have the same name, and so the same labels. The worst speaks for all.
             let is_new =
                 |alert: &Alert| findings.firing.iter().all(|known| known.labels != alert.labels);
             match ruling.alarm {
-                _ if is_in_maintenance => {
-                    findings.in_maintenance.extend([page.labels, ticket.labels]);
-                }
                 Some(Alarm::Page) if is_new(&page) => {
                     findings.replaced.insert(ticket.labels);
                     findings.firing.push(page);

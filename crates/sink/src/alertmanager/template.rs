@@ -16,7 +16,7 @@ use rollcall_monitor::{
 use super::{
     alert::{
         Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST,
-        NOW_DOWN, OF_PROBE, SEVERITIES, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
+        NOW_DOWN, OF_PROBE, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
     },
     blind_spots,
 };
@@ -27,11 +27,21 @@ use crate::{AlertingConfig, links::Links};
 pub(super) struct Template {
     labels: BTreeMap<String, String>,
     pub(super) label_keys: LabelKeys,
-    /// The value of the label `daemon`, and whether the settings give it to every alert.
-    daemon: (ArcStr, bool),
+    /// The value of the label `daemon`.
+    daemon: ArcStr,
+    /// Whether the settings have that label, and so give it to every alert.
+    is_daemon_configured: bool,
     is_in_cluster: bool,
     runbook_base: String,
     links: Links,
+}
+
+/// The labels that say what kind of alert about the daemon itself it is.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Kind<'a> {
+    /// The label `alertname`.
+    pub(super) name: &'a str,
+    pub(super) severity: &'a str,
 }
 
 impl Template {
@@ -40,7 +50,8 @@ impl Template {
         labels.extend(config.labels.clone());
         let own = labels.remove(DAEMON);
         Self {
-            daemon: (own.as_deref().unwrap_or(node_name).into(), own.is_some()),
+            daemon: own.as_deref().unwrap_or(node_name).into(),
+            is_daemon_configured: own.is_some(),
             labels,
             label_keys: config.service_labels.clone(),
             is_in_cluster,
@@ -49,12 +60,13 @@ impl Template {
         }
     }
 
+    /// The labels of the alert with this name about a check.
     pub(super) fn labels(&self, name: &str, check: &Check) -> Labels {
         let mut labels = self.labels.clone();
         let mut set = |name: &str, value: &str| labels.insert(name.to_owned(), value.to_owned());
         let meta = |key| discovered::source(&check.meta).and(check.meta.get(key));
         set("alertname", name);
-        set("severity", SEVERITIES[usize::from(name != CHECK_DOWN)]);
+        set("severity", if name == CHECK_DOWN { "critical" } else { "warning" });
         set("service_name", check.service.as_str());
         set("check", check.definition.id.as_str());
         if name != CERTIFICATE {
@@ -86,7 +98,8 @@ impl Template {
     }
 
     pub(super) fn check_down(&self, check: &Check, targets: Counts, now: Timestamp) -> Alert {
-        let (down, total) = (targets.failing().max(1), targets.in_service().max(1));
+        let down = targets.failing().max(1);
+        let total = targets.in_service().max(1);
         let description = format!(
             "{down} of {total} targets of {} check {} of service {} are critical, such as {}.",
             check.definition.probe.probe_type().as_str(),
@@ -99,23 +112,25 @@ impl Template {
 
     /// A page under the name of a check that need not be critical: it has intermittent errors, or others fail.
     pub(super) fn service_down(&self, check: &Check, counts: Counts, now: Timestamp) -> Alert {
-        let (protocol, service) = (check.definition.probe.probe_type().as_str(), &check.service);
-        let (id, down, total) = (&check.definition.id, counts.failing(), counts.in_service());
-        let description = counts.errors().map_or_else(
-            || format!("{down} of {total} instances of service {service} are critical."),
-            |it| {
-                format!(
-                    "About {it} % of the probes of {protocol} check {id} of service {service} fail."
-                )
-            },
-        );
+        let service = &check.service;
+        let description = if let Some(percent) = counts.errors() {
+            let protocol = check.definition.probe.probe_type().as_str();
+            let id = &check.definition.id;
+            format!(
+                "About {percent} % of the probes of {protocol} check {id} of service {service} fail."
+            )
+        } else {
+            let down = counts.failing();
+            let total = counts.in_service();
+            format!("{down} of {total} instances of service {service} are critical.")
+        };
         let mut alert = self.alert(CHECK_DOWN, check, description, now);
         // The last probe of one target is no evidence of that, and has probably passed.
         alert.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
         if counts.errors().is_some() {
             let said =
                 [("condition", "intermittent"), ("summary", "A service fails intermittently.")];
-            alert.annotations.extend(said.map(|(name, it)| (name.to_owned(), it.to_owned())));
+            alert.annotations.extend(said.map(|(name, text)| (name.to_owned(), text.to_owned())));
         }
         alert
     }
@@ -133,7 +148,8 @@ impl Template {
     }
 
     pub(super) fn certificate(&self, check: &Check, now: Timestamp) -> Alert {
-        let (target, service) = (&check.instance, &check.service);
+        let target = &check.instance;
+        let service = &check.service;
         let description = format!("Renew the certificate of target {target} of service {service}.");
         self.alert(CERTIFICATE, check, description, now)
     }
@@ -142,17 +158,16 @@ impl Template {
     pub(super) fn without_check(&self, service: &str, is_page: bool, now: Timestamp) -> Alert {
         let own = [
             ("alertname", if is_page { CHECK_DOWN } else { TARGET_DOWN }),
-            ("severity", SEVERITIES[usize::from(!is_page)]),
+            ("severity", if is_page { "critical" } else { "warning" }),
             ("service_name", service),
         ];
         let mut labels = self.labels.clone();
         labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let (daemon, is_configured) = &self.daemon;
         Alert {
             labels: Arc::new(labels),
             annotations: BTreeMap::new(),
             link: self.links.service(service),
-            daemon: is_configured.then(|| daemon.clone()),
+            daemon: self.configured_daemon().cloned(),
             incident: None,
             service_labels: Pairs::default(),
             since_ms: now.millis(),
@@ -161,7 +176,8 @@ impl Template {
         }
     }
 
-    /// The page or the ticket for a stated verdict. Pods and causes are annotations, since another label would page again.
+    /// The page or the ticket for a stated verdict. Pods and causes are annotations, since another label would page
+    /// again.
     pub(super) fn of_ruling(&self, ruling: &Ruling, alarm: Alarm, now: Timestamp) -> Alert {
         let Ruling { service, description, pods, hint, .. } = ruling;
         let (name, severity, summary) = match alarm {
@@ -190,10 +206,10 @@ impl Template {
             labels: Arc::new(labels),
             annotations: annotations
                 .into_iter()
-                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .filter_map(|(name, text)| Some((name.into(), text?)))
                 .collect(),
             link,
-            daemon: self.daemon.1.then(|| self.daemon.0.clone()),
+            daemon: self.configured_daemon().cloned(),
             incident: None,
             service_labels: Pairs::default(),
             since_ms: now.millis(),
@@ -202,12 +218,13 @@ impl Template {
         }
     }
 
-    /// Its ticket and its page are two alerts.
+    /// The alert about a blind spot. Its ticket and its page are two alerts.
     pub(super) fn blind_spot(&self, statement: &Statement, now: Timestamp) -> Alert {
         let Statement { cause, headline, detail, .. } = statement;
-        let sentences = [cause.meanwhile(), detail].into_iter().filter(|it| !it.is_empty());
+        let sentences =
+            [cause.meanwhile(), detail].into_iter().filter(|sentence| !sentence.is_empty());
         let description = sentences.collect::<Vec<_>>().join(". ");
-        let kind = (blind_spots::alert_name(*cause), statement.severity());
+        let kind = Kind { name: blind_spots::alert_name(*cause), severity: statement.severity() };
         let mut alert = self.of_daemon(kind, headline, &description, now);
         Arc::make_mut(&mut alert.labels).insert(blind_spots::LABEL.into(), cause.as_str().into());
         alert
@@ -216,7 +233,7 @@ impl Template {
     /// An alert about no service. The texts lack their last full stop.
     pub(super) fn of_daemon(
         &self,
-        (name, severity): (&str, &str),
+        Kind { name, severity }: Kind<'_>,
         summary: &str,
         description: &str,
         now: Timestamp,
@@ -231,9 +248,9 @@ impl Template {
         ];
         Alert {
             labels: Arc::new(labels),
-            annotations: annotations.map(|(name, it)| (name.to_owned(), it)).into(),
+            annotations: annotations.map(|(name, text)| (name.to_owned(), text)).into(),
             link: self.links.overview(),
-            daemon: Some(self.daemon.0.clone()),
+            daemon: Some(self.daemon.clone()),
             incident: None,
             service_labels: Pairs::default(),
             since_ms: now.millis(),
@@ -242,7 +259,7 @@ impl Template {
         }
     }
 
-    /// Whether these labels, less those of its service and those that [`Self::of_ruling`] sets, are the configured ones.
+    /// Whether these labels are the configured ones, less those of a service and those that [`Self::of_ruling`] sets.
     pub(super) fn has_configured(&self, labels: &BTreeMap<String, String>) -> bool {
         const SET: [&str; 11] = [
             "alertname",
@@ -260,9 +277,14 @@ impl Template {
         let is_configured = |(name, _): &(&String, &String)| {
             !SET.contains(&name.as_str()) && !self.label_keys.has_name(name)
         };
-        let (daemon, has_daemon) = &self.daemon;
         labels.iter().filter(is_configured).eq(self.labels.iter().filter(is_configured))
-            && labels.get(DAEMON).map(String::as_str) == has_daemon.then_some(daemon.as_str())
+            && labels.get(DAEMON).map(String::as_str)
+                == self.configured_daemon().map(ArcStr::as_str)
+    }
+
+    /// The label `daemon`, if the settings give it to every alert.
+    fn configured_daemon(&self) -> Option<&ArcStr> {
+        self.is_daemon_configured.then_some(&self.daemon)
     }
 
     /// The label `daemon`, unless other daemons may have to continue or end the alert.
@@ -279,8 +301,7 @@ impl Template {
             TARGET_DOWN | CERTIFICATE => check.slot.is_shared() || is_of_kubernetes,
             _ => false,
         };
-        let (daemon, is_configured) = &self.daemon;
-        (*is_configured || !is_common).then(|| daemon.clone())
+        (self.is_daemon_configured || !is_common).then(|| self.daemon.clone())
     }
 
     /// An alert with the evidence of a check's last result.
@@ -313,7 +334,7 @@ impl Template {
             labels: self.labels(name, check),
             annotations: annotations
                 .into_iter()
-                .filter_map(|(k, v)| Some((k.into(), v?)))
+                .filter_map(|(name, text)| Some((name.into(), text?)))
                 .collect(),
             link,
             daemon: self.daemon(name, check),

@@ -27,7 +27,7 @@ pub async fn run_alerts(
     Box::pin(alerter.evaluate(events, send, |_| BTreeSet::new(), &stop)).await;
 }
 
-/// The same for any daemon, until `stop`. `post` gets the JSON of each alert, and whether it fires.
+/// Runs the alerts of any daemon, until `stop`. `post` gets the JSON of each alert, and whether it fires.
 pub(crate) async fn run_posting(
     (observed, events): (Observed, Subscription),
     state: (Incidents, PathBuf),
@@ -37,7 +37,7 @@ pub(crate) async fn run_posting(
     let alerter = alerter(observed, state);
     let send = |alerts: &[Arc<Alert>]| {
         // Alertmanager looks at a group only after it has taken in the whole request.
-        let (ends, firing): (Vec<_>, Vec<_>) = alerts.iter().partition(|it| it.is_end());
+        let (ends, firing): (Vec<_>, Vec<_>) = alerts.iter().partition(|alert| alert.is_end());
         for alert in firing.into_iter().chain(ends) {
             post(
                 serde_json::json!(alert.postable(clock::now(), Duration::ZERO, 0)),
@@ -45,13 +45,15 @@ pub(crate) async fn run_posting(
             );
         }
     };
-    let delivered = |ledger: &Ledger| ledger.firing().map(|it| Arc::clone(&it.labels)).collect();
+    let delivered =
+        |ledger: &Ledger| ledger.firing().map(|alert| Arc::clone(&alert.labels)).collect();
     let surveying = stop.run_until_cancelled(alerter.observed.survey());
     tokio::join!(biased; Box::pin(alerter.evaluate(events, send, delivered, stop)), surveying);
 }
 
 fn alerter(observed: Observed, (incidents, folder): (Incidents, PathBuf)) -> Alerter {
-    let (config, is_in_cluster) = (AlertingConfig::default(), observed.is_in_cluster());
+    let config = AlertingConfig::default();
+    let is_in_cluster = observed.is_in_cluster();
     let place =
         Place { node_name: "any", sees_all: true, is_in_cluster, probes_targets: true, exempt: "" };
     observed.complete();

@@ -1,6 +1,6 @@
 //! Which alerts are sent when, in paused time.
 
-use std::{path::Path, sync::Mutex};
+use std::{collections::BTreeMap, path::Path, sync::Mutex};
 
 use axum::{Json, Router, routing::post};
 use http::{StatusCode, header};
@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use rollcall_judge::{
     alarm::Excuses,
-    incident::{Awaited, Outline, ServiceFailure},
+    incident::{Awaited, Outline, ServiceFailure, ServiceState},
     page::{Hold, Page},
     service::Counts,
 };
-use rollcall_model::{Certificate, Observation, Outcome, Reason};
+use rollcall_model::{Cause, Certificate, Observation, Outcome, Reason, Status, Transition};
 use rollcall_monitor::{
     checks::InstanceView,
     cluster::{ClusterChecks as _, SharedCheck},
@@ -20,10 +20,11 @@ use rollcall_monitor::{
 use rollcall_source::{SourceId, testing::discovered};
 
 use self::rig::{Folder, Rig};
-use super::{findings::Findings, *};
+use super::{doubts::Doubts, findings::Findings, rules::Service, *};
 use crate::{
     AlertingConfig,
     delivery::Receiver as _,
+    observed::Snapshot,
     testing::{Catalog, FAILS, Fake, World},
 };
 

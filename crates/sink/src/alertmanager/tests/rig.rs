@@ -3,11 +3,13 @@
 use std::{cell::RefCell, future::pending};
 
 use arcstr::ArcStr;
+use tokio::time::Instant;
 
 use rollcall_judge::{incident::sample::Failure, service::State};
 use rollcall_model::{Millis, compact::Pairs, hash};
 use rollcall_monitor::{
     hub::{self, Workloads},
+    incidents::IncidentState,
     services::{
         Local, Services,
         population::{Handover, Population, Subject},
