@@ -45,7 +45,8 @@ use crate::{
 /// How often the sampler and the senders look at what falls due by time.
 pub const TICK: Duration = Duration::from_secs(1);
 
-/// How often services are sampled if nothing changes and no page waits. Incidents change with time, and results grow stale.
+/// How often services are sampled if nothing changes and no page waits. Incidents change with time, and results grow
+/// stale.
 const WHILE_ACTIVE: Duration = Duration::from_secs(3);
 const AT_REST: Duration = Duration::from_secs(30);
 
@@ -69,7 +70,7 @@ fn file(directory: &Path) -> StateFile {
 pub struct IncidentState {
     pub history: Arc<History>,
     pub services: Arc<ServiceStates>,
-    /// Those of all services. One whose page fires has the labels with which that began.
+    /// The profiles of all services. One whose page fires has the labels with which that began.
     pub profiles: Arc<Profiles>,
     pub problems: Vec<Problem>,
     pub acknowledgements: Arc<[Acknowledgement]>,
@@ -81,13 +82,24 @@ pub struct IncidentState {
     pub is_sampled: bool,
 }
 
+/// What [`Incidents::update`] derives the next [`IncidentState`] from.
+pub(super) struct Input {
+    pub(super) sample: Sample,
+    /// The profiles of all services, with the labels that their instances have at present.
+    pub(super) profiles: Profiles,
+    /// See [`IncidentState::is_warming_up`].
+    pub(super) is_warming_up: bool,
+    /// See [`IncidentState::is_stale`].
+    pub(super) is_stale: bool,
+}
+
 impl IncidentState {
     /// The acknowledgements that hold for services of a whole incident.
     pub fn coverage<'a>(&'a self, incident: &'a Incident) -> Coverage<'a> {
         Coverage::of(incident, &self.acknowledgements)
     }
 
-    /// The latest of them, if together they cover all that pages in it.
+    /// The latest acknowledgement of an incident, if all of them together cover all that pages in it.
     pub fn acknowledgement_of<'a>(&'a self, incident: &'a Incident) -> Option<&'a Acknowledgement> {
         let coverage = self.coverage(incident);
         coverage.touching(incident).last().filter(|_| coverage.is_complete(incident))
@@ -124,8 +136,9 @@ pub struct Incidents {
     present: watch::Sender<Arc<IncidentState>>,
     /// The incidents of another daemon, from which the next sample goes on.
     adopted: watch::Sender<Option<Arc<History>>>,
+    /// The requests that wait for the leader's incidents. `None` unless this daemon is a hub.
     waiting: Arc<Mutex<Option<standby::Waiting>>>,
-    /// Apart from `present`, since another sample is no change.
+    /// When the last sample began. It is kept apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
     storage: Arc<acknowledgements::Storage>,
     pub mutes: Mutes,
@@ -170,7 +183,7 @@ impl Incidents {
         self.adopted.send_replace(Some(history));
     }
 
-    /// Waits for that sample.
+    /// Waits until a sample has gone on from the incidents given to [`Self::adopt`].
     pub async fn adopted(&self) {
         drop(self.adopted.subscribe().wait_for(Option::is_none).await);
     }
@@ -187,37 +200,29 @@ impl Incidents {
     /// Writes every change to a data directory, until `stop`.
     pub async fn save(&self, directory: &Path, stop: &CancellationToken) {
         let save = |file: &StateFile, history: &History| file.save(Saved { history });
-        file(directory).save_changes(self.changes(), stop, |it| &it.history, save).await;
+        file(directory).save_changes(self.changes(), stop, |state| &state.history, save).await;
     }
 
     /// Applies a sample. Blocks.
-    pub(super) fn update(
-        &self,
-        (sample, mut profiles): (Sample, Profiles),
-        is_warming_up: bool,
-        is_stale: bool,
-        metrics: &IncidentMetrics,
-    ) {
+    pub(super) fn update(&self, input: Input, metrics: &IncidentMetrics) {
+        let Input { sample, mut profiles, is_warming_up, is_stale } = input;
         let last = self.present();
         let adopted = self.adopted.borrow().clone();
         let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
         let findings = history.observe(sample, clock::now().millis(), is_warming_up);
         profiles::override_labels(&mut profiles, history.labels_of_pages());
         let mut problems = findings.problems;
-        problems.retain(|it| !(self.is_partial && matches!(it, Problem::Unknown(_))));
+        if self.is_partial {
+            problems.retain(|problem| !matches!(problem, Problem::Unknown(_)));
+        }
         metrics.opened.inc_by(findings.opened as u64);
-        set_count(&metrics.open, history.incidents().filter(|it| it.ended.is_none()).count());
-        let cycles = problems.iter().filter(|it| matches!(it, Problem::Cycle(_))).count();
-        set_count(&metrics.cycles, cycles);
-        set_count(&metrics.unknown, problems.len() - cycles);
+        set_gauges(metrics, &history, &problems);
         problems.truncate(MAX_PROBLEMS);
         // Just after a start, a dependency may only not be listed yet.
-        let is_new = |it: &&Problem| last.is_warming_up || !last.problems.contains(it);
-        if !is_warming_up && (last.is_warming_up || problems != last.problems) {
-            for problem in problems.iter().filter(is_new) {
-                warn!(%problem, "A dependency is ignored");
-            }
+        if !is_warming_up {
+            warn_of_new_problems(&problems, &last);
         }
+        // The file is written whenever the history is another allocation, so an equal one is not replaced.
         let history =
             if history == *last.history { Arc::clone(&last.history) } else { history.into() };
         self.publish_sampled(IncidentState {
@@ -230,8 +235,14 @@ impl Incidents {
             is_stale,
             is_sampled: true,
         });
-        self.adopted
-            .send_if_modified(|next| next.take_if(|it| Some(&*it) == adopted.as_ref()).is_some());
+        self.adopted.send_if_modified(|pending| {
+            // Incidents that were adopted while this sample was applied are left for the next.
+            let is_applied = pending.is_some() && *pending == adopted;
+            if is_applied {
+                *pending = None;
+            }
+            is_applied
+        });
     }
 
     /// Keeps the present acknowledgements, which may have changed while the sample was applied.
@@ -247,7 +258,26 @@ impl Incidents {
     }
 }
 
-/// Returns whether that is a change.
+fn set_gauges(metrics: &IncidentMetrics, history: &History, problems: &[Problem]) {
+    let open = history.incidents().filter(|incident| incident.ended.is_none()).count();
+    set_count(&metrics.open, open);
+    let cycles = problems.iter().filter(|problem| matches!(problem, Problem::Cycle(_))).count();
+    set_count(&metrics.cycles, cycles);
+    set_count(&metrics.unknown, problems.len() - cycles);
+}
+
+/// Logs the problems that were not logged with the `last` state. While that was warming up, none were.
+fn warn_of_new_problems(problems: &[Problem], last: &IncidentState) {
+    let logged: &[Problem] = if last.is_warming_up { &[] } else { &last.problems };
+    if problems == logged {
+        return;
+    }
+    for problem in problems.iter().filter(|problem| !logged.contains(problem)) {
+        warn!(%problem, "A dependency is ignored");
+    }
+}
+
+/// Replaces the present state if the new one differs. Returns whether it does.
 fn replace(present: &mut Arc<IncidentState>, new: IncidentState) -> bool {
     let differs = **present != new;
     if differs {

@@ -50,17 +50,17 @@ pub use self::{
 };
 use self::{
     population::Population,
-    sampler::{Sampler, Setting},
+    sampler::{Context, Sampler, Snapshot},
 };
 use super::{
     availability::Availability,
-    incidents::{Incidents, TICK},
+    incidents::{Incidents, Input, TICK},
     mutes::Windows,
     profiles::LabelKeys,
     status_page::{self, StatusPage},
 };
 
-/// How long new labels may take to arrive after the receivers have been changed for them: from the catalog, or from agents.
+/// How long new labels may take to arrive, from the catalog or from agents, after the receivers have changed for them.
 const RELABELLING: Millis = 2 * 60_000;
 
 /// The pause after a sample is this many times its CPU time, within these bounds.
@@ -100,10 +100,25 @@ pub struct Services {
     sampler: Mutex<Sampler>,
     notify_after: Mutex<Duration>,
     label_keys: Mutex<LabelKeys>,
-    /// The [`Routing::key`], and since when it has been that.
-    routing: Mutex<(Option<u64>, Millis)>,
+    routing: Mutex<RoutingKey>,
     is_partial: AtomicBool,
     woken: Notify,
+}
+
+/// The way in which the configuration chooses receivers by labels.
+#[derive(Debug, Clone, Copy, Default)]
+struct RoutingKey {
+    /// See [`Routing::key`].
+    key: Option<u64>,
+    /// When the key last changed.
+    since: Millis,
+}
+
+/// What held when a sample began. Another is due once that is too long ago, or holds no more.
+struct Basis {
+    began: Instant,
+    windows: Windows,
+    label_keys: LabelKeys,
 }
 
 impl Services {
@@ -139,8 +154,8 @@ impl Services {
     pub fn set_labels(&self, keys: LabelKeys, routing: Option<u64>) {
         *self.label_keys.lock() = keys;
         let mut known = self.routing.lock();
-        if known.0 != routing {
-            *known = (routing, clock::now().millis());
+        if known.key != routing {
+            *known = RoutingKey { key: routing, since: clock::now().millis() };
         }
     }
 
@@ -155,10 +170,11 @@ impl Services {
 
     /// Continues from the files in a data directory.
     pub async fn load(self: &Arc<Self>, directory: &Path) {
-        let (own, directory) = (Arc::clone(self), directory.to_owned());
+        let services = Arc::clone(self);
+        let directory = directory.to_owned();
         blocking(move || {
-            own.availability.load(&directory);
-            own.status_page.load(&directory);
+            services.availability.load(&directory);
+            services.status_page.load(&directory);
         })
         .await;
     }
@@ -178,39 +194,61 @@ impl Services {
     ) {
         let started = Instant::now();
         loop {
-            let (began, windows) = (Instant::now(), self.windows(incidents));
-            let label_keys = self.label_keys.lock().clone();
+            let basis = Basis {
+                began: Instant::now(),
+                windows: self.windows(incidents),
+                label_keys: self.label_keys.lock().clone(),
+            };
             let is_warming_up = started.elapsed() < STARTUP;
-            let (own, all) = (Arc::clone(self), Arc::clone(&population));
-            let (found, metrics) = (incidents.clone(), metrics.clone());
-            let took = blocking(move || {
-                let stopwatch = Stopwatch::start();
-                own.sample(&*all, &found, is_warming_up, &metrics);
-                stopwatch.stop()
-            })
-            .await;
-            // The histories are written during the pause, so they delay no notification.
-            let (own, found, now) = (Arc::clone(self), incidents.clone(), clock::now());
-            let pause = sleep((took * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
-            tokio::join!(pause, blocking(move || own.record(&found, now)));
-            let present = incidents.present();
-            // Another daemon's finding may make a page wait for this daemon's probes.
-            let tick = if present.services.failures().next().is_none() { TICK } else { MIN_PAUSE };
-            let is_idle = self.sampled.load().is_empty() && !present.history.is_active();
-            let mut changes = population.changes().filter(|_| is_idle);
-            while !population.has_changed()
-                && !incidents.awaits_sample()
-                && population.is_stale() == present.is_stale
-                && self.windows(incidents) == windows
-                && *self.label_keys.lock() == label_keys
-                && began.elapsed() < present.valid_for()
-            {
-                if let Some(changes) = &mut changes {
-                    housekeeping::idle(select(pin!(changes.wait()), pin!(incidents.adoption())))
-                        .await;
-                } else {
-                    select(pin!(housekeeping::tick(tick)), pin!(self.woken.notified())).await;
+            let take_sample = {
+                let services = Arc::clone(self);
+                let population = Arc::clone(&population);
+                let incidents = incidents.clone();
+                let metrics = metrics.clone();
+                move || {
+                    let stopwatch = Stopwatch::start();
+                    services.sample(&*population, &incidents, is_warming_up, &metrics);
+                    stopwatch.stop()
                 }
+            };
+            let cpu_time = blocking(take_sample).await;
+            let record = {
+                let services = Arc::clone(self);
+                let incidents = incidents.clone();
+                let now = clock::now();
+                move || services.record(&incidents, now)
+            };
+            // The histories are written during the pause, so they delay no notification.
+            let pause = sleep((cpu_time * SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
+            tokio::join!(pause, blocking(record));
+            self.until_sample_is_due(&*population, incidents, &basis).await;
+        }
+    }
+
+    /// Waits until the last sample, which was taken on this `basis`, may be out of date.
+    async fn until_sample_is_due(
+        &self,
+        population: &dyn Population,
+        incidents: &Incidents,
+        basis: &Basis,
+    ) {
+        let present = incidents.present();
+        // Another daemon's finding may make a page wait for this daemon's probes.
+        let tick = if present.services.failures().next().is_none() { TICK } else { MIN_PAUSE };
+        // Without services or incidents nothing falls due by time, so the daemon may sleep until there is a change.
+        let is_idle = self.sampled.load().is_empty() && !present.history.is_active();
+        let mut changes = population.changes().filter(|_| is_idle);
+        while !population.has_changed()
+            && !incidents.awaits_sample()
+            && population.is_stale() == present.is_stale
+            && self.windows(incidents) == basis.windows
+            && *self.label_keys.lock() == basis.label_keys
+            && basis.began.elapsed() < present.valid_for()
+        {
+            if let Some(changes) = &mut changes {
+                housekeeping::idle(select(pin!(changes.wait()), pin!(incidents.adoption()))).await;
+            } else {
+                select(pin!(housekeeping::tick(tick)), pin!(self.woken.notified())).await;
             }
         }
     }
@@ -223,20 +261,22 @@ impl Services {
         is_warming_up: bool,
         metrics: &IncidentMetrics,
     ) {
-        let (began, is_stale) = (clock::now(), population.is_stale());
+        let began = clock::now();
+        let is_stale = population.is_stale();
         let label_keys = self.label_keys.lock().clone();
-        let setting = Setting {
+        let context = Context {
             label_keys: &label_keys,
             windows: &self.windows(incidents),
             history: &incidents.present().history,
             notify_after: *self.notify_after.lock(),
             now: began.millis(),
         };
-        let (sampled, mut failures, profiles) = self.sampler.lock().take(population, setting);
-        let (key, since) = *self.routing.lock();
-        failures.routing = Routing { key, is_new: !has_passed(since, RELABELLING, began.millis()) };
-        self.sampled.store(Arc::new(sampled));
-        incidents.update((failures, profiles), is_warming_up, is_stale, metrics);
+        let Snapshot { services, mut sample, profiles } =
+            self.sampler.lock().take(population, context);
+        let RoutingKey { key, since } = *self.routing.lock();
+        sample.routing = Routing { key, is_new: !has_passed(since, RELABELLING, began.millis()) };
+        self.sampled.store(Arc::new(services));
+        incidents.update(Input { sample, profiles, is_warming_up, is_stale }, metrics);
         incidents.set_sampled_at(began);
         population.publish(&incidents.present().services);
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use arcstr::ArcStr;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, Serializer, de::DeserializeOwned};
 
 use rollcall_judge::{
     error_rate::Errors,
@@ -170,12 +170,34 @@ pub(super) struct Found {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Report {
-    /// Its recent failures, by the keys of their instances.
-    pub(super) traces: Vec<(u64, Trace)>,
+    /// Its recent failures.
+    pub(super) traces: Vec<TracedFailure>,
     /// Its other instances at the places of anybody's failures.
     pub(super) places: Vec<PlaceReport>,
     /// The services that page, by their group, which is empty if they have none.
     pub(super) pages: BTreeMap<ArcStr, Vec<ArcStr>>,
+}
+
+/// What the probes of a failing instance have met. It is stored as the array `[key, trace]`.
+#[derive(Debug, Deserialize)]
+#[serde(from = "(u64, Trace)")]
+pub(super) struct TracedFailure {
+    /// The key of the instance, which is the same at all daemons.
+    pub(super) key: u64,
+    pub(super) trace: Trace,
+}
+
+impl From<(u64, Trace)> for TracedFailure {
+    fn from((key, trace): (u64, Trace)) -> Self {
+        Self { key, trace }
+    }
+}
+
+// `serde(into)` would clone every trace for every sample.
+impl Serialize for TracedFailure {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.key, &self.trace).serialize(serializer)
+    }
 }
 
 /// A daemon in an election.

@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeSet,
-    fmt, io,
+    fmt, io, mem,
     path::Path,
     sync::{
         Arc, OnceLock,
@@ -29,7 +29,7 @@ use super::{IncidentState, Incidents};
 #[cfg(test)]
 mod tests;
 
-/// In characters.
+/// Most characters of the author, and of the note.
 pub const MAX_BY: usize = 128;
 pub const MAX_NOTE: usize = 512;
 
@@ -85,7 +85,8 @@ pub(super) struct Storage {
     file: OnceLock<StateFile>,
     is_shared: AtomicBool,
     keeper: OnceLock<Box<dyn Keeper>>,
-    /// Locked for the whole of a change. It counts them, so that an earlier read does not undo one.
+    /// The number of changes made at the keeper, so that an earlier read does not undo one. It is locked for the whole
+    /// of a change.
     turn: tokio::sync::Mutex<u64>,
 }
 
@@ -96,9 +97,18 @@ struct Saved {
     acknowledgements: List,
 }
 
-/// The acknowledgements without an incident, and since when.
+/// The acknowledgements that had no incident at the last sweep.
 #[derive(Default)]
-struct Unused(Vec<(Acknowledgement, Instant)>);
+struct Unused {
+    orphans: Vec<Orphan>,
+}
+
+/// An acknowledgement for which this daemon knows no incident.
+struct Orphan {
+    acknowledgement: Acknowledgement,
+    /// The first of the sweeps in a row that have found it so.
+    since: Instant,
+}
 
 impl Incidents {
     /// Acknowledges a whole incident, or `only` some of its services. What others have acknowledged stays while it
@@ -109,7 +119,8 @@ impl Incidents {
         by: &str,
         note: &str,
     ) -> Result<Acknowledgement, Error> {
-        let (by, note) = (line("by", by, MAX_BY)?, line("note", note, MAX_NOTE)?);
+        let by = line("by", by, MAX_BY)?;
+        let note = line("note", note, MAX_NOTE)?;
         let mut new = Acknowledgement::new(incident, by, note, clock::now().millis());
         if let Some(only) = only {
             new = new.narrowed(incident, only.clone());
@@ -117,11 +128,12 @@ impl Incidents {
         if !new.holds_for(incident) {
             return Err(Error::Ending);
         }
-        let is_repeated = |it: &Acknowledgement| it.has_author_of(&new) && it.only == new.only;
+        let is_superseded = |given: &Acknowledgement| {
+            let is_repeated = given.has_author_of(&new) && given.only == new.only;
+            given.is_about(incident) && (is_repeated || !given.holds_for(incident))
+        };
         let add = |list: &mut List| {
-            list.retain(|it| {
-                !it.is_about(incident) || (it.holds_for(incident) && !is_repeated(it))
-            });
+            list.retain(|given| !is_superseded(given));
             list.push(new.clone());
             let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
             if fits { Ok(()) } else { Err(Error::Full) }
@@ -135,15 +147,15 @@ impl Incidents {
         &self,
         (incident, only): (&Incident, Option<&BTreeSet<ArcStr>>),
     ) -> Result<(), Error> {
-        let Some(only) = only else { return self.remove(|it| it.is_about(incident)).await };
+        let Some(only) = only else { return self.remove(|given| given.is_about(incident)).await };
         let narrow = |list: &mut List| {
-            if list.iter().any(|it| it.is_for_whole() && it.holds_for(incident)) {
+            if list.iter().any(|given| given.is_for_whole() && given.holds_for(incident)) {
                 return Err(Error::Whole(incident.id.clone()));
             }
-            for given in list.iter_mut().filter(|it| it.is_about(incident)) {
+            for given in list.iter_mut().filter(|given| given.is_about(incident)) {
                 given.only.retain(|name| !only.contains(name));
             }
-            list.retain(|it| it.is_for_whole() || !it.only.is_empty());
+            list.retain(|given| given.is_for_whole() || !given.only.is_empty());
             Ok(())
         };
         self.change(narrow).await
@@ -176,7 +188,7 @@ impl Incidents {
         let mut has_failed = false;
         while self.storage.is_shared.load(Relaxed) {
             let result = self.refresh().await;
-            if let (Err(error), false) = (&result, has_failed) {
+            if !has_failed && let Err(error) = &result {
                 warn!(%error, "Cannot read the acknowledgements; will retry");
             }
             has_failed = result.is_err();
@@ -189,6 +201,7 @@ impl Incidents {
         let before = *self.storage.turn.lock().await;
         let text = keeper.read().await?;
         let turn = self.storage.turn.lock().await;
+        // The text may be older than a change that was made while it was read.
         if *turn == before {
             self.copy(decode(&text)).await;
         }
@@ -201,7 +214,7 @@ impl Incidents {
             housekeeping::tick(SWEEP_EVERY).await;
             let due = unused.due(&self.present(), Instant::now());
             if !due.is_empty()
-                && let Err(error) = self.remove(|it| due.contains(it)).await
+                && let Err(error) = self.remove(|given| due.contains(given)).await
             {
                 warn!(%error, "Cannot drop old acknowledgements; will retry");
             }
@@ -210,12 +223,13 @@ impl Incidents {
 
     async fn remove(&self, is_meant: impl Fn(&Acknowledgement) -> bool) -> Result<(), Error> {
         let remove = |list: &mut List| {
-            list.retain(|it| !is_meant(it));
+            list.retain(|given| !is_meant(given));
             Ok(())
         };
         self.change(remove).await
     }
 
+    /// Edits the list and stores it. `edit` runs again whenever another daemon has changed the list first.
     async fn change(&self, edit: impl Fn(&mut List) -> Result<(), Error>) -> Result<(), Error> {
         let unavailable = |why: &str| Error::Unavailable(why.to_owned());
         let turn = timeout(TURN_WAIT, self.storage.turn.lock()).await;
@@ -254,7 +268,7 @@ impl Incidents {
         }
     }
 
-    /// Returns whether the list is another than before.
+    /// Publishes the list. Returns whether it differs from the one before.
     fn show(&self, list: &[Acknowledgement]) -> bool {
         self.present.send_if_modified(|present| {
             let differs = *present.acknowledgements != *list;
@@ -267,31 +281,36 @@ impl Incidents {
 }
 
 impl Unused {
-    /// Those that are to be dropped. Only the time counts in which this daemon has known all that fails.
+    /// The acknowledgements to drop. Only the time counts in which this daemon has known all that fails.
     fn due(&mut self, present: &IncidentState, now: Instant) -> List {
-        let is_complete = present.is_sampled && !present.is_warming_up && !present.is_stale;
-        if !is_complete || present.acknowledgements.is_empty() {
-            self.0.clear();
+        if !present.has_all_pages() || present.acknowledgements.is_empty() {
+            self.orphans.clear();
             return List::new();
         }
         let mut active: Vec<_> =
-            present.history.incidents().filter(|it| !it.is_closed).cloned().collect();
+            present.history.incidents().filter(|incident| !incident.is_closed).cloned().collect();
         // Other daemons may know of an earlier beginning.
         for incident in &mut active {
             incident.began = Millis::MIN;
         }
-        let last = std::mem::take(&mut self.0);
-        let since =
-            |one: &Acknowledgement| last.iter().find(|it| it.0 == *one).map_or(now, |it| it.1);
-        let all = present.acknowledgements.iter();
-        let unused = all.filter(|it| !active.iter().any(|incident| it.is_about(incident)));
-        self.0 = unused.map(|it| (it.clone(), since(it))).collect();
-        self.0.iter().filter(|it| now - it.1 >= UNUSED_FOR).map(|it| it.0.clone()).collect()
+        let before = mem::take(&mut self.orphans);
+        for given in present.acknowledgements.iter() {
+            if active.iter().any(|incident| given.is_about(incident)) {
+                continue;
+            }
+            let known = before.iter().find(|orphan| orphan.acknowledgement == *given);
+            let since = known.map_or(now, |orphan| orphan.since);
+            self.orphans.push(Orphan { acknowledgement: given.clone(), since });
+        }
+        let due = self.orphans.iter().filter(|orphan| now - orphan.since >= UNUSED_FOR);
+        due.map(|orphan| orphan.acknowledgement.clone()).collect()
     }
 }
 
+/// The trimmed text of a field, which must be one line of at `most` so many characters.
 fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
-    let (text, count) = (text.trim(), text.trim().chars().count());
+    let text = text.trim();
+    let count = text.chars().count();
     if count > most {
         let problem = format!("too many characters in `{field}`: {count}; the limit is {most}");
         return Err(Error::Invalid(problem));

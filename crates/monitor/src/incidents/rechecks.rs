@@ -12,7 +12,7 @@ use arcstr::ArcStr;
 use tokio::time::{Instant, sleep};
 
 use rollcall_judge::{
-    incident::{ServiceFailure, ServiceStates},
+    incident::{Awaited, ServiceFailure, ServiceStates},
     page::{
         Page,
         timing::{PROBE, RECOVERY, duration, has_passed},
@@ -40,58 +40,90 @@ const MAX_HEALTHY: usize = 16;
 /// to tip back.
 const MAX_FAILING: usize = 100;
 
-/// Never returns.
+/// When extra probes were last asked for, by the name of a service or the id of an instance.
+type ProbedAt = HashMap<ArcStr, Instant>;
+
+/// What has had extra probes so recently that it gets no more for the moment.
+#[derive(Default)]
+struct Recent {
+    /// The services whose passing instances were probed because of a failure: their own, or a related service's.
+    services: ProbedAt,
+    /// The instances at the place of a failure.
+    neighbours: ProbedAt,
+    /// The services whose recovery is watched.
+    recovered: ProbedAt,
+    /// The services whose test for intermittent errors wants further results.
+    undecided: ProbedAt,
+}
+
+/// Asks for the probes that each state of the incidents waits for. Never returns.
 pub async fn run(incidents: &Incidents, check_table: &CheckTable) {
-    let (mut changes, mut probed) = (incidents.changes(), HashMap::<ArcStr, Instant>::new());
+    let mut changes = incidents.changes();
     let mut before = Arc::<ServiceStates>::default();
-    let mut neighbours = HashMap::<ArcStr, Instant>::new();
-    let mut recovered = HashMap::<ArcStr, Instant>::new();
-    let mut undecided = HashMap::<ArcStr, Instant>::new();
+    let mut recent = Recent::default();
     loop {
-        let pause =
-            if undecided.is_empty() && neighbours.is_empty() { duration(PROBE) } else { TICK };
+        let pause = recent.pause();
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
             // A probe that says nothing changes nothing, and is made again.
-            () = sleep(pause), if neighbours.len() + recovered.len() + undecided.len() > 0 => {}
+            () = sleep(pause), if recent.may_repeat() => {}
         }
-        probed.retain(|_, at| at.elapsed() < PAUSE);
-        neighbours.retain(|_, at| at.elapsed() < duration(PROBE));
-        let present = incidents.present();
-        let services = Arc::clone(&present.services);
-        let mut due = of_recovered(&services, &mut recovered, check_table);
-        let follow_ups = of_undecided(incidents, &mut undecided, check_table);
+        recent.services.retain(|_, at| at.elapsed() < PAUSE);
+        recent.neighbours.retain(|_, at| at.elapsed() < duration(PROBE));
+        let services = Arc::clone(&incidents.present().services);
+        let mut due = of_recovered(&services, &mut recent.recovered, check_table);
+        let follow_ups = of_undecided(incidents, &mut recent.undecided, check_table);
         for (name, ServiceFailure { awaited, .. }) in services.failures() {
-            if awaited.failing_since
-                > before.failure(name).and_then(|last| last.awaited.failing_since)
-            {
-                let mut critical = checks_with(check_table, name, &[Status::Critical]);
-                critical.sort_by_cached_key(|check| check.slot.last_started());
-                due.extend(critical.into_iter().take(MAX_FAILING));
+            // A page asks for each round of probes by a later moment, so that no round is made twice.
+            let last_round = before.failure(name).and_then(|last| last.awaited.failing_since);
+            if awaited.failing_since > last_round {
+                due.extend(failing_checks(check_table, name));
             }
-            for id in &awaited.neighbours {
-                if neighbours.len() < MAX_NEIGHBOURS && !neighbours.contains_key(id) {
-                    neighbours.insert(id.clone(), Instant::now());
-                    due.extend(quickest_checks(check_table, id));
-                }
-            }
-            if awaited.passing && !probed.contains_key(name) {
-                probed.insert(name.clone(), Instant::now());
-                due.extend(passing_checks(check_table, name));
-            }
-            for related in awaited.dependencies.iter().chain(&awaited.dependents) {
-                if let Entry::Vacant(entry) = probed.entry(related.clone()) {
-                    entry.insert(Instant::now());
-                    let healthy = &[Status::Passing, Status::Warning];
-                    due.extend(
-                        checks_with(check_table, related, healthy).into_iter().take(MAX_HEALTHY),
-                    );
-                }
-            }
+            recent.add_awaited(name, awaited, check_table, &mut due);
         }
         before = services;
         probe_all(check_table, &follow_ups, &due).await;
+    }
+}
+
+impl Recent {
+    /// Whether probes may fall due again although the incidents do not change.
+    fn may_repeat(&self) -> bool {
+        !self.neighbours.is_empty() || !self.recovered.is_empty() || !self.undecided.is_empty()
+    }
+
+    /// How long to wait before looking for such probes.
+    fn pause(&self) -> Duration {
+        if self.undecided.is_empty() && self.neighbours.is_empty() { duration(PROBE) } else { TICK }
+    }
+
+    /// Adds to `due` the checks that may show the cause or the extent of a service's failure, unless they are recent.
+    fn add_awaited(
+        &mut self,
+        service: &ArcStr,
+        awaited: &Awaited,
+        check_table: &CheckTable,
+        due: &mut Vec<Arc<Check>>,
+    ) {
+        for id in &awaited.neighbours {
+            if self.neighbours.len() < MAX_NEIGHBOURS && !self.neighbours.contains_key(id) {
+                self.neighbours.insert(id.clone(), Instant::now());
+                due.extend(quickest_checks(check_table, id));
+            }
+        }
+        if awaited.passing && !self.services.contains_key(service) {
+            self.services.insert(service.clone(), Instant::now());
+            due.extend(passing_checks(check_table, service));
+        }
+        for related in awaited.dependencies.iter().chain(&awaited.dependents) {
+            if let Entry::Vacant(entry) = self.services.entry(related.clone()) {
+                entry.insert(Instant::now());
+                let healthy =
+                    checks_with(check_table, related, &[Status::Passing, Status::Warning]);
+                due.extend(healthy.into_iter().take(MAX_HEALTHY));
+            }
+        }
     }
 }
 
@@ -108,11 +140,12 @@ async fn probe_all(check_table: &CheckTable, follow_ups: &[Arc<Check>], rechecks
 /// the first failure, so such a service gets only a few more probes in its whole outage.
 fn of_recovered(
     services: &ServiceStates,
-    probed: &mut HashMap<ArcStr, Instant>,
+    probed: &mut ProbedAt,
     check_table: &CheckTable,
 ) -> Vec<Arc<Check>> {
     probed.retain(|_, at| at.elapsed() < duration(PROBE));
-    let (now, mut due) = (clock::now().millis(), Vec::new());
+    let now = clock::now().millis();
+    let mut due = Vec::new();
     for (name, known) in services.all() {
         let is_watched = matches!(known.page, Page::Closing { .. })
             && !known.is_recovery_in_doubt
@@ -137,7 +170,7 @@ fn has_rested(check: &Check, period: Duration) -> bool {
 /// The checks to probe so that errors behind a single address are found in seconds instead of minutes.
 fn of_undecided(
     incidents: &Incidents,
-    probed: &mut HashMap<ArcStr, Instant>,
+    probed: &mut ProbedAt,
     check_table: &CheckTable,
 ) -> Vec<Arc<Check>> {
     // An agent has few targets of most services, and decides on no page.
@@ -153,7 +186,7 @@ fn of_undecided(
         {
             continue;
         }
-        for check in passing_checks(check_table, name).filter(|it| it.wants_results()) {
+        for check in passing_checks(check_table, name).filter(|check| check.wants_results()) {
             probed.insert(name.clone(), Instant::now());
             // After a failure or a request for a pause, the schedule knows better.
             if check.slot.read_numbers().last_outcome == Some(Outcome::Success)
@@ -166,12 +199,19 @@ fn of_undecided(
     due
 }
 
-/// Some of those of a service that allow extra probes, and are not about to run anyway. A rare one may be costly.
+/// The critical checks of a service, beginning with the one whose last probe is the oldest.
+fn failing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item = Arc<Check>> {
+    let mut critical = checks_with(check_table, service, &[Status::Critical]);
+    critical.sort_by_cached_key(|check| check.slot.last_started());
+    critical.into_iter().take(MAX_FAILING)
+}
+
+/// Some passing checks of a service that allow extra probes, and are not about to run anyway. A rare one may be costly.
 fn passing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item = Arc<Check>> {
     let all = checks_with(check_table, service, &[Status::Passing, Status::Warning]);
-    let allowed = all.into_iter().filter(|it| {
-        let schedule = &it.definition.schedule;
-        it.definition.is_frequent()
+    let allowed = all.into_iter().filter(|check| {
+        let schedule = &check.definition.schedule;
+        check.definition.is_frequent()
             && schedule.pace.confirm_probes > 0
             && schedule.interval > duration(PROBE)
     });
@@ -185,9 +225,10 @@ fn checks_with(check_table: &CheckTable, service: &str, statuses: &[Status]) -> 
 
 /// The frequent checks of an instance, or else any one: a rare check may be costly for its target.
 fn quickest_checks(check_table: &CheckTable, instance: &str) -> Vec<Arc<Check>> {
-    let mut checks = check_table.instance(instance).map(|it| it.checks).unwrap_or_default();
-    checks.retain(|it| it.definition.probe.pushed().is_none());
-    checks.sort_by_key(|it| it.definition.schedule.interval);
-    checks.truncate(checks.iter().filter(|it| it.definition.is_frequent()).count().max(1));
+    let mut checks = check_table.instance(instance).map(|view| view.checks).unwrap_or_default();
+    checks.retain(|check| check.definition.probe.pushed().is_none());
+    checks.sort_by_key(|check| check.definition.schedule.interval);
+    let frequent = checks.iter().filter(|check| check.definition.is_frequent()).count();
+    checks.truncate(frequent.max(1));
     checks
 }

@@ -15,16 +15,18 @@ const MAX_WAIT: Duration = Duration::from_secs(3);
 pub(crate) type Waiting = Vec<oneshot::Sender<()>>;
 
 impl Incidents {
-    /// Returns at once unless this daemon is a hub.
+    /// Waits until the leader's incidents have been read and adopted. Returns at once unless this daemon is a hub.
     pub async fn catch_up(&self) {
         let (request, release) = oneshot::channel();
-        if self.waiting.lock().as_mut().map(|all| all.push(request)).is_some() {
-            let caught_up = async {
-                drop(release.await);
-                self.adopted().await;
-            };
-            drop(timeout(MAX_WAIT, caught_up).await);
+        match self.waiting.lock().as_mut() {
+            Some(waiting) => waiting.push(request),
+            None => return,
         }
+        let caught_up = async {
+            drop(release.await);
+            self.adopted().await;
+        };
+        drop(timeout(MAX_WAIT, caught_up).await);
     }
 
     /// The requests since the last call. None waits before the first.

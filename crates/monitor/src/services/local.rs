@@ -7,7 +7,10 @@ use tokio_util::task::TaskTracker;
 
 use rollcall_judge::{
     error_rate::Errors,
-    incident::{Millis, Neighbour, Place, Symptom, Trace, sample::Failure},
+    incident::{
+        Millis, Neighbour, Place, Symptom, Trace,
+        sample::{Component, Failure},
+    },
     service::State,
 };
 use rollcall_model::{
@@ -49,7 +52,7 @@ impl Population for Local {
 
     fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
         let mut visit = self.check_table.visit();
-        while visit.advance(|instance| look(&Held(instance))) {}
+        while visit.advance(|instance| look(&Held { instance })) {}
     }
 
     fn has_changed(&self) -> bool {
@@ -73,106 +76,135 @@ impl Population for Local {
     }
 }
 
-pub struct Held<'a>(pub InstanceRef<'a>);
+/// An instance that the check table holds, as a subject.
+pub struct Held<'a> {
+    pub instance: InstanceRef<'a>,
+}
 
 impl Subject for Held<'_> {
     fn service(&self) -> ArcStr {
-        self.0.service().shared()
+        self.instance.service().shared()
     }
 
     fn key(&self) -> u64 {
-        hash::check(self.0.service().as_str(), self.0.id().as_str())
+        hash::check(self.instance.service().as_str(), self.instance.id().as_str())
     }
 
     fn has_passed(&self) -> Option<bool> {
-        Some(self.0.checks().iter().all(|it| it.slot.read_numbers().last_success.is_some()))
+        let checks = self.instance.checks();
+        Some(checks.iter().all(|check| check.slot.read_numbers().last_success.is_some()))
     }
 
     fn as_neighbour(&self) -> Option<Neighbour> {
-        let mut all = self.0.checks().iter().map(|it| &it.definition);
-        all.clone().find(|it| it.probe.pushed().is_none())?;
-        let is_costly = !all.any(|it| it.is_frequent() && it.schedule.pace.confirm_probes > 0);
-        let results = self.0.checks().iter().map(|it| it.slot.read_numbers());
-        let void = results.filter(|it| matches!(it.last_outcome, Some(Outcome::Inconclusive(_))));
-        let last_inconclusive = void.filter_map(|it| it.last_started).max().map(Timestamp::millis);
-        Some(Neighbour { id: self.0.id().shared(), is_costly, last_inconclusive })
+        let checks = self.instance.checks();
+        // A result that is pushed cannot be asked for.
+        if checks.iter().all(|check| check.definition.probe.pushed().is_some()) {
+            return None;
+        }
+        let allows_extra_probes = checks.iter().any(|check| {
+            check.definition.is_frequent() && check.definition.schedule.pace.confirm_probes > 0
+        });
+        let last_inconclusive = checks
+            .iter()
+            .map(|check| check.slot.read_numbers())
+            .filter(|stats| matches!(stats.last_outcome, Some(Outcome::Inconclusive(_))))
+            .filter_map(|stats| stats.last_started)
+            .max();
+        Some(Neighbour {
+            id: self.instance.id().shared(),
+            is_costly: !allows_extra_probes,
+            last_inconclusive: last_inconclusive.map(Timestamp::millis),
+        })
     }
 
     fn places(&self) -> Vec<Place> {
-        self.0.checks().iter().flat_map(|it| places(it)).collect()
+        self.instance.checks().iter().flat_map(|check| places(check)).collect()
     }
 
     fn meta(&self) -> &Pairs {
-        self.0.meta()
+        self.instance.meta()
     }
 
     fn tags(&self) -> Vec<ArcStr> {
-        self.0.to_instance().tags.iter().map(|tag| tag.as_str().into()).collect()
+        self.instance.to_instance().tags.iter().map(|tag| tag.as_str().into()).collect()
     }
 
     fn state(&self, for_operators: bool) -> State {
-        self.0.contribution(for_operators)
+        self.instance.contribution(for_operators)
     }
 
     fn follows_node(&self) -> bool {
-        self.0.failing_node().is_some()
+        self.instance.failing_node().is_some()
     }
 
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
-        let host = self.0.to_instance().endpoint.host;
+        let host = self.instance.to_instance().endpoint.host;
         // Where a scheduled job runs is not known.
         let is_known = !matches!(host, Host::Ip(ip) if ip.is_unspecified());
         (is_known.then(|| host.to_string().into()), None)
     }
 
     fn failure(&self) -> Option<Failure> {
-        let of = |all: &[Arc<Check>]| all.iter().filter_map(|it| failure(it)).reduce(Failure::with);
-        let found = of(self.0.checks()).or_else(|| of(self.0.failing_node()?))?;
-        Some(Failure { instance: self.0.id().shared(), ..found })
+        let of = |checks: &[Arc<Check>]| {
+            checks.iter().filter_map(|check| failure(check)).reduce(Failure::with)
+        };
+        let found = of(self.instance.checks()).or_else(|| of(self.instance.failing_node()?))?;
+        Some(Failure { instance: self.instance.id().shared(), ..found })
     }
 
     fn each_check(&self, look: &mut dyn FnMut(ArcStr, State, Millis)) {
-        for check in self.0.checks() {
+        for check in self.instance.checks() {
             let changed = check.slot.read_numbers().changed.unwrap_or_default();
             look(check.definition.id.shared(), check.slot.contribution(true), changed.millis());
         }
     }
 
     fn last_passed(&self) -> Option<Millis> {
-        let (mut latest, mut earliest) = (None, None);
-        for check in self.0.checks() {
+        let mut latest: Option<Timestamp> = None;
+        let mut earliest_frequent: Option<Timestamp> = None;
+        for check in self.instance.checks() {
             let stats = check.slot.read_numbers();
             if matches!(stats.last_outcome, Some(Outcome::Failure(_))) {
                 return None;
             }
             latest = latest.max(stats.last_success);
             // A process that hangs still passes its TCP check, while another waits for its timeout.
-            if check.definition.is_frequent() {
-                earliest = earliest.into_iter().chain(stats.last_success).min();
+            if check.definition.is_frequent()
+                && let Some(passed) = stats.last_success
+                && earliest_frequent.is_none_or(|earliest| passed < earliest)
+            {
+                earliest_frequent = Some(passed);
             }
         }
-        earliest.or(latest).map(Timestamp::millis)
+        earliest_frequent.or(latest).map(Timestamp::millis)
     }
 }
 
 /// What the last probes of a check have met.
 fn places(check: &Check) -> Vec<Place> {
     let Some(Endpoint { host, port }) = check.target.destination() else { return Vec::new() };
+    if check.definition.probe.pushed().is_some() {
+        return Vec::new();
+    }
     let (name, address) = match host {
-        _ if check.definition.probe.pushed().is_some() => return Vec::new(),
         Host::Ip(ip) if ip.is_unspecified() => return Vec::new(),
         Host::Ip(ip) => (None, Some(SocketAddr::new(*ip, *port))),
         Host::Name(name) => (Some(name.as_str()), None),
     };
+    // The attempts only add the address that a name has led to, and the certificate.
     let may_say_more = name.is_some() || check.slot.read_numbers().chain_expiry.is_some();
     let attempts = if may_say_more { check.slot.attempts() } else { Vec::new() };
-    let peer = address.or_else(|| attempts.iter().rev().find_map(|it| it.peer));
-    let certificate = attempts.iter().rev().find_map(|it| it.certificate.as_deref());
+    let peer = address.or_else(|| attempts.iter().rev().find_map(|attempt| attempt.peer));
+    let certificate = attempts.iter().rev().find_map(|attempt| attempt.certificate.as_deref());
     Place::of_probe(name, peer, certificate).collect()
 }
 
+/// How a check fails; `None` unless it is critical.
 fn failure(check: &Check) -> Option<Failure> {
-    let stats = Some(check.slot.read()).filter(|stats| stats.status == Status::Critical)?;
+    let stats = check.slot.read();
+    if stats.status != Status::Critical {
+        return None;
+    }
     let since = stats.changed.unwrap_or_else(clock::now).millis();
     let is_unconfirmed = !check.slot.is_shared()
         && !check.definition.is_job()
@@ -206,7 +238,7 @@ fn failure(check: &Check) -> Option<Failure> {
         last_failed: stats.last_started.map(Timestamp::millis),
         last_report: last_passed.filter(|_| stats.streak.failures() == 1),
         reason,
-        components,
+        components: components.into_iter().map(Component::from).collect(),
         detail,
         ..failure
     })

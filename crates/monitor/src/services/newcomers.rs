@@ -5,7 +5,7 @@
 //!
 //! The time for starting belongs to the service: an instance that replaces one that never passed gets what is left.
 
-use std::collections::HashMap;
+use std::{cmp::Reverse, collections::HashMap};
 
 use arcstr::ArcStr;
 
@@ -18,13 +18,23 @@ use rollcall_model::Millis;
 /// The instances of one sample, by their keys.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
-    /// Sorted once the sample is complete.
+    /// The instances that are not new, sorted once the sample is complete.
     established: Vec<u64>,
     new: HashMap<u64, Start>,
-    /// By service, the new instances that have failed and just gone without a replacement: when each came and went.
-    unreplaced: HashMap<ArcStr, Vec<(Millis, Millis)>>,
+    /// By service, the new instances that have failed and just gone without a replacement. The oldest is last.
+    unreplaced: HashMap<ArcStr, Vec<Departure>>,
 }
 
+/// An instance as one sample finds it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Sighting<'a> {
+    /// See [`Subject::key`](super::population::Subject::key).
+    pub(super) key: u64,
+    pub(super) service: &'a ArcStr,
+    pub(super) state: State,
+}
+
+/// The time that a new instance has for starting.
 #[derive(Debug, Clone)]
 struct Start {
     service: ArcStr,
@@ -32,6 +42,15 @@ struct Start {
     has_failed: bool,
     /// Whether its failures count already.
     is_over: bool,
+}
+
+/// A new instance that has failed, and has gone without ever passing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Departure {
+    /// Its [`Start::since`], which a replacement inherits.
+    came: Millis,
+    /// When a sample first lacked it.
+    went: Millis,
 }
 
 impl Roster {
@@ -43,60 +62,81 @@ impl Roster {
     /// when it is.
     pub(super) fn add(
         &mut self,
-        (key, service, state): (u64, &ArcStr, State),
+        sighting: Sighting<'_>,
         before: &Self,
         first_seen: impl FnOnce() -> Option<Millis>,
     ) -> bool {
-        let start = if matches!(state, State::Passing | State::Warning | State::Stale) {
-            None
-        } else {
-            before.new.get(&key).cloned().or_else(|| {
-                let since = (!before.is_established(key)).then(first_seen)??;
-                Some(Start { service: service.clone(), since, has_failed: false, is_over: false })
-            })
-        };
-        let Some(mut start) = start else {
-            self.established.push(key);
+        let Some(mut start) = before.start_of(sighting, first_seen) else {
+            self.established.push(sighting.key);
             return false;
         };
-        start.has_failed |= state == State::Critical;
-        self.new.insert(key, start);
+        start.has_failed |= sighting.state == State::Critical;
+        self.new.insert(sighting.key, start);
         true
     }
 
-    /// Call it once all instances have been added.
+    /// The start with which an instance enters the next roster; `None` if it is not new.
+    fn start_of(
+        &self,
+        sighting: Sighting<'_>,
+        first_seen: impl FnOnce() -> Option<Millis>,
+    ) -> Option<Start> {
+        let Sighting { key, service, state } = sighting;
+        // A stale instance has served too, until its results stopped.
+        if matches!(state, State::Passing | State::Warning | State::Stale) {
+            return None;
+        }
+        if let Some(start) = self.new.get(&key) {
+            return Some(start.clone());
+        }
+        if self.is_established(key) {
+            return None;
+        }
+        let since = first_seen()?;
+        Some(Start { service: service.clone(), since, has_failed: false, is_over: false })
+    }
+
+    /// Settles how much time each new instance has left. Call it once all instances have been added.
     pub(super) fn complete(&mut self, before: &Self, now: Millis) {
         self.established.sort_unstable();
-        self.unreplaced.clone_from(&before.unreplaced);
-        for (key, start) in &before.new {
-            if start.has_failed && !self.new.contains_key(key) && !self.is_established(*key) {
-                self.unreplaced.entry(start.service.clone()).or_default().push((start.since, now));
-            }
-        }
-        self.unreplaced.retain(|_, all| {
-            all.retain(|(_, went)| !has_passed(*went, CLOSING, now));
-            all.sort_unstable_by(|a, b| b.cmp(a));
-            !all.is_empty()
-        });
+        self.note_departures(before, now);
         // The youngest replaces the oldest. It may have come before that went.
         let mut starts: Vec<_> = self.new.values_mut().collect();
-        starts.sort_unstable_by_key(|it| -it.since);
+        starts.sort_unstable_by_key(|start| -start.since);
         for start in starts {
-            let gone = self.unreplaced.get_mut(&start.service);
-            if let Some((since, _)) = gone
-                .and_then(|all| all.pop_if(|(_, went)| !has_passed(start.since, CLOSING, *went)))
+            if let Some(departures) = self.unreplaced.get_mut(&start.service)
+                && let Some(replaced) =
+                    departures.pop_if(|oldest| !has_passed(start.since, CLOSING, oldest.went))
             {
-                start.since = start.since.min(since);
+                start.since = start.since.min(replaced.came);
             }
             start.is_over |= has_passed(start.since, STARTING, now);
         }
+    }
+
+    /// Adds the failed newcomers that have gone since the roster `before`, and forgets those that went long ago.
+    fn note_departures(&mut self, before: &Self, now: Millis) {
+        self.unreplaced.clone_from(&before.unreplaced);
+        for (key, start) in &before.new {
+            if start.has_failed && !self.new.contains_key(key) && !self.is_established(*key) {
+                let departure = Departure { came: start.since, went: now };
+                self.unreplaced.entry(start.service.clone()).or_default().push(departure);
+            }
+        }
+        self.unreplaced.retain(|_, departures| {
+            departures.retain(|departure| !has_passed(departure.went, CLOSING, now));
+            departures.sort_unstable_by_key(|departure| Reverse(*departure));
+            !departures.is_empty()
+        });
     }
 
     /// Since when a new instance is starting, which it is only while `others_serve`. Once it has counted as failing it
     /// goes on doing so, or its outage would seem to have ended.
     pub(super) fn starting_since(&mut self, key: u64, others_serve: bool) -> Option<Millis> {
         let start = self.new.get_mut(&key)?;
-        start.is_over |= !others_serve;
+        if !others_serve {
+            start.is_over = true;
+        }
         (!start.is_over).then_some(start.since)
     }
 
@@ -126,7 +166,7 @@ mod tests {
             (32, 7, State::Critical, Some(32)),
         ] {
             let (mut roster, now) = (Roster::default(), minute * 60_000);
-            roster.add((key, &service, state), &before, || Some(now));
+            roster.add(Sighting { key, service: &service, state }, &before, || Some(now));
             roster.complete(&before, now);
             assert_eq!(
                 roster.starting_since(key, true).map(|it| it / 60_000),

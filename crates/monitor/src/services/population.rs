@@ -22,10 +22,10 @@ pub trait Population: Send + Sync {
     /// Calls `look` for every instance that is not counted because it brings its verdict. That may not be known yet.
     fn each_stated(&self, _look: &mut dyn FnMut(&dyn Subject, Option<Handover<'_>>)) {}
 
-    /// The same for those that this daemon probes, if [`Self::each`] does not show their probes.
+    /// Calls `look` for every instance that this daemon probes, if [`Self::each`] does not show their probes.
     fn each_probed(&self, _look: &mut dyn FnMut(&dyn Subject)) {}
 
-    /// Takes what these have added to a sample's surroundings, and adds what other daemons have found.
+    /// Takes what [`Self::each_probed`] has added to a sample's surroundings, and adds what other daemons have found.
     fn exchange(&self, _sample: &mut Sample) {}
 
     /// Tells other daemons of the last sample, and of the pages that have come of it.

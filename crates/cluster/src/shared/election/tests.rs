@@ -152,7 +152,7 @@ async fn all_lead_after_some_seconds_without_etcd_and_one_when_it_is_back() {
     let third = c.shared.campaign(CHAT);
     until("all lead", || {
         let others = [second.leads(), third.leads()];
-        assert!(first.leads() && (others == [false; 2] || began.elapsed() > PATIENCE));
+        assert!(first.leads() && (others == [false; 2] || began.elapsed() > MAX_DOUBT));
         others == [true; 2]
     })
     .await;

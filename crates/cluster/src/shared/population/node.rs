@@ -11,15 +11,16 @@ use rollcall_monitor::{
     services::population::Subject,
 };
 
-use super::{Rows, key};
+use super::{key, rows::Rows};
 
+/// A node of the catalog, as a subject.
 pub(super) struct Node<'a> {
     rows: Rows<'a>,
     pub(super) name: &'a ArcStr,
 }
 
 impl<'a> Node<'a> {
-    /// `None` unless a daemon has checks of it.
+    /// `None` unless a daemon has checks of the node.
     pub(super) fn new(rows: Rows<'a>, name: &'a ArcStr) -> Option<Self> {
         rows.node_checks(name).next().map(|_| Self { rows, name })
     }
@@ -64,7 +65,7 @@ impl Subject for Node<'_> {
         self.rows.is_stale
     }
 
-    /// Its checks say nothing about whether its instances can be reached.
+    /// A node's checks say nothing about whether its instances can be reached.
     fn location(&self) -> (Option<ArcStr>, Option<ArcStr>) {
         (None, None)
     }

@@ -9,7 +9,7 @@ use rollcall_judge::{
     Machine,
     page::{Hold, Page},
 };
-use rollcall_model::{Observation, clock::played};
+use rollcall_model::{Observation, Outcome, Reason, clock::played};
 use rollcall_monitor::{
     Monitor,
     checks::{CheckTable, CommandSenders, Source, checkpoint::Checkpoint},
