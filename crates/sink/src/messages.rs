@@ -1,8 +1,8 @@
 //! Tells people of incidents and notices, in a chat or on a pager.
 //!
-//! `plan` compares a receiver's `view` of the present incidents with what it was told last, and `wording`
-//! words the difference; `notices` does both for what is no outage. A message waits in the outbox as data; `format` makes the body when it is sent,
-//! so that no key is ever stored. Until then, `backlog` keeps it up to date.
+//! `plan` compares an `audience`'s `view` of the present incidents with what it was told last, and `wording` words the
+//! difference; `notices` does both for what is no outage. A message waits in the outbox as data; `format` makes the
+//! body when it is sent, so that no key is ever stored. Until then, `backlog` keeps it up to date.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -16,6 +16,7 @@ use tracing::warn;
 
 mod acknowledged;
 mod aliases;
+mod audience;
 mod backlog;
 mod format;
 mod message;
@@ -41,17 +42,17 @@ use rollcall_monitor::{
 use rollcall_outbound::http::{Client, Error};
 use rollcall_runtime::metrics::outbound::Outbound as Metrics;
 
+pub use self::{
+    audience::Audience,
+    format::Format,
+    message::{Severity, Summary},
+    standby::Standby,
+};
 use self::{
     backlog::Attention,
     message::Event,
     notices::{NoticePlan, Outlook},
     plan::Plan,
-};
-pub use self::{
-    format::Format,
-    message::{Severity, Summary},
-    standby::Standby,
-    view::Audience,
 };
 pub(crate) use self::{
     message::{Message, whole_seconds},
@@ -123,12 +124,17 @@ impl Announcer {
         let mut plan = Plan::new(told.into_iter(), clock::now().millis());
         let mut notices = match &self.observed {
             Some(observed) => observed.notices.subscribe(),
-            None => watch::channel(None).1,
+            None => {
+                // A channel without a sender has no notices, and never wakes the loop.
+                let (_, closed) = watch::channel(None);
+                closed
+            }
         };
         if let Some(standby) = &mut self.standby {
             standby.resume(delivery);
         }
-        let (mut changes, mut stall) = (self.incidents.changes(), Stall::default());
+        let mut changes = self.incidents.changes();
+        let mut stall = Stall::default();
         loop {
             self.catch_up(&mut stall, delivery).await;
             let latest = notices.borrow_and_update().clone();
@@ -142,7 +148,7 @@ impl Announcer {
                 None => delivery.extend(due),
             }
             delivery.revise(|waiting| backlog::revise(waiting, plan.attention(&waiting[0].key)));
-            // A daemon of a cluster never is, so that a stall shows.
+            // A daemon of a cluster is never idle, so that a stall shows as a late tick.
             let is_idle = !present.history.is_active() && self.standby.is_none();
             tokio::select! {
                 () = stall.ended() => {}
@@ -173,7 +179,9 @@ impl Announcer {
             audience: &self.audience,
             leaders: self.standby.as_ref().and_then(Standby::leaders_notices).as_ref(),
             is_muted: &|service| self.incidents.mutes.cover(service),
-            is_shared: &|service| self.observed.as_ref().is_some_and(|it| it.is_shared(service)),
+            is_shared: &|service| {
+                self.observed.as_ref().is_some_and(|observed| observed.is_shared(service))
+            },
             now: clock::now().millis(),
         });
         if let Some(standby) = &mut self.standby {
@@ -184,6 +192,7 @@ impl Announcer {
 }
 
 impl Messenger {
+    /// Posts a message. If the receiver refuses its content, it gets a second try without what is not essential.
     pub(crate) async fn post(&self, message: &Message) -> Result<Response<String>, Error> {
         let message = &message.as_of(clock::now().millis()).into_owned().at(self.site.as_deref());
         let body = self.format.render(message, &self.urgency);
@@ -192,7 +201,7 @@ impl Messenger {
             result => return result,
         };
         let plain = self.format.render_without_extras(message);
-        let Some(plain) = plain.filter(|it| *it != body) else { return Err(error) };
+        let Some(plain) = plain.filter(|plain| *plain != body) else { return Err(error) };
         let answer = self.client.post_json(plain.into_bytes()).await?;
         warn!(receiver = self.client.name(), %error, "A message was only accepted without its link, mention and priority");
         Ok(answer)
@@ -206,8 +215,8 @@ impl Receiver<Message> for Messenger {
 
     async fn send(&self, batch: &[Arc<Message>]) -> Result<(), Error> {
         for message in batch.iter().filter(|message| self.format.takes(message)) {
-            // Only a new incident rings there, and the key of a resolved one opens a new one.
-            if message.memory.rings_again && matches!(self.format, Format::PagerDuty { .. }) {
+            // Only a new incident rings at PagerDuty, and the key of a resolved one opens a new one.
+            if message.bookkeeping.rings_again && matches!(self.format, Format::PagerDuty { .. }) {
                 self.post(&message.closed(Event::Ended)).await?;
             }
             self.post(message).await?;

@@ -1,5 +1,7 @@
 //! The words of a message about an acknowledgement.
 
+use arcstr::ArcStr;
+
 use rollcall_judge::incident::Acknowledgement;
 
 use super::{
@@ -12,27 +14,41 @@ use super::{
 pub(super) fn message(
     update: Message,
     view: &View<'_>,
-    (given, earlier): (&Acknowledgement, &[&Acknowledgement]),
+    given: &Acknowledgement,
+    earlier: &[&Acknowledgement],
 ) -> Message {
     let part = &*view.incident;
-    let failing = part.services.iter().filter(|(_, it)| it.ended.is_none()).map(|it| it.0);
-    let mut covered: Vec<_> = failing.filter(|it| given.covers(part, it)).cloned().collect();
-    covered.sort_by_key(|it| part.services[it].follows_another());
-    let is_further = |it: &&&Acknowledgement| {
-        !it.has_author_of(given) && covered.iter().any(|name| it.covers(part, name))
-    };
-    let others: Vec<_> =
-        earlier.iter().filter(is_further).map(|it| it.by.as_str().into()).collect();
+    let mut covered: Vec<_> = part
+        .services
+        .iter()
+        .filter(|(name, member)| member.ended.is_none() && given.covers(part, name))
+        .map(|(name, _)| name.clone())
+        .collect();
+    // Only the first few are named, so those that explain the others go before them.
+    covered.sort_by_key(|name| part.services[name].follows_another());
+    let other_authors: Vec<ArcStr> = earlier
+        .iter()
+        .filter(|other| !other.has_author_of(given))
+        .filter(|other| covered.iter().any(|name| other.covers(part, name)))
+        .map(|other| other.by.as_str().into())
+        .collect();
     let gaps: Vec<_> = view.coverage.gaps(part).cloned().collect();
-    let lines = [
-        (!given.note.is_empty()).then(|| given.note.clone()),
-        (!others.is_empty()).then(|| format!("Already acknowledged by {}", names(&others))),
-        (!gaps.is_empty()).then(|| format!("Not acknowledged: {}", names(&gaps))),
-    ];
-    let what = if covered.is_empty() { update.memory.lead.to_string() } else { names(&covered) };
+
+    let mut lines = Vec::new();
+    if !given.note.is_empty() {
+        lines.push(inert(&given.note));
+    }
+    if !other_authors.is_empty() {
+        lines.push(inert(&format!("Already acknowledged by {}", names(&other_authors))));
+    }
+    if !gaps.is_empty() {
+        lines.push(inert(&format!("Not acknowledged: {}", names(&gaps))));
+    }
+    let what =
+        if covered.is_empty() { update.bookkeeping.lead.to_string() } else { names(&covered) };
     Message {
         title: inert(&format!("Acknowledged by {}: {what}", given.by)),
-        lines: Some(lines.iter().flatten().map(|it| inert(it)).collect()),
+        lines: Some(lines),
         acknowledged_by: Some(inert(&given.by)),
         ..update
     }

@@ -39,12 +39,14 @@ pub(super) struct OpenKeys {
     pub(super) notices: BTreeSet<Topic>,
 }
 
+/// The receiver's keys for this daemon's incidents, and the keys that another daemon has left open.
 #[derive(Debug, Default)]
 pub(super) struct Aliases {
-    /// By this daemon's own key.
+    /// The aliases by this daemon's own key.
     all: BTreeMap<String, Alias>,
-    /// What another daemon has last proclaimed, and when it was last seen to lead.
+    /// What another daemon has last proclaimed as the leader.
     leaders: OpenKeys,
+    /// When another daemon was last seen to lead.
     heard: Option<Instant>,
 }
 
@@ -52,8 +54,9 @@ pub(super) struct Aliases {
 struct Alias {
     /// The key for the receiver.
     key: String,
-    /// The last message, and when it fell due.
+    /// The last message about the incident.
     last: Arc<Message>,
+    /// When the last message fell due.
     since: Instant,
     /// Whether this daemon sends under the key, and so has to end it.
     is_fixed: bool,
@@ -74,12 +77,12 @@ impl Aliases {
     pub(super) fn note(&mut self, message: &Arc<Message>, is_sent: bool) {
         let before = self.all.remove(&message.key);
         // The leader may tell of a relapse under another key.
-        let stays_fixed = before.as_ref().is_some_and(|it| it.is_fixed && it.is_open());
+        let stays_fixed = before.as_ref().is_some_and(|alias| alias.is_fixed && alias.is_open());
         let alias = Alias {
-            key: before.map_or_else(|| message.receivers_key().to_owned(), |it| it.key),
+            key: before.map_or_else(|| message.receivers_key().to_owned(), |alias| alias.key),
             last: Arc::clone(message),
             since: Instant::now(),
-            is_fixed: stays_fixed || is_sent || message.memory.is_alone,
+            is_fixed: stays_fixed || is_sent || message.bookkeeping.began_without_etcd,
         };
         self.all.insert(message.key.clone(), alias);
     }
@@ -87,7 +90,8 @@ impl Aliases {
     /// Takes over the keys of the leader, if that is another daemon.
     pub(super) fn follow(&mut self, leaders: Option<OpenKeys>, history: &History) {
         if let Some(leaders) = leaders {
-            (self.leaders, self.heard) = (leaders, Some(Instant::now()));
+            self.leaders = leaders;
+            self.heard = Some(Instant::now());
         }
         if !self.is_matching() {
             return;
@@ -95,13 +99,15 @@ impl Aliases {
         let unmatched = self.all.iter().filter(|(_, alias)| {
             !alias.is_fixed && alias.is_open() && !self.leaders.open.contains_key(&alias.key)
         });
-        for own in unmatched.map(|(own, _)| own.clone()).collect::<Vec<_>>() {
+        let own_keys: Vec<_> = unmatched.map(|(own, _)| own.clone()).collect();
+        for own in own_keys {
             if let Some(key) = self.find(&own, history) {
                 self.assign(&own, &key);
             }
         }
     }
 
+    /// Whether the keys of the last leader can still become aliases.
     fn is_matching(&self) -> bool {
         self.heard.is_some_and(|at| at.elapsed() < MATCHING)
     }
@@ -110,10 +116,11 @@ impl Aliases {
     /// other. But of incidents that merge, the leader may have kept another than this daemon.
     fn find(&self, own: &str, history: &History) -> Option<String> {
         let mut free = self.not_held(|alias| alias.is_fixed || !alias.is_merged()).peekable();
+        // Without a free key, the search through the history is spared.
         free.peek()?;
         let ids = [own, self.all.get(own)?.last.incident.as_str()];
-        let failing =
-            failing(history.incidents().filter(|it| it.ids().any(|id| ids.contains(&id))));
+        let is_own = |incident: &&Incident| incident.ids().any(|id| ids.contains(&id));
+        let failing = failing(history.incidents().filter(is_own));
         free.find(|(_, end)| is_about(end, &failing)).map(|(key, _)| key.clone())
     }
 
@@ -126,15 +133,17 @@ impl Aliases {
         }
     }
 
-    /// The leader's keys, without those of the aliases that `count`.
+    /// The leader's keys, without that of any alias that `holds` its key.
     fn not_held(
         &self,
-        count: fn(&Alias) -> bool,
+        holds: fn(&Alias) -> bool,
     ) -> impl Iterator<Item = (&String, &Arc<Message>)> {
-        let held: HashSet<_> = self.all.values().filter(|it| count(it)).map(|it| &it.key).collect();
+        let held: HashSet<_> =
+            self.all.values().filter(|alias| holds(alias)).map(|alias| &alias.key).collect();
         self.leaders.open.iter().filter(move |(key, _)| !held.contains(key))
     }
 
+    /// The keys that a former leader has left open and that match no incident here, each with its end.
     fn orphans(&self) -> impl Iterator<Item = (&String, &Arc<Message>)> {
         self.not_held(|alias| alias.is_fixed || alias.is_open())
     }
@@ -159,11 +168,12 @@ impl Aliases {
     pub(super) fn apply(&mut self, message: &Arc<Message>, is_sent: bool) -> Arc<Message> {
         let mut message = Arc::clone(message);
         if let Some(alias) = self.all.get_mut(&message.key) {
-            alias.is_fixed |= is_sent;
             if alias.key != message.receivers_key() {
-                Arc::make_mut(&mut message).memory.alias = Some(alias.key.clone());
+                Arc::make_mut(&mut message).bookkeeping.alias = Some(alias.key.clone());
             }
             if is_sent {
+                // This daemon ends the key from here on, so it must not become an orphan.
+                alias.is_fixed = true;
                 self.leaders.open.remove(&alias.key);
             }
         }
@@ -178,7 +188,8 @@ impl Aliases {
     /// What this daemon proclaims while it leads.
     pub(super) fn open_keys(&self, notices: BTreeSet<Topic>) -> OpenKeys {
         let own = self.all.values().filter(|alias| alias.is_open());
-        let own = own.map(|it| (it.key.clone(), Arc::new(it.last.fallback_end(&it.key))));
+        let own =
+            own.map(|alias| (alias.key.clone(), Arc::new(alias.last.fallback_end(&alias.key))));
         let orphans = self.orphans().map(|(key, end)| (key.clone(), Arc::clone(end)));
         OpenKeys { open: own.chain(orphans).collect(), notices }
     }
@@ -191,6 +202,7 @@ fn failing<'a>(incidents: impl Iterator<Item = &'a Incident>) -> HashSet<Failure
     ongoing.map(|(name, _)| FailureKey::of(name, false)).collect()
 }
 
+/// Whether a message tells of any of the `failing` services.
 fn is_about(message: &Message, failing: &HashSet<FailureKey>) -> bool {
-    message.memory.troubles.iter().any(|trouble| failing.contains(trouble))
+    message.bookkeeping.troubles.iter().any(|trouble| failing.contains(trouble))
 }

@@ -46,25 +46,36 @@ enum Tone {
     Good,
 }
 
+/// A link below a message.
+#[derive(Debug, Clone, Copy)]
+struct Link<'a> {
+    /// The word that is shown.
+    text: &'static str,
+    url: &'a str,
+}
+
 impl Format {
     /// Whether the receiver keeps a list of open incidents, and so has to hear the end of each.
     pub const fn keeps_state(&self) -> bool {
         matches!(self, Self::PagerDuty { .. } | Self::Template(_))
     }
 
+    /// Whether the receiver gets a message at all.
     pub(super) fn takes(&self, message: &Message) -> bool {
-        let is_unaware = matches!(self, Self::Template(it) if !it.knows_acknowledgements());
         if message.is_acknowledgement() {
-            return !is_unaware;
+            return !matches!(self, Self::Template(template) if !template.knows_acknowledgements());
         }
         message.event != Event::Merged || self.keeps_state()
     }
 
     /// The body without what a receiver may refuse although it is not essential; `None` for a template.
     pub(super) fn render_without_extras(&self, message: &Message) -> Option<String> {
+        if matches!(self, Self::Template(_)) {
+            return None;
+        }
         let mut plain = Message { link: None, ..message.clone() };
         plain.about.runbook_url = None;
-        (!matches!(self, Self::Template(_))).then(|| self.render(&plain, &Urgency::default()))
+        Some(self.render(&plain, &Urgency::default()))
     }
 
     pub(super) fn render(&self, message: &Message, urgency: &Urgency) -> String {
@@ -100,10 +111,11 @@ impl Message {
         self.about.runbook_url.as_deref().filter(|_| !self.event.is_last())
     }
 
-    /// Each with its text.
-    fn links(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let both = [("Details", self.short_link()), ("Runbook", self.runbook())];
-        both.into_iter().filter_map(|(text, link)| Some((text, link?)))
+    /// The link to the details, and then that to the runbook, as far as the message has them.
+    fn links(&self) -> impl Iterator<Item = Link<'_>> {
+        let details = self.short_link().map(|url| Link { text: "Details", url });
+        let runbook = self.runbook().map(|url| Link { text: "Runbook", url });
+        details.into_iter().chain(runbook)
     }
 
     /// As many lines as fit, each as `escape` writes its characters.
@@ -111,24 +123,30 @@ impl Message {
         self.text_below("", escape)
     }
 
-    /// The same, beginning with the rest of the title if the `heading` is cut.
+    /// The text below a `heading`. It begins with the rest of the title if the heading is cut.
     fn text_below(&self, heading: &str, escape: Escape) -> String {
-        let (mut text, title) = (String::new(), fit(&self.title, usize::MAX, escape));
-        let shown = heading.strip_suffix('…').filter(|_| heading != title);
-        let rest =
-            shown.and_then(|it| title.strip_prefix(it)).filter(|it| it.len() <= 2 * MAX_LINE);
-        let lines = self
-            .lateness()
-            .into_iter()
-            .chain(self.lines())
-            .map(|line| fit(&line, MAX_LINE, escape));
-        for line in rest.map(|it| format!("…{it}")).into_iter().chain(lines) {
+        let lines = self.lateness().into_iter().chain(self.lines());
+        let lines = lines.map(|line| fit(&line, MAX_LINE, escape));
+        let mut text = String::new();
+        for line in self.rest_of_title(heading, escape).into_iter().chain(lines) {
             if text.len() + line.len() + "\n…".len() > MAX_TEXT {
                 return text + "…";
             }
             text.extend([&line, "\n"]);
         }
         text.trim_end().to_owned()
+    }
+
+    /// The end of the title that a `heading` has cut off, unless it is longer than two lines.
+    fn rest_of_title(&self, heading: &str, escape: Escape) -> Option<String> {
+        let title = fit(&self.title, usize::MAX, escape);
+        // A title may end in an ellipsis of its own.
+        if heading == title {
+            return None;
+        }
+        let shown = heading.strip_suffix('…')?;
+        let rest = title.strip_prefix(shown)?;
+        (rest.len() <= 2 * MAX_LINE).then(|| format!("…{rest}"))
     }
 }
 
@@ -139,7 +157,9 @@ pub(super) const PLAIN: Escape = |_| None;
 
 /// A text of at most so many bytes, with no half of an escape at its end.
 fn fit(text: &str, most: usize, escape: Escape) -> String {
-    let (mut whole, mut cut) = (String::new(), 0);
+    let mut whole = String::new();
+    // The last end of a character that leaves room for the ellipsis.
+    let mut cut = 0;
     for character in text.chars() {
         match escape(character) {
             Some(escaped) => whole.push_str(escaped),
@@ -170,13 +190,18 @@ fn slack(message: &Message, mention: Option<&str>) -> Value {
     };
     let heading = fit(&message.title, MAX_HEADER - sign.len_utf8() - " ".len(), escape);
     let mut blocks = vec![json!({ "type": "header", "text": plain(&format!("{sign} {heading}")) })];
-    let text = Some(message.text_below(&heading, escape)).filter(|text| !text.is_empty());
-    blocks.extend(text.map(|text| json!({ "type": "section", "text": plain(&text) })));
-    let markup = |text| json!({ "type": "mrkdwn", "text": text, "verbatim": true });
-    blocks.extend(mention.map(|it| json!({ "type": "section", "text": markup(it.to_owned()) })));
+    let text = message.text_below(&heading, escape);
+    if !text.is_empty() {
+        blocks.push(json!({ "type": "section", "text": plain(&text) }));
+    }
+    let markup = |text: &str| json!({ "type": "mrkdwn", "text": text, "verbatim": true });
+    if let Some(mention) = mention {
+        blocks.push(json!({ "type": "section", "text": markup(mention) }));
+    }
     let mut footer = vec![plain(&fit(&message.footer(), MAX_LINE, escape))];
-    let link = |(text, link)| markup(format!("<{}|{text}>", fit(link, usize::MAX, escape)));
-    footer.extend(message.links().map(link));
+    for Link { text, url } in message.links() {
+        footer.push(markup(&format!("<{}|{text}>", fit(url, usize::MAX, escape))));
+    }
     blocks.push(json!({ "type": "context", "elements": footer }));
     // `text` is what a phone shows.
     json!({
@@ -202,15 +227,17 @@ fn teams(message: &Message, mention: Option<&str>) -> Value {
     }))];
     let text = message.text_below(&title, PLAIN);
     body.extend(text.lines().map(|line| block(json!({ "type": "TextRun", "text": line }))));
-    let (people, tag) =
-        (mention.unwrap_or_default().split_whitespace(), |id| format!("<at>{id}</at>"));
-    let tags = people.clone().map(tag).collect::<Vec<_>>().join(" ");
-    body.extend(mention.map(|_| json!({ "type": "TextBlock", "text": tags, "wrap": true })));
+    let tag = |id: &str| format!("<at>{id}</at>");
+    if let Some(people) = mention {
+        let tags = people.split_whitespace().map(tag).collect::<Vec<_>>().join(" ");
+        body.push(json!({ "type": "TextBlock", "text": tags, "wrap": true }));
+    }
     let footer = fit(&message.footer(), MAX_LINE, PLAIN);
     body.push(block(
         json!({ "type": "TextRun", "text": footer, "size": "small", "isSubtle": true }),
     ));
-    let action = |(text, url)| json!({ "type": "Action.OpenUrl", "title": text, "url": url });
+    let action =
+        |Link { text, url }| json!({ "type": "Action.OpenUrl", "title": text, "url": url });
     let mut card = json!({
         "type": "message",
         "summary": title,
@@ -225,9 +252,9 @@ fn teams(message: &Message, mention: Option<&str>) -> Value {
             },
         }],
     });
-    if mention.is_some() {
-        let entity = |id| json!({ "type": "mention", "text": tag(id), "mentioned": { "id": id, "name": id } });
-        let entities: Vec<_> = people.map(entity).collect();
+    if let Some(people) = mention {
+        let entity = |id: &str| json!({ "type": "mention", "text": tag(id), "mentioned": { "id": id, "name": id } });
+        let entities: Vec<_> = people.split_whitespace().map(entity).collect();
         card["attachments"][0]["content"]["msteams"] = json!({ "entities": entities });
     }
     card
@@ -250,7 +277,8 @@ fn discord(message: &Message, mention: Option<&str>) -> Value {
         '|' => Some(r"\|"),
         _ => None,
     });
-    let shown: Vec<_> = title.split(r"\\").map(|it| it.replace('\\', "")).collect();
+    // The rest of a title goes on in a block of code, so it is found by the title without its backslash escapes.
+    let shown: Vec<_> = title.split(r"\\").map(|piece| piece.replace('\\', "")).collect();
     let mut embed = json!({
         "title": title,
         "color": color,
@@ -262,15 +290,15 @@ fn discord(message: &Message, mention: Option<&str>) -> Value {
     }
     // Discord refuses a link to a host without a dot.
     let has_dot = |link: &str| {
-        Url::parse(link).is_ok_and(|it| it.host_str().is_some_and(|it| it.contains('.')))
+        Url::parse(link).is_ok_and(|url| url.host_str().is_some_and(|host| host.contains('.')))
     };
-    let of_title = message.short_link().filter(|it| has_dot(it));
+    let of_title = message.short_link().filter(|link| has_dot(link));
     if let Some(link) = of_title {
         embed["url"] = link.into();
     }
-    let others = message.links().skip(of_title.iter().count());
+    let others = message.links().skip(usize::from(of_title.is_some()));
     let fields: Vec<_> =
-        others.map(|(text, link)| json!({ "name": text, "value": link })).collect();
+        others.map(|Link { text, url }| json!({ "name": text, "value": url })).collect();
     if !fields.is_empty() {
         embed["fields"] = fields.into();
     }
@@ -289,8 +317,8 @@ fn ntfy(message: &Message, topic: &str, priority: Option<u8>) -> Value {
         Tone::Middling => (3, "yellow_circle"),
         Tone::Good => (2, "green_circle"),
     };
-    let (title, footer) =
-        (fit(&message.title, MAX_TITLE, PLAIN), fit(&message.footer(), MAX_LINE, PLAIN));
+    let title = fit(&message.title, MAX_TITLE, PLAIN);
+    let footer = fit(&message.footer(), MAX_LINE, PLAIN);
     let text = format!("{}\n{footer}", message.text_below(&title, PLAIN));
     let mut body = json!({
         "topic": topic,
@@ -314,19 +342,13 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
     if message.event.is_last() {
         return json!({ "routing_key": routing_key, "dedup_key": key, "event_action": "resolve" });
     }
-    // Such as that only the new version fails.
-    let statement = message.lines().into_iter().next().filter(|it| message.cause.contains(it));
-    let statement = statement.filter(|_| message.kind == Kind::Incident && !message.is_test);
-    let summary = [message.title.clone()]
-        .into_iter()
-        .chain(statement)
-        .chain(message.lateness())
-        .collect::<Vec<_>>()
-        .join("; ");
-    let is_over = message.memory.is_late && message.memory.meanwhile == Some(Meanwhile::Resolved);
+    let summary = pager_duty_summary(message);
+    // A page that arrives after its outage has been resolved is only information.
+    let is_over =
+        message.bookkeeping.is_late && message.bookkeeping.meanwhile == Some(Meanwhile::Resolved);
     // A test page keeps its severity, since PagerDuty's rules may route by that.
     let is_sample = message.is_test && message.severity == Severity::Warning;
-    let link = |(text, href)| json!({ "href": href, "text": text });
+    let link = |Link { text, url }| json!({ "href": url, "text": text });
     json!({
         "routing_key": routing_key,
         "dedup_key": key,
@@ -341,4 +363,21 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
             "custom_details": { "incident": message.incident, "evidence": message.text(PLAIN) },
         },
     })
+}
+
+/// The title, with what else somebody has to know who only gets a call or a text message.
+fn pager_duty_summary(message: &Message) -> String {
+    let mut parts = vec![message.title.clone()];
+    // The first line may be a statement of the cause, such as that only the new version fails.
+    if message.kind == Kind::Incident
+        && !message.is_test
+        && let Some(first_line) = message.lines().into_iter().next()
+        && message.cause.contains(&first_line)
+    {
+        parts.push(first_line);
+    }
+    if let Some(lateness) = message.lateness() {
+        parts.push(lateness);
+    }
+    parts.join("; ")
 }

@@ -5,7 +5,7 @@ use arcstr::ArcStr;
 use rollcall_model::clock;
 
 use super::{
-    message::{About, Event, Kind, Memory, Message, Service, Severity, whole_seconds},
+    message::{About, Bookkeeping, Event, Kind, Message, Service, Severity, whole_seconds},
     wording::inert,
 };
 use crate::{farewell, samples::TestPage};
@@ -13,7 +13,7 @@ use crate::{farewell, samples::TestPage};
 impl Message {
     /// The first and the last message about an outage that did not happen.
     pub(crate) fn samples(node: &str, link: Option<String>) -> [Self; 2] {
-        let (name, now) = (ArcStr::from("example"), clock::now().millis());
+        let now = clock::now().millis();
         let opened = Self {
             key: format!("test-{now}"),
             incident: "test".to_owned(),
@@ -27,7 +27,7 @@ impl Message {
                 "the only instance of example reports \"db\": DOWN (only a test)".to_owned(),
             ],
             services: vec![Service {
-                name,
+                name: ArcStr::from("example"),
                 failing: 1,
                 total: 1,
                 instances: vec!["example-1".into()],
@@ -44,18 +44,18 @@ impl Message {
             node: node.to_owned(),
             is_test: true,
             is_unresolved: false,
-            memory: Memory::default(),
+            bookkeeping: Bookkeeping::default(),
         };
         let title = "Test: resolved after 0s".to_owned();
         let ended = Self { event: Event::Ended, title, ..opened.clone() };
         [opened, ended]
     }
 
-    /// The one that says that all receivers have been removed.
+    /// The message that says that all receivers have been removed.
     pub(crate) fn farewell(node: &str) -> Self {
         let [sample, _] = Self::samples(node, None);
-        let (key, cause) =
-            (format!("farewell-{}", sample.began), vec![farewell::EFFECT.to_owned()]);
+        let key = format!("farewell-{}", sample.began);
+        let cause = vec![farewell::EFFECT.to_owned()];
         Self {
             incident: key.clone(),
             key,
@@ -66,7 +66,7 @@ impl Message {
             cause,
             services: Vec::new(),
             is_test: false,
-            memory: Memory { at: clock::now().millis(), ..Memory::default() },
+            bookkeeping: Bookkeeping { at: clock::now().millis(), ..Bookkeeping::default() },
             ..sample
         }
     }

@@ -37,28 +37,43 @@ const TAKEOVER: Duration = Duration::from_secs(10);
 /// How much longer than its lease a failed leader may have been silent when another takes over.
 const SLACK: Duration = Duration::from_secs(5);
 
-/// Messages that are left to the leader, with since when.
-type Kept = VecDeque<(Instant, Arc<Message>)>;
-
 /// This daemon's part in the election for one receiver.
 #[derive(Debug)]
 pub struct Standby {
     elections: Arc<dyn Elections>,
     name: String,
     lease: Duration,
-    /// `None` while it cannot deliver.
+    /// This daemon's candidacy; `None` while it cannot deliver.
     candidacy: Option<Box<dyn Candidacy>>,
     /// Since when its outbox has not been empty.
     busy_since: Option<Instant>,
     /// Since when it sends, as the leader or because it has made room.
     sends_since: Option<Instant>,
-    kept: Kept,
+    /// The messages that are left to the leader, oldest first.
+    kept: VecDeque<Kept>,
     /// The keys of messages that it has sent without etcd. They may have arrived after the leader's
     /// last one, so this daemon ends them too.
-    sent_alone: HashSet<String>,
+    sent_without_etcd: HashSet<String>,
     aliases: Aliases,
     /// The notices that this daemon has told of. Each daemon tells its own, unless the leader does.
     pub(super) notices: BTreeSet<Topic>,
+}
+
+/// A message that this daemon sends if it turns out to lead.
+#[derive(Debug)]
+struct Kept {
+    /// Since when the message has been kept.
+    since: Instant,
+    message: Arc<Message>,
+}
+
+/// The kept messages under one key that are still true, as indices among all kept messages.
+#[derive(Debug, Clone, Copy)]
+struct Span {
+    /// The first message that is not outdated.
+    first: usize,
+    /// The latest message.
+    latest: usize,
 }
 
 impl Standby {
@@ -71,8 +86,8 @@ impl Standby {
             candidacy,
             busy_since: None,
             sends_since: None,
-            kept: Kept::new(),
-            sent_alone: HashSet::new(),
+            kept: VecDeque::new(),
+            sent_without_etcd: HashSet::new(),
             aliases: Aliases::default(),
             notices: BTreeSet::new(),
         }
@@ -82,7 +97,7 @@ impl Standby {
     pub(super) fn resume(&mut self, delivery: &Delivery<Message>) {
         let outbox = delivery.outbox();
         let told = outbox.subjects().filter_map(|key| outbox.latest(key));
-        for message in told.filter(|it| it.topic().is_none()) {
+        for message in told.filter(|message| message.topic().is_none()) {
             self.aliases.note(message, outbox.is_waiting(&message.key));
         }
     }
@@ -94,11 +109,15 @@ impl Standby {
             return;
         }
         delivery.revise(|waiting| {
-            let is_own = waiting[0].topic().is_some() || self.sent_alone.contains(&waiting[0].key);
-            for message in waiting.iter().rev().filter(|_| !is_own) {
-                self.kept.push_front((Instant::now(), Arc::clone(message)));
+            // No other leader would send this daemon's notices, or end what it has sent without etcd.
+            let first = &waiting[0];
+            if first.topic().is_some() || self.sent_without_etcd.contains(&first.key) {
+                return waiting.iter().cloned().map(Some).collect();
             }
-            waiting.iter().map(|it| is_own.then(|| Arc::clone(it))).collect()
+            for message in waiting.iter().rev() {
+                self.kept.push_front(Kept { since: Instant::now(), message: Arc::clone(message) });
+            }
+            vec![None; waiting.len()]
         });
     }
 
@@ -112,7 +131,7 @@ impl Standby {
         let now = Instant::now();
         for message in due {
             self.aliases.note(&message, false);
-            self.kept.push_back((now, message));
+            self.kept.push_back(Kept { since: now, message });
         }
         self.aliases.follow(self.leaders_keys(), &present.history);
         // The others may be unable to deliver too, so one that has made room keeps everything.
@@ -121,30 +140,36 @@ impl Standby {
         let is_taking_over = self.sends_since.is_some_and(|since| now - since < TAKEOVER);
         let kept = std::mem::take(&mut self.kept);
         let to_send = self.to_send(&kept, present, delivery);
-        for (index, (since, message)) in kept.iter().enumerate() {
+        for (index, Kept { since, message }) in kept.iter().enumerate() {
             match to_send.get(message.key.as_str()) {
+                // A later message has made this one untrue.
                 Some(first) if index < *first => {}
                 Some(_) => delivery.extend([self.prepare(*since, message)]),
+                // The leader may yet turn out to have failed, or this daemon is about to repeat the message.
                 None if now - *since < self.lease + STANDBY || is_taking_over => {
-                    self.kept.push_back((*since, Arc::clone(message)));
+                    self.kept.push_back(Kept { since: *since, message: Arc::clone(message) });
                 }
+                // The leader has outlived the message by more than its lease, and is taken to have sent it.
                 None => delivery.assume(&self.aliases.apply(message, false)),
             }
         }
+        // While failures may be missing, the services of an orphan only seem to have recovered.
         if sends && !present.is_stale && !present.is_warming_up {
             delivery.extend(self.aliases.end_orphans(&present.history));
         }
         // By then an end is no longer kept, and a failed leader no longer proclaims its key.
         self.aliases.forget(self.lease + STANDBY * 2);
         self.proclaim(sends);
-        self.note_sent_alone(present, delivery);
+        self.note_sent_without_etcd(present, delivery);
         self.follow_delivery(delivery);
     }
 
     /// The notices that the leader has told of; `None` if this daemon sends.
     pub(super) fn leaders_notices(&self) -> Option<BTreeSet<Topic>> {
-        let follows = self.candidacy.as_ref().is_some_and(|it| !it.leads());
-        follows.then(|| self.leaders_keys().map(|it| it.notices).unwrap_or_default())
+        if self.candidacy.as_ref()?.leads() {
+            return None;
+        }
+        Some(self.leaders_keys().map(|keys| keys.notices).unwrap_or_default())
     }
 
     fn leaders_keys(&self) -> Option<OpenKeys> {
@@ -162,33 +187,33 @@ impl Standby {
     /// The keys whose messages are to be sent now, each with the index of the first that is not outdated.
     fn to_send<'a>(
         &self,
-        kept: &'a Kept,
+        kept: &'a VecDeque<Kept>,
         present: &IncidentState,
         delivery: &Delivery<Message>,
     ) -> HashMap<&'a str, usize> {
-        // The index of the latest message, and of the first that matters. The receiver may have had an
-        // end, so nothing before it is sent, nor the end itself if a relapse has followed. Nor is
-        // a message of another severity than the latest: it is no longer true.
-        let mut by_key = HashMap::<&str, (usize, usize)>::new();
-        for (index, (_, message)) in kept.iter().enumerate() {
-            let (latest, first) = by_key.entry(&message.key).or_insert((index, index));
-            let before = &kept[*latest].1;
+        let mut spans = HashMap::<&str, Span>::new();
+        for (index, Kept { message, .. }) in kept.iter().enumerate() {
+            let span = spans.entry(&message.key).or_insert(Span { first: index, latest: index });
+            let before = &kept[span.latest].message;
+            // The receiver may have had an end, so nothing before it is sent, nor the end itself if a relapse has
+            // followed. Nor is a message of another severity than the latest: it is no longer true.
             if message.event.is_last()
                 || before.event.is_last()
                 || before.severity != message.severity
             {
-                *first = index;
+                span.first = index;
             }
-            *latest = index;
+            span.latest = index;
         }
-        let due = by_key.into_iter().filter(|(key, (latest, _))| {
-            let (since, message) = &kept[*latest];
-            message.memory.is_alone
+        let due = spans.into_iter().filter(|(_, span)| {
+            let Kept { since, message } = &kept[span.latest];
+            // Whoever leads, this daemon goes on with what only it has told or is about to tell.
+            let is_own = message.bookkeeping.began_without_etcd
                 || delivery.outbox().is_waiting(&message.key)
-                || (message.event.is_last() && self.sent_alone.contains(*key))
-                || self.is_due(*since, message, present)
+                || (message.event.is_last() && self.sent_without_etcd.contains(&message.key));
+            is_own || self.is_due(*since, message, present)
         });
-        due.map(|(key, (_, first))| (key, first)).collect()
+        due.map(|(key, span)| (key, span.first)).collect()
     }
 
     /// Whether a leader sends a message that has been kept `since` then.
@@ -200,11 +225,15 @@ impl Standby {
         // The daemon that has failed was probably an owner of checks too. Until their new owners have
         // probed, the incidents rest on its verdicts.
         let is_confirmed = leads_since.elapsed() >= TAKEOVER && !present.is_stale;
+        if !is_confirmed && self.was_probably_sent(since) {
+            return false;
+        }
         let is_over = || {
             let mut all = present.history.incidents();
             all.any(|incident| incident.ended.is_some() && incident.is_known_as(&message.incident))
         };
-        (is_confirmed || !self.was_probably_sent(since)) && (message.event.is_last() || !is_over())
+        // Of an outage that is over, only the end is still true.
+        message.event.is_last() || !is_over()
     }
 
     /// Whether the former leader was still there when a message fell due.
@@ -212,21 +241,23 @@ impl Standby {
         self.sends_since.is_some_and(|leads_since| leads_since > since + self.lease + SLACK)
     }
 
-    /// A repetition does not ring again: for that, the pager's incident would be resolved first.
+    /// The message as this daemon sends it. A repetition does not ring again: for that, the pager's incident would be
+    /// resolved first.
     fn prepare(&mut self, since: Instant, message: &Arc<Message>) -> Arc<Message> {
         let mut message = self.aliases.apply(message, true);
-        if message.memory.rings_again && self.was_probably_sent(since) {
-            Arc::make_mut(&mut message).memory.rings_again = false;
+        if message.bookkeeping.rings_again && self.was_probably_sent(since) {
+            Arc::make_mut(&mut message).bookkeeping.rings_again = false;
         }
         message
     }
 
-    fn note_sent_alone(&mut self, present: &IncidentState, delivery: &Delivery<Message>) {
+    fn note_sent_without_etcd(&mut self, present: &IncidentState, delivery: &Delivery<Message>) {
         let outbox = delivery.outbox();
         if present.is_stale {
-            self.sent_alone.extend(outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned());
+            self.sent_without_etcd
+                .extend(outbox.subjects().filter(|key| outbox.is_waiting(key)).cloned());
         }
-        self.sent_alone.retain(|key| outbox.latest(key).is_some());
+        self.sent_without_etcd.retain(|key| outbox.latest(key).is_some());
     }
 
     /// Makes room for another leader while this one cannot deliver.

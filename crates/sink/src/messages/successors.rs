@@ -10,8 +10,9 @@ use std::{
 
 use rollcall_judge::incident::{History, Incident, Millis};
 
-use super::{message::Message, view::Audience};
+use super::{audience::Audience, message::Message};
 
+/// The incidents in which a receiver's parts of other incidents go on.
 #[derive(Debug, Default)]
 pub(super) struct Successors<'a> {
     /// The present and former ids of all incidents.
@@ -22,25 +23,20 @@ pub(super) struct Successors<'a> {
 
 impl<'a> Successors<'a> {
     pub(super) fn find(history: &'a History, audience: &Audience) -> Self {
-        let active = || history.incidents().filter(|it| !it.is_closed);
-        let has_ended = |incident: &Incident, by: Millis| {
-            let mut later =
-                incident.services.iter().filter(|(_, it)| it.ended.is_none_or(|at| at > by));
-            !later.any(|(name, _)| audience.has(incident, name))
-        };
-        let mut next = HashMap::new();
-        for incident in active() {
+        let mut next = HashMap::<&str, &str>::new();
+        for incident in history.incidents().filter(|incident| !incident.is_closed) {
             for (name, member) in audience.continued_in(incident) {
                 let was_left = |other: &&Incident| {
+                    let there = other.services.get(name);
                     other.id != incident.id
-                        && other.services.get(name).is_some_and(|it| it.ended == Some(member.since))
+                        && there.is_some_and(|former| former.ended == Some(member.since))
                 };
-                let former = history.incidents().find(was_left);
-                let former =
-                    former.filter(|it| !next.contains_key(&*it.id) && has_ended(it, member.since));
-                next.extend(
-                    former.into_iter().flat_map(Incident::ids).map(|id| (id, &*incident.id)),
-                );
+                let Some(former) = history.incidents().find(was_left) else { continue };
+                // While another of the receiver's services still fails in the former incident, the messages stay there.
+                if !next.contains_key(&*former.id) && has_ended_for(audience, former, member.since)
+                {
+                    next.extend(former.ids().map(|id| (id, &*incident.id)));
+                }
             }
         }
         Self { known: history.incidents().flat_map(Incident::ids).collect(), next }
@@ -50,8 +46,15 @@ impl<'a> Successors<'a> {
     pub(super) fn of(&self, last: &Message) -> String {
         // The id of its latest message may have been lost with a kill.
         let own = if self.known.contains(&*last.incident) { &last.incident } else { &last.key };
-        let all = iter::successors(Some(own.as_str()), |id| self.next.get(id).copied());
+        let chain = iter::successors(Some(own.as_str()), |id| self.next.get(id).copied());
         // Two services that have changed places form a cycle.
-        all.take(self.next.len() + 1).last().unwrap_or(own).to_owned()
+        chain.take(self.next.len() + 1).last().unwrap_or(own).to_owned()
     }
+}
+
+/// Whether all services of an audience had ceased to fail in an incident `by` then.
+fn has_ended_for(audience: &Audience, incident: &Incident, by: Millis) -> bool {
+    let members = incident.services.iter();
+    let mut later = members.filter(|(_, member)| member.ended.is_none_or(|ended| ended > by));
+    !later.any(|(name, _)| audience.has(incident, name))
 }

@@ -1,5 +1,6 @@
 //! A body of the user's own, in the language of Jinja.
 
+use arcstr::ArcStr;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, value::Serde};
 use serde::{Serialize, de::IgnoredAny};
 use tracing::error;
@@ -25,7 +26,7 @@ struct Variables {
 }
 
 impl Template {
-    /// Tries it on samples, so that a mistake shows before an outage does.
+    /// Tries the template on samples, so that a mistake shows before an outage does.
     pub(crate) fn new(source: String, is_json: bool) -> Result<Self, String> {
         let template = Self { source, is_json };
         for sample in Message::samples("node", Some("https://rollcall.example/ui/".to_owned())) {
@@ -34,7 +35,7 @@ impl Template {
         Ok(template)
     }
 
-    /// Any other would take a message about one for bad news, and may ring for it.
+    /// Whether the template tells acknowledgements apart. Any other would take one for bad news, and may ring for it.
     pub(super) fn knows_acknowledgements(&self) -> bool {
         self.source.contains("acknowledged_by")
     }
@@ -49,7 +50,8 @@ impl Template {
     }
 
     fn try_render(&self, message: &Message) -> Result<String, String> {
-        let (mut environment, is_json) = (Environment::new(), self.is_json);
+        let is_json = self.is_json;
+        let mut environment = Environment::new();
         environment.set_fuel(Some(FUEL));
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
         environment.set_auto_escape_callback(move |_| {
@@ -71,15 +73,20 @@ impl Template {
 impl Variables {
     fn of(message: &Message) -> Self {
         let key = message.receivers_key().to_owned();
-        let (text, mut message) =
-            (message.text(PLAIN), Message { key, lines: None, ..message.clone() });
+        let text = message.text(PLAIN);
+        let mut message = Message { key, lines: None, ..message.clone() };
         // Whoever registers an instance chooses its names.
-        let services = message.services.iter_mut();
-        let names = services
-            .flat_map(|it| it.instances.iter_mut().chain(&mut it.follows).chain([&mut it.name]));
-        for name in names.chain([&mut message.memory.lead]) {
-            *name = inert(name).into();
+        let make_inert = |name: &mut ArcStr| *name = inert(name).into();
+        for service in &mut message.services {
+            make_inert(&mut service.name);
+            for instance in &mut service.instances {
+                make_inert(instance);
+            }
+            if let Some(dependency) = &mut service.follows {
+                make_inert(dependency);
+            }
         }
+        make_inert(&mut message.bookkeeping.lead);
         message.node = inert(&message.node);
         Self { message, text }
     }

@@ -26,7 +26,7 @@ pub(crate) async fn run_messages(
     .await;
 }
 
-/// The same for any announcer.
+/// Runs any announcer as [`run_messages`] runs its own.
 pub(crate) async fn run_announcer(
     mut announcer: Announcer,
     file: PathBuf,

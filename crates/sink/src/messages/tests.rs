@@ -220,7 +220,7 @@ fn a_partial_outage_or_errors_that_become_total_are_news_and_do_not_ring_again()
             rig.within(if has_errors { 61 } else { 1 }),
             ["Update: web is down: connection timed out"]
         );
-        assert!(!rig.last().memory.rings_again);
+        assert!(!rig.last().bookkeeping.rings_again);
         rig.is_silent_for(600);
     }
 }
@@ -231,7 +231,7 @@ fn an_outage_that_release_0_3_has_told_is_no_news() {
     rig.world.fail("redis web");
     rig.within(1);
     let mut told = rig.last().clone();
-    told.memory.extent = None;
+    told.bookkeeping.extent = None;
     rig.plan = Plan::new([told.into()].into_iter(), rig.world.now);
     rig.is_silent_for(600);
 }
@@ -434,7 +434,7 @@ fn a_service_that_goes_down_within_a_known_incident_is_news() {
     for _ in 0..2 {
         rig.world.fail("web-2 web-3");
         assert_eq!(rig.within(1), ["Update: web and x fail: nothing answers at host a"]);
-        assert!(rig.last().memory.rings_again);
+        assert!(rig.last().bookkeeping.rings_again);
         rig.world.heal("web-2 web-3");
         rig.is_silent_for(600);
     }
@@ -598,7 +598,7 @@ fn hook(config: Value) -> Result<Hook, String> {
 /// A message about many targets that write at length what chats act on.
 fn hostile() -> Message {
     let detail = "\"}\n``` <!channel> @everyone [x](http://x) & \u{1b}[2J é".repeat(9);
-    let components = vec![("db".to_owned(), detail.clone())];
+    let components = vec![("db".to_owned(), detail.clone()).into()];
     let lines: Vec<_> = (0..30).map(|n| format!("{}{n}-1", "s".repeat(120))).collect();
     let mut rig = Rig::new(World::of(&lines));
     rig.world.fail_as("s", &Failure { detail, components, ..Failure::default() });

@@ -14,6 +14,28 @@ pub struct Urgency {
     priority: Option<u8>,
 }
 
+/// The mentions that a chat acts on.
+struct MentionSyntax {
+    /// The name of the chat.
+    chat: &'static str,
+    /// A regular expression for a mention that notifies somebody.
+    pattern: &'static str,
+    /// The forms that a warning suggests.
+    forms: &'static str,
+}
+
+const SLACK: MentionSyntax = MentionSyntax {
+    chat: "Slack",
+    pattern: r"<[@!][^\s>]+>|\B@(?:here|channel|everyone)\b",
+    forms: "`@here`, `<@MEMBER_ID>` or `<!subteam^GROUP_ID>`",
+};
+
+const DISCORD: MentionSyntax = MentionSyntax {
+    chat: "Discord",
+    pattern: r"<@[&!]?\d+>|\B@(?:here|everyone)\b",
+    forms: "`@here`, `@everyone`, `<@USER_ID>` or `<@&ROLE_ID>`",
+};
+
 impl Urgency {
     /// Refuses what would notify nobody, since no receiver says so.
     pub(crate) fn new(
@@ -21,7 +43,7 @@ impl Urgency {
         priority: Option<u8>,
         format: Option<&Format>,
     ) -> Result<Self, String> {
-        if priority.is_some_and(|it| !(1..=5).contains(&it)) {
+        if priority.is_some_and(|priority| !(1..=5).contains(&priority)) {
             return Err("`priority` must be from 1 to 5".to_owned());
         }
         let Some(mention) = mention.map(str::trim) else {
@@ -50,26 +72,25 @@ impl Urgency {
     }
 }
 
-/// What is wrong with a mention that a chat takes, but shows as plain text. Releases have accepted it, so it is no error.
+/// What is wrong with a mention that a chat takes, but shows as plain text. Releases have accepted it, so it is no
+/// error.
 pub(crate) fn idle_mention(mention: &str, format: FormatName) -> Option<String> {
-    let (chat, pattern, forms) = if format == FormatName::Slack {
-        (
-            "Slack",
-            r"<[@!][^\s>]+>|\B@(?:here|channel|everyone)\b",
-            "`@here`, `<@MEMBER_ID>` or `<!subteam^GROUP_ID>`",
-        )
+    let MentionSyntax { chat, pattern, forms } = if format == FormatName::Slack {
+        SLACK
     } else if format == FormatName::Discord {
-        (
-            "Discord",
-            r"<@[&!]?\d+>|\B@(?:here|everyone)\b",
-            "`@here`, `@everyone`, `<@USER_ID>` or `<@&ROLE_ID>`",
-        )
+        DISCORD
     } else {
         return None;
     };
     let rest = Regex::new(pattern).expect("a valid expression").replace_all(mention, " ");
-    let idle = rest.split_whitespace().find(|it| it.starts_with('@') || it.starts_with("<@"));
-    let idle = idle.or_else(|| (rest == mention).then_some(mention))?;
+    let attempt =
+        rest.split_whitespace().find(|word| word.starts_with('@') || word.starts_with("<@"));
+    let idle = match attempt {
+        Some(word) => word,
+        // No part of it notifies anybody, as with a bare id.
+        None if rest == mention => mention,
+        None => return None,
+    };
     Some(format!("{chat} notifies nobody for the `mention` {idle:?}; write {forms}"))
 }
 

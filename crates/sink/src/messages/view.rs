@@ -1,48 +1,21 @@
 //! An incident as far as it concerns one receiver.
 
-use std::{
-    borrow::Cow,
-    collections::{BTreeMap, HashSet},
-    time::Duration,
-};
+use std::{borrow::Cow, collections::BTreeMap, iter};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
-    incident::{
-        Coverage, Incident, Member, Millis, ServiceFailure, ServiceState, ServiceStates, Step,
-    },
+    incident::{Coverage, Incident, Member, Millis, ServiceFailure, ServiceStates, Step},
     page::{Tracker, timing::has_passed},
 };
-use rollcall_model::{compact::Pairs, hash};
-use rollcall_monitor::{incidents::IncidentState, profiles::Profiles};
+use rollcall_model::hash;
+use rollcall_monitor::profiles::Profiles;
 
-use super::message::{Event, Severity};
-use crate::{links::Links, selection::Selection};
-
-/// Who is told, and by whom.
-#[derive(Debug, Clone, Default)]
-pub struct Audience {
-    pub selection: Selection,
-    /// A service that it never hears of.
-    pub exempt: &'static str,
-    pub min_severity: Severity,
-    /// The same for what is no outage.
-    pub min_notice_severity: Severity,
-    /// How long others have to acknowledge an incident before it is told.
-    pub delay: Duration,
-    pub remind_every: Option<Duration>,
-    /// Whether a message rings, so that an end and a relapse would ring again.
-    pub is_pager: bool,
-    pub links: Links,
-    pub node: String,
-    /// Whether the daemon knows only some instances of its services, and so never that one is down.
-    pub is_partial: bool,
-    /// Whether it is a team's, and others are told of the daemon's blind spots. It then only gets a ticket for those
-    /// that leave its own services without a result.
-    pub leaves_blind_spots: bool,
-}
+use super::{
+    audience::Audience,
+    message::{Event, Severity},
+};
 
 /// The part of an incident that concerns an audience, at one moment.
 #[derive(Debug)]
@@ -57,113 +30,36 @@ pub(super) struct View<'a> {
     pub(super) now: Millis,
 }
 
+/// A fact about a service that follows no dependency: that it fails, that it pages, or that a part of it fails while
+/// it pages.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Trouble {
+    pub(super) key: FailureKey,
+    /// The severity of a message that tells of this fact.
+    pub(super) severity: Severity,
+    /// Whether the fact is a reason for a message to a receiver that has not heard of it.
+    pub(super) is_news: bool,
+}
+
+/// A fact about how far an outage reaches beyond its troubles.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Spread {
+    pub(super) key: FailureKey,
+    /// Whether the service that the fact is about pages, and has no excuse.
+    pub(super) pages: bool,
+}
+
+/// The identity of a [`Trouble`] or a [`Spread`]. It is a hash, since a message may keep thousands, and it is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct FailureKey(u64);
+
 /// A service of the view that fails in the last sample.
 struct Failing<'a> {
     name: &'a ArcStr,
     member: &'a Member,
     failure: &'a ServiceFailure,
-    /// What it is to the audience, unless it has an excuse.
+    /// The severity of the failure for the audience, unless it has an excuse.
     severity: Severity,
-}
-
-/// That a service fails, pages or is down. It is a hash, since a message may keep thousands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct FailureKey(u64);
-
-impl FailureKey {
-    pub(super) fn of(service: &str, pages: bool) -> Self {
-        Self(hash::check(service, if pages { "major" } else { "" }))
-    }
-
-    fn down(service: &str) -> Self {
-        Self(hash::check(service, "down"))
-    }
-}
-
-impl Audience {
-    pub(super) fn hears_of(&self, service: &str, labels: &Pairs) -> bool {
-        service != self.exempt && self.selection.takes(service, labels)
-    }
-
-    /// Whether it hears of a service in an incident.
-    pub(super) fn has(&self, incident: &Incident, service: &str) -> bool {
-        incident.services.get(service).is_some_and(|it| self.hears_of(service, &it.labels))
-    }
-
-    /// Its services that have come to an incident from another, and follow an outage of other people there too.
-    pub(super) fn continued_in<'a>(
-        &self,
-        incident: &'a Incident,
-    ) -> impl Iterator<Item = (&'a ArcStr, &'a Member)> {
-        incident.services.iter().filter(move |(name, member)| {
-            member.earlier.is_some()
-                && self.has(incident, name)
-                && incident.chain_of(name).last().is_some_and(|it| !self.has(incident, it))
-        })
-    }
-
-    /// Such as ` on node-1`, if what the daemon says may not hold elsewhere.
-    pub(super) fn place(&self) -> String {
-        if self.is_partial { format!(" on {}", self.node) } else { String::new() }
-    }
-
-    /// `None` if nothing of the incident concerns it.
-    pub(super) fn view<'a>(
-        &'a self,
-        (whole, present): (&'a Incident, &'a IncidentState),
-        was_told: impl Fn(&str) -> bool,
-        now: Millis,
-    ) -> Option<View<'a>> {
-        let incident = self.part(whole, present, was_told)?;
-        let is_cut = |(name, member): &(&ArcStr, &Member)| {
-            let own = incident.services.get(*name);
-            member.dependency.is_some() && own.is_some_and(|it| it.dependency.is_none())
-        };
-        let cut = whole.services.iter().filter(is_cut);
-        let origins =
-            cut.filter_map(|(name, _)| Some((name, whole.chain_of(name).last()?))).collect();
-        let (states, profiles) = (&present.services, &present.profiles);
-        let coverage = present.coverage(whole);
-        Some(View { incident, origins, coverage, states, profiles, audience: self, now })
-    }
-
-    /// Without the services of others, and without those that are muted, unless they were told before
-    /// or explain the failure of one that is not. It begins with the first failure of those that remain.
-    fn part<'a>(
-        &self,
-        incident: &'a Incident,
-        present: &IncidentState,
-        was_told: impl Fn(&str) -> bool,
-    ) -> Option<Cow<'a, Incident>> {
-        let is_muted = |name: &str| present.services.get(name).is_some_and(ServiceState::is_muted);
-        let audible = incident.services.iter().filter(|(name, _)| !is_muted(name));
-        let followed: HashSet<&str> =
-            audible.filter_map(|(_, it)| it.dependency.as_deref()).collect();
-        // An agent's warnings ring, since it cannot tell which of them are outages.
-        let would_ring_in_vain = |name: &str| {
-            self.is_pager
-                && self.is_partial
-                && present.profiles.get(name).is_some_and(|it| it.never_pages)
-        };
-        let wants = |name: &str| {
-            self.has(incident, name)
-                && !would_ring_in_vain(name)
-                && (!is_muted(name) || followed.contains(name) || was_told(name))
-        };
-        if incident.services.keys().all(|name| wants(name)) {
-            return Some(Cow::Borrowed(incident));
-        }
-        let mut part = incident.restricted(wants)?;
-        for (name, member) in &mut part.services {
-            member.outlasted.clone_from(&incident.services[name].outlasted);
-        }
-        // After a relapse, only the timeline has the first failure of a service.
-        let first = part.timeline.first().map(|it| it.at);
-        let began = part.services.values().map(|it| it.since).chain(first).min()?.max(part.began);
-        let continued = self.continued_in(incident).map(|(_, member)| member.failing_since());
-        part.began = continued.fold(began, Millis::min);
-        Some(Cow::Owned(part))
-    }
 }
 
 impl View<'_> {
@@ -177,7 +73,7 @@ impl View<'_> {
         self.incident.services.keys().all(|name| self.last_step(name) == Some(Step::Moved))
     }
 
-    /// How bad it is, if that is bad enough for the audience.
+    /// The severity of the worst failure without an excuse, if that is bad enough for the audience.
     pub(super) fn alarm(&self) -> Option<Severity> {
         let worst = self.failing().filter_map(|failing| failing.alarm()).max();
         worst.filter(|severity| *severity >= self.audience.min_severity)
@@ -190,12 +86,16 @@ impl View<'_> {
     /// Whether a service has been a reason for a message for the audience's whole delay, and nobody deals with it. The
     /// beginning is stored with the incident, so the delay goes on over a restart.
     pub(super) fn has_outlasted_delay(&self) -> bool {
-        let Audience { delay, min_severity, .. } = *self.audience;
-        let delay = Millis::try_from(delay.as_millis()).unwrap_or(Millis::MAX);
+        let delay = self.audience.delay_millis();
+        let min_severity = self.audience.min_severity;
         let is_due = |failing: Failing<'_>| {
-            let paged = failing.member.paged_since().filter(|_| min_severity == Severity::Critical);
+            // For those who hear only of pages, the time as a ticket does not count.
+            let since = match failing.member.paged_since() {
+                Some(paged_since) if min_severity == Severity::Critical => paged_since,
+                Some(_) | None => failing.member.told_since(),
+            };
             failing.alarm() >= Some(min_severity)
-                && has_passed(paged.unwrap_or(failing.member.told_since()), delay, self.now)
+                && has_passed(since, delay, self.now)
                 && !self.coverage.includes(&self.incident, failing.name)
         };
         delay == 0 || self.failing().any(is_due)
@@ -218,62 +118,58 @@ impl View<'_> {
         ongoing.all(|(name, _)| self.states.failure(name).is_some_and(is_harmless))
     }
 
-    /// Those of the services that follow no dependency, each with whether it is a reason for a message.
-    pub(super) fn troubles(&self) -> impl Iterator<Item = (FailureKey, Severity, bool)> {
+    /// The troubles of the failing services that follow no dependency.
+    pub(super) fn troubles(&self) -> impl Iterator<Item = Trouble> {
         let independent = self.failing().filter(|failing| failing.member.dependency.is_none());
-        independent.flat_map(|Failing { name, failure, severity, .. }| {
-            let minor = Severity::Warning;
-            let major = Some(severity).filter(|severity| *severity > minor);
-            let both = [minor].into_iter().chain(major);
-            let both = both.map(move |it| (FailureKey::of(name, it > minor), it));
-            // A site that follows the SSH port of its host is another outage, and so is a further node.
-            let parts = failure.parts.iter().map(move |it| FailureKey(hash::check(name, it)));
-            let all = both.chain(parts.zip(major.into_iter().cycle()));
-            all.map(move |(key, severity)| (key, severity, failure.is_news()))
-        })
+        independent.flat_map(Failing::into_troubles)
     }
 
     /// How far the outage has spread beyond its troubles: which of their services are down, which follow them or
-    /// other people's, and whose fix has failed. Each comes with whether it pages.
-    pub(super) fn extent(&self) -> impl Iterator<Item = (FailureKey, bool)> {
+    /// other people's, and whose fix has failed.
+    pub(super) fn extent(&self) -> impl Iterator<Item = Spread> {
         self.failing().flat_map(|failing| {
             let Failing { name, member, failure, .. } = failing;
             let pages = failing.alarm() == Some(Severity::Critical);
-            let down =
-                (failure.is_down || member.dependency.is_some()).then(|| FailureKey::down(name));
-            let fix = member
-                .description
-                .has_failed_fix
-                .then(|| FailureKey(hash::check(name, "failed fix")));
-            let origin = self
-                .origins
-                .get(name)
-                .map(|it| FailureKey(hash::check(name, &format!("needs {it}"))));
-            down.into_iter().chain(fix).chain(origin).map(move |key| (key, pages))
+            let is_down_or_follows = failure.is_down || member.dependency.is_some();
+            let keys = [
+                is_down_or_follows.then(|| FailureKey::down(name)),
+                member.description.has_failed_fix.then(|| FailureKey::failed_fix(name)),
+                self.origins.get(name).map(|origin| FailureKey::needs(name, origin)),
+            ];
+            keys.into_iter().flatten().map(move |key| Spread { key, pages })
         })
     }
 
-    /// The pages with the last of which that of the incident closes. Those of dependents count only if no other
-    /// service has paged, as when it is muted.
+    /// The pages that keep the incident's page open until the last of them has closed. Pages of dependents count only
+    /// if no other service has paged, as when it is muted.
     pub(super) fn trackers(&self) -> impl Iterator<Item = &Tracker> {
-        let (all, is_root) =
-            (self.incident.services.values(), |it: &Member| it.dependency.is_none());
-        let has_paged = |it: &Tracker| it.page().is_firing() || it.recovered().is_some();
-        let is_of_roots = all.clone().any(|it| is_root(it) && has_paged(&it.tracker));
-        let own = all.filter(move |it| is_root(it) || !is_of_roots);
-        own.map(|it| &it.tracker).filter(|_| !self.incident.is_closed)
+        let members = self.incident.services.values();
+        let is_root = |member: &Member| member.dependency.is_none();
+        let has_paged =
+            |tracker: &Tracker| tracker.page().is_firing() || tracker.recovered().is_some();
+        let has_root_paged =
+            members.clone().any(|member| is_root(member) && has_paged(&member.tracker));
+        let is_closed = self.incident.is_closed;
+        members
+            .filter(move |member| !is_closed && (is_root(member) || !has_root_paged))
+            .map(|member| &member.tracker)
     }
 
-    /// How long it has lasted. Good news leaves out the time in which its page was closing.
+    /// When the last of the outages behind the [`Self::trackers`] ended, if any has.
+    pub(super) fn recovered(&self) -> Option<Millis> {
+        self.trackers().filter_map(Tracker::recovered).max()
+    }
+
+    /// How long the incident has lasted. Good news leaves out the time in which its page was closing.
     pub(super) fn duration(&self, event: Event) -> Millis {
         let is_good_news = matches!(event, Event::Improved | Event::Ended);
-        let recovered =
-            self.trackers().filter_map(Tracker::recovered).max().filter(|_| is_good_news);
-        self.incident.last_end().max(recovered).unwrap_or(self.now) - self.incident.began
+        let recovered = if is_good_news { self.recovered() } else { None };
+        let end = self.incident.last_end().max(recovered).unwrap_or(self.now);
+        end - self.incident.began
     }
 
     pub(super) fn is_firing(&self) -> bool {
-        self.trackers().any(|it| it.page().is_firing())
+        self.trackers().any(|tracker| tracker.page().is_firing())
     }
 
     fn failing(&self) -> impl Iterator<Item = Failing<'_>> {
@@ -286,9 +182,46 @@ impl View<'_> {
     }
 }
 
+impl FailureKey {
+    /// The key for the fact that a service fails, or that it `pages`.
+    pub(super) fn of(service: &str, pages: bool) -> Self {
+        Self(hash::check(service, if pages { "major" } else { "" }))
+    }
+
+    fn part(service: &str, part: &str) -> Self {
+        Self(hash::check(service, part))
+    }
+
+    fn down(service: &str) -> Self {
+        Self(hash::check(service, "down"))
+    }
+
+    fn failed_fix(service: &str) -> Self {
+        Self(hash::check(service, "failed fix"))
+    }
+
+    fn needs(service: &str, origin: &str) -> Self {
+        Self(hash::check(service, &format!("needs {origin}")))
+    }
+}
+
 impl Failing<'_> {
-    /// Its severity, if it is a reason for a message.
+    /// The severity of the failure, if it is a reason for a message.
     fn alarm(&self) -> Option<Severity> {
         (!self.failure.excuses.any()).then_some(self.severity)
+    }
+
+    fn into_troubles(self) -> impl Iterator<Item = Trouble> {
+        let Self { name, failure, severity, .. } = self;
+        let is_news = failure.is_news();
+        let pages = severity == Severity::Critical;
+        let fails =
+            Trouble { key: FailureKey::of(name, false), severity: Severity::Warning, is_news };
+        let page_key = pages.then(|| FailureKey::of(name, true));
+        // A site that follows the SSH port of its host is another outage, and so is a further node.
+        let parts: &[ArcStr] = if pages { failure.parts.as_slice() } else { &[] };
+        let part_keys = parts.iter().map(move |part| FailureKey::part(name, part));
+        let critical = page_key.into_iter().chain(part_keys);
+        iter::once(fails).chain(critical.map(move |key| Trouble { key, severity, is_news }))
     }
 }

@@ -28,6 +28,22 @@ pub(super) const MAX_NAMED: usize = 3;
 /// Most characters of a name in a title.
 const MAX_NAME: usize = 64;
 
+/// The services of a message, divided as its title speaks of them.
+struct Outage<'a> {
+    /// The phrase about the leading services, such as `redis is down`.
+    phrase: String,
+    /// The services that the phrase is about.
+    leading: &'a [Service],
+    /// The services that the phrase leaves unmentioned.
+    affected: &'a [Service],
+}
+
+/// Services that fail for the same reason.
+struct Group {
+    reason: String,
+    services: Vec<ArcStr>,
+}
+
 /// What a title begins with. `is_resolved` is `None` while a service fails.
 pub(super) fn prefix(event: Event, duration: &str, is_resolved: Option<bool>) -> String {
     match (event, is_resolved) {
@@ -40,42 +56,44 @@ pub(super) fn prefix(event: Event, duration: &str, is_resolved: Option<bool>) ->
     }
 }
 
-/// Such as `; it needs db, which failed first`, if the receiver does not hear of `db` itself.
+/// A clause such as `; it needs db, which failed first`, if the receiver does not hear of `db` itself.
 pub(super) fn origins(view: &View<'_>, services: &[Service]) -> String {
-    let each =
-        services.iter().filter_map(|it| Some((it.name.clone(), *view.origins.get(&it.name)?)));
+    let each = services
+        .iter()
+        .filter_map(|service| Some((service.name.clone(), *view.origins.get(&service.name)?)));
     let (following, origins): (Vec<_>, BTreeSet<_>) = each.unzip();
-    let who = match (following.len(), services.iter().filter(|it| it.leads()).count()) {
+    let leading = services.iter().filter(|service| service.leads()).count();
+    // A pronoun stands for all services that the title begins with.
+    let who = match (following.len(), leading) {
         (0, _) => return String::new(),
         (1, 1) => "it needs".to_owned(),
         (1, _) => format!("{} needs", names(&following)),
-        (count, leading) if count == leading => "they need".to_owned(),
+        (count, _) if count == leading => "they need".to_owned(),
         _ => format!("{} need", names(&following)),
     };
-    format!(
-        "; {who} {}, which failed first",
-        names(&origins.into_iter().cloned().collect::<Vec<_>>())
-    )
+    let origins: Vec<_> = origins.into_iter().cloned().collect();
+    format!("; {who} {}, which failed first", names(&origins))
 }
 
-/// Such as `redis is down, and with it api and web`.
+/// A title without a reason, such as `redis is down, and with it api and web`.
 pub(super) fn headline(services: &[Service], is_past: bool, is_widespread: bool) -> String {
-    match what(services, is_past, is_widespread) {
-        (what, []) => what,
-        (what, affected) => format!("{what}, and with it {}", names_of_affected(affected)),
+    let Outage { phrase, affected, .. } = outage(services, is_past, is_widespread);
+    if affected.is_empty() {
+        return phrase;
     }
+    format!("{phrase}, and with it {}", names_of_affected(affected))
 }
 
-/// Such as `redis is down: connection refused (affects api and web)`, with `place` after what is down.
+/// A title such as `redis is down: connection refused (affects api and web)`, with `place` after what is down.
 pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> String {
-    let (what, affected) = what(services, false, incident.is_widespread);
-    let leading = &services[..services.len() - affected.len()];
+    let Outage { phrase, leading, affected } = outage(services, false, incident.is_widespread);
     let mut title = match (leading, why(incident, leading)) {
+        // A predicate, such as `failed with exit code 3`, stands for both the phrase and the reason.
         ([only @ Service { total: 1, why: Some(Why::Predicate(predicate)), .. }], _) => {
-            format!("{} {predicate}{place}", names_of(std::slice::from_ref(only)))
+            format!("{} {predicate}{place}", name_of(only))
         }
-        (_, Some(why)) => format!("{what}{place}: {why}"),
-        (_, None) => format!("{what}{place}"),
+        (_, Some(why)) => format!("{phrase}{place}: {why}"),
+        (_, None) => format!("{phrase}{place}"),
     };
     if !affected.is_empty() {
         title.extend([" (affects ", &names_of_affected(affected), ")"]);
@@ -85,71 +103,94 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
 
 /// What the services that lead an incident have in common, or else what is known of some of them.
 fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
-    let own = leading.iter().filter(|it| it.follows.is_none());
-    let mut all = own.clone().map(Service::reason);
-    let first = all.next()?;
-    let earliest =
-        incident.first_failure().and_then(|name| own.clone().find(|it| it.name == *name));
-    let earliest = earliest.map(|it| (names_of(std::slice::from_ref(it)), it.reason()));
-    let is_explained = own.clone().any(|it| incident.services[&it.name].common_cause.is_some());
-    let (common, count) = (incident.common_cause().filter(|_| is_explained), own.count());
-    match (common, incident.known_cause().filter(|_| count > 1), earliest) {
-        (Some((cause, affected)), ..) if affected == count => Some(cause.to_string()),
-        _ if leading.iter().filter(|it| it.is_node).count() > 1 => None,
-        (_, Some(known), Some((name, _))) => Some(format!("{known}; {name} failed first")),
-        _ if all.all(|it| it == first) => first,
-        (.., Some((name, Some(reason)))) => Some(format!("{name} failed first ({reason})")),
-        (.., earliest) => earliest.map(|(name, _)| format!("{name} failed first")),
+    let roots = leading.iter().filter(|service| service.follows.is_none());
+    let mut own_reasons = roots.clone().map(Service::reason);
+    let first_reason = own_reasons.next()?;
+    let count = roots.clone().count();
+    if roots.clone().any(|root| incident.services[&root.name].common_cause.is_some())
+        && let Some(shared) = incident.common_cause()
+        && shared.services == count
+    {
+        return Some(shared.summary.to_string());
     }
+    // The phrase about several nodes says already that they are lost.
+    if leading.iter().filter(|service| service.is_node).count() > 1 {
+        return None;
+    }
+    let earliest =
+        incident.first_failure().and_then(|name| roots.clone().find(|root| root.name == *name));
+    if count > 1
+        && let Some(earliest) = earliest
+        && let Some(known) = incident.known_cause()
+    {
+        return Some(format!("{known}; {} failed first", name_of(earliest)));
+    }
+    if own_reasons.all(|reason| reason == first_reason) {
+        return first_reason;
+    }
+    let earliest = earliest?;
+    let name = name_of(earliest);
+    Some(match earliest.reason() {
+        Some(reason) => format!("{name} failed first ({reason})"),
+        None => format!("{name} failed first"),
+    })
 }
 
 /// Why the services fail that follow no other: a line for each of the first reasons, and what else is known.
 pub(super) fn reasons(incident: &Incident, services: &[Service]) -> Vec<String> {
-    let mut groups = Vec::<(String, Vec<ArcStr>)>::new();
-    let roots = services.iter().filter(|it| it.leads());
-    for (reason, name) in roots.filter_map(|it| Some((it.reason()?, it.name.clone()))) {
-        match groups.iter().position(|(known, _)| *known == reason) {
-            Some(at) => groups[at].1.push(name),
-            None if groups.len() < MAX_NAMED => groups.push((reason, vec![name])),
-            None => {}
-        }
-    }
+    let groups = group_by_reason(services);
     let mut cause = incident.cause();
     // Release 0.2.0 has stored no reasons.
     if groups.is_empty() {
-        return cause.iter().take(MAX_NAMED).map(|it| why::in_words(&it.text)).collect();
+        return cause.iter().take(MAX_NAMED).map(|fact| why::in_words(&fact.text)).collect();
     }
     // What the affected have in common is in the title.
-    let is_titled = services.iter().any(|it| it.is_affected);
-    let place = cause.iter().filter(|it| it.kind == FactKind::Place && !is_titled);
-    let place = place.map(|it| it.text.clone());
-    let own = groups.into_iter().map(|(reason, who)| match services {
-        [_] => reason,
-        _ => format!("{}: {reason}", names(&who)),
-    });
-    let mut lines: Vec<_> = place.chain(own).collect();
+    let is_titled = services.iter().any(|service| service.is_affected);
+    let places = cause.iter().filter(|fact| fact.kind == FactKind::Place && !is_titled);
+    let mut lines: Vec<_> = places.map(|fact| fact.text.clone()).collect();
+    lines.extend(groups.into_iter().map(|group| match services {
+        [_] => group.reason,
+        _ => format!("{}: {}", names(&group.services), group.reason),
+    }));
     // Of a hub's statement, only the count of pods would be left.
-    cause.retain(|it| it.kind != FactKind::Kubernetes);
+    cause.retain(|fact| fact.kind != FactKind::Kubernetes);
     let further = statements(&cause, services, &lines.join("\n"));
     lines.extend(further.into_iter().take(1));
     lines
 }
 
-/// What fails first, and the services that this leaves unmentioned.
-fn what(services: &[Service], is_past: bool, is_widespread: bool) -> (String, &[Service]) {
-    let leading = match services.partition_point(|it| it.is_node) {
+/// The first few reasons of the services that follow no other.
+fn group_by_reason(services: &[Service]) -> Vec<Group> {
+    let mut groups = Vec::<Group>::new();
+    for service in services.iter().filter(|service| service.leads()) {
+        let Some(reason) = service.reason() else { continue };
+        let name = service.name.clone();
+        match groups.iter().position(|group| group.reason == reason) {
+            Some(at) => groups[at].services.push(name),
+            None if groups.len() < MAX_NAMED => groups.push(Group { reason, services: vec![name] }),
+            None => {}
+        }
+    }
+    groups
+}
+
+/// Says what fails first. The `services` that explain most must come first.
+fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_> {
+    let of_all = |phrase: String| Outage { phrase, leading: services, affected: &[] };
+    let count = match services.partition_point(|service| service.is_node) {
+        // A lost node leads the workloads that it takes down.
         1 if !is_widespread => 1,
-        nodes @ 2.. => return (lost_nodes(nodes, &services[nodes..], is_past), &[]),
+        nodes @ 2.. => return of_all(lost_nodes(nodes, &services[nodes..], is_past)),
         _ => services.partition_point(Service::leads),
     };
-    let (independent, dependent) = services.split_at(leading);
-    let name = names_of(independent);
+    let (leading, affected) = services.split_at(count);
+    let name = names_of(leading);
     let fail = |count: usize| match count {
         _ if is_past => "failed",
         1 => "fails",
         _ => "fail",
     };
-    let own = match independent {
+    let phrase = match leading {
         // A job is not down, nor is a server whose certificate is still valid.
         [Service { total: 1, why: Some(Why::Predicate(_)), .. }] => format!("{name} {}", fail(1)),
         [only] if only.verdict.condition == Condition::Down => {
@@ -162,28 +203,30 @@ fn what(services: &[Service], is_past: bool, is_widespread: bool) -> (String, &[
         [Service { failing, total, .. }] => {
             format!("{failing} of {total} instances of {name} {}", fail(*failing))
         }
-        _ => return (format!("{} {}", several(services), fail(services.len())), &[]),
+        _ => return of_all(format!("{} {}", several(services), fail(services.len()))),
     };
-    (own, dependent)
+    Outage { phrase, leading, affected }
 }
 
-/// Such as `api and web`, or `7 instances of 5 services` if not all of them are down.
+/// A subject such as `api and web`, or `7 instances of 5 services` if not all of them are down.
 fn several(services: &[Service]) -> String {
     let count = services.len();
     let all = if count <= MAX_NAMED { names_of(services) } else { format!("{count} services") };
-    if services.iter().all(|it| it.verdict.condition == Condition::Down) {
+    if services.iter().all(|service| service.verdict.condition == Condition::Down) {
         all
-    } else if services.iter().any(|it| it.error_percent.is_some()) {
+    } else if services.iter().any(|service| service.error_percent.is_some()) {
         format!("requests to {all}")
     } else {
-        format!("{} instances of {all}", services.iter().map(|it| it.failing).sum::<usize>())
+        let failing: usize = services.iter().map(|service| service.failing).sum();
+        format!("{failing} instances of {all}")
     }
 }
 
-/// Such as `100 nodes are lost, and 12 services are down`.
+/// A phrase such as `100 nodes are lost, and 12 services are down`.
 fn lost_nodes(nodes: usize, others: &[Service], is_past: bool) -> String {
-    let (is, are) = if is_past { ("was", "were") } else { ("is", "are") };
-    let down = match others.iter().filter(|it| it.verdict.pages).count() {
+    let is = if is_past { "was" } else { "is" };
+    let are = if is_past { "were" } else { "are" };
+    let down = match others.iter().filter(|service| service.verdict.pages).count() {
         0 => String::new(),
         1 => format!(", and 1 service {is} down"),
         count => format!(", and {count} services {are} down"),
@@ -191,18 +234,22 @@ fn lost_nodes(nodes: usize, others: &[Service], is_past: bool) -> String {
     format!("{nodes} nodes {are} lost{down}")
 }
 
+fn name_of(service: &Service) -> String {
+    names_of(std::slice::from_ref(service))
+}
+
 fn names_of(services: &[Service]) -> String {
-    names(&services.iter().map(|it| it.name.clone()).collect::<Vec<_>>())
+    names(&services.iter().map(|service| service.name.clone()).collect::<Vec<_>>())
 }
 
 /// The worst are named, in alphabetical order, so that a title stays the same while their instances fail one by one.
 fn names_of_affected(services: &[Service]) -> String {
-    let mut all: Vec<_> = services.iter().map(|it| it.name.clone()).collect();
+    let mut all: Vec<_> = services.iter().map(|service| service.name.clone()).collect();
     all[..MAX_NAMED.min(services.len())].sort_unstable();
     names(&all)
 }
 
-/// Such as `a, b, c and 7 more`.
+/// A list such as `a, b, c and 7 more`.
 pub(super) fn names(all: &[ArcStr]) -> String {
     let short = |name: &ArcStr| match name.char_indices().nth(MAX_NAME) {
         Some((end, _)) => format!("{}…", &name[..end]).into(),
@@ -215,16 +262,23 @@ pub(super) fn names(all: &[ArcStr]) -> String {
 pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> Vec<String> {
     let further = |Fact { kind, text }: &Fact| match kind {
         FactKind::Failure | FactKind::Component | FactKind::Place => None,
+        // The title says who follows whom, but not that a service still fails although its dependency has recovered.
         FactKind::Dependency => text.contains(" although ").then(|| text.clone()),
-        FactKind::Widespread => Some(format!("Nodes: {}", text.split_once(" are lost: ")?.1)),
-        FactKind::Attribute => {
-            (!cause.iter().any(|it| it.kind == FactKind::Place)).then(|| text.clone())
+        // The title counts the lost nodes, but does not name them.
+        FactKind::Widespread => {
+            let (_, nodes) = text.split_once(" are lost: ")?;
+            Some(format!("Nodes: {nodes}"))
         }
+        FactKind::Attribute => {
+            let has_place = cause.iter().any(|fact| fact.kind == FactKind::Place);
+            (!has_place).then(|| text.clone())
+        }
+        // A hub's statement may end with the reason that the title gives.
         FactKind::Kubernetes => {
             let text = why::in_words(text);
-            let mut told =
-                services.iter().filter_map(Service::reason).filter(|it| title.contains(it));
-            match told.find_map(|why| text.strip_suffix(&why)) {
+            let own_reasons = services.iter().filter_map(Service::reason);
+            let mut told = own_reasons.filter(|reason| title.contains(reason));
+            match told.find_map(|reason| text.strip_suffix(&reason)) {
                 Some(rest) => rest.strip_suffix("; ").map(str::to_owned),
                 None => Some(text),
             }
@@ -235,33 +289,12 @@ pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> V
 
 /// What the probes of each service have found, where that adds to the `title`.
 pub(super) fn evidence(services: &[Service], more: usize, title: &str) -> Vec<String> {
-    let line = |service: &Service| {
-        let Service { name, failing, total, instances, follows, .. } = service;
-        // The catalog of a cluster has them in no particular order.
-        let mut named: Vec<_> = instances.iter().take(MAX_NAMED.min(*failing)).cloned().collect();
-        named.sort_unstable();
-        let mut who = match failing - named.len() {
-            _ if named.is_empty() || named == [name.clone()] => name.to_string(),
-            0 => format!("{name} ({})", list(&named, MAX_NAMED)),
-            more => format!("{name} ({} and {more} more)", named.join(", ")),
-        };
-        let adds = !title.contains(name.as_str()) || (*total > 1 && who != **name);
-        who.extend(follows.iter().map(|it| format!(", which needs {it}")));
-        let (predicate, detail) = match &service.why {
-            Some(Why::Predicate(it)) if service.detail != why::further_detail(&service.detail) => (
-                Some(it.as_str()).filter(|it| !title.contains(it)),
-                why::further_detail(&service.detail),
-            ),
-            _ => (None, service.detail.as_str()),
-        };
-        let said = predicate.into_iter().chain([detail]).filter(|it| !title.contains(it));
-        match said.collect::<Vec<_>>().join(": ") {
-            said if said.is_empty() => adds.then_some(who),
-            said => Some(format!("{who}: {said}")),
-        }
-    };
-    let lines = services.iter().take(MAX_SERVICES).filter_map(line);
-    lines.chain((more > 0).then(|| format!("and {more} more"))).collect()
+    let described = services.iter().take(MAX_SERVICES);
+    let mut lines: Vec<_> = described.filter_map(|service| service.evidence(title)).collect();
+    if more > 0 {
+        lines.push(format!("and {more} more"));
+    }
+    lines
 }
 
 /// Where to look next, for the service that explains most.
@@ -272,10 +305,11 @@ pub(super) fn hint(incident: &Incident, services: &[Service]) -> Option<String> 
 
 /// What stands below the title of an incident that has ended.
 pub(super) fn epilogue(view: &View<'_>, services: &[Service]) -> Vec<String> {
-    let (_, affected) = what(services, true, view.incident.is_widespread);
-    let why = why(&view.incident, &services[..services.len() - affected.len()]);
-    let capitalised = unrecovered(view).into_iter().map(|it| it[..1].to_uppercase() + &it[1..]);
-    why.map(|it| format!("Cause: {it}")).into_iter().chain(capitalised).collect()
+    let Outage { leading, .. } = outage(services, true, view.incident.is_widespread);
+    let cause = why(&view.incident, leading).map(|reason| format!("Cause: {reason}"));
+    let capitalised =
+        unrecovered(view).into_iter().map(|line| line[..1].to_uppercase() + &line[1..]);
+    cause.into_iter().chain(capitalised).collect()
 }
 
 /// Says which services of an incident that has ended are not well.
@@ -293,7 +327,7 @@ pub(super) fn unrecovered(view: &View<'_>) -> Vec<String> {
     found.iter().map(|(how, names)| format!("{how}: {}", list(names, MAX_NAMED))).collect()
 }
 
-/// Such as `4m12s`. From an hour on, without seconds.
+/// A duration such as `4m12s`. From an hour on, without seconds.
 pub(super) fn lasted(time: Millis) -> String {
     let seconds = u64::try_from(time).unwrap_or(0).div_ceil(1000);
     let shown = if seconds < 3600 { seconds } else { seconds - seconds % 60 };
@@ -310,7 +344,52 @@ pub(super) fn inert(text: &str) -> String {
 }
 
 impl Service {
-    /// Its [`Why`] as it follows a colon.
+    /// The line about the service, unless it would only repeat the `title`.
+    fn evidence(&self, title: &str) -> Option<String> {
+        let name = self.name.as_str();
+        let mut who = self.name_with_instances();
+        // The name of an instance says nothing new if the service has no other.
+        let adds_to_title = !title.contains(name) || (self.total > 1 && who != name);
+        if let Some(dependency) = &self.follows {
+            who.extend([", which needs ", dependency.as_str()]);
+        }
+        let findings = self.findings(title);
+        if findings.is_empty() {
+            return adds_to_title.then_some(who);
+        }
+        Some(format!("{who}: {findings}"))
+    }
+
+    /// The name with the first failing instances, such as `web (web-1 and web-2)`.
+    fn name_with_instances(&self) -> String {
+        let Self { name, failing, instances, .. } = self;
+        // The catalog of a cluster has them in no particular order.
+        let mut named: Vec<_> = instances.iter().take(MAX_NAMED.min(*failing)).cloned().collect();
+        named.sort_unstable();
+        if named.is_empty() || named == [name.clone()] {
+            return name.to_string();
+        }
+        match failing - named.len() {
+            0 => format!("{name} ({})", list(&named, MAX_NAMED)),
+            more => format!("{name} ({} and {more} more)", named.join(", ")),
+        }
+    }
+
+    /// What a probe has found, as far as the `title` does not say it. It may be empty.
+    fn findings(&self, title: &str) -> String {
+        let detail = self.detail.as_str();
+        let mut said = match &self.why {
+            // The predicate stands for the part of the detail that it puts into other words.
+            Some(Why::Predicate(predicate)) if why::further_detail(detail) != detail => {
+                vec![predicate.as_str(), why::further_detail(detail)]
+            }
+            Some(_) | None => vec![detail],
+        };
+        said.retain(|text| !title.contains(*text));
+        said.join(": ")
+    }
+
+    /// The service's [`Why`] as it follows a colon.
     fn reason(&self) -> Option<String> {
         Some(match self.why.as_ref()? {
             Why::Finding(finding) => finding.clone(),

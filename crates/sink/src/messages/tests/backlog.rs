@@ -83,7 +83,7 @@ async fn a_late_message_says_when_it_is_from() {
     ] {
         let first = after(steps).await.remove(0);
         let line =
-            format!("Delivered late: this is from {}{since}.", whole_seconds(first.memory.at));
+            format!("Delivered late: this is from {}{since}.", whole_seconds(first.bookkeeping.at));
         assert!(Format::Slack.render(&first, &Urgency::default()).contains(&line), "{steps}");
         let page = &body(&pager, &first, &Urgency::default())["payload"];
         assert!(page["summary"].as_str().unwrap().ends_with(&line));
@@ -95,6 +95,6 @@ async fn a_late_message_says_when_it_is_from() {
 #[tokio::test(start_paused = true)]
 async fn a_relapse_rings_although_the_end_before_it_is_left_out() {
     for (steps, rings) in [("down away up down", true), ("down away up down ack", false)] {
-        assert_eq!(after(steps).await[0].memory.rings_again, rings, "{steps}");
+        assert_eq!(after(steps).await[0].bookkeeping.rings_again, rings, "{steps}");
     }
 }

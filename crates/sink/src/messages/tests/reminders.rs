@@ -88,7 +88,7 @@ fn a_further_part_that_fails_rings_again_and_ends_an_acknowledgement() {
     rig.is_silent_for(400);
     rig.world.each("wiki", |_, it| it.failure.as_mut().unwrap().parts.push("wiki:443".into()));
     assert_eq!(rig.within(5), ["Update: wiki is down: at wiki:22 and wiki:443"]);
-    assert!(rig.last().memory.rings_again);
+    assert!(rig.last().bookkeeping.rings_again);
     assert_eq!(rig.reminders_within(105), 1);
 }
 

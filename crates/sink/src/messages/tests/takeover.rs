@@ -35,7 +35,7 @@ impl Member<'_> {
             let [action, key] = ["event_action", "dedup_key"].map(|it| body[it].as_str().unwrap());
             let key = key.trim_start_matches("rollcall-");
             let key = if key == message.key && key != "first" { "own" } else { key };
-            format!("{action} {} {key}", message.memory.lead)
+            format!("{action} {} {key}", message.bookkeeping.lead)
         };
         self.messages(seconds).await.iter().map(line).collect()
     }
@@ -56,8 +56,9 @@ impl Member<'_> {
     /// Has the leader proclaim that the key `first` is open, for these services.
     fn hears(&self, services: &[&str]) {
         let [mut message, _] = Message::samples("former", None);
-        message.memory.lead = services[0].into();
-        message.memory.troubles = services.iter().map(|name| FailureKey::of(name, false)).collect();
+        message.bookkeeping.lead = services[0].into();
+        message.bookkeeping.troubles =
+            services.iter().map(|name| FailureKey::of(name, false)).collect();
         let open = json!({ "v": 1, "open": { "first": message.fallback_end("first") } });
         self.seat.1.lock().unwrap().leaders = Some(Arc::new(open));
     }
@@ -322,7 +323,7 @@ async fn the_key_of_a_former_leader_survives_a_restart() {
 #[test]
 fn a_template_gets_the_key_that_the_receiver_knows() {
     let [mut message, _] = Message::samples("n1", None);
-    message.memory.alias = Some("first".to_owned());
+    message.bookkeeping.alias = Some("first".to_owned());
     assert_eq!(Template::new("{{ key }}".to_owned(), false).unwrap().render(&message), "first");
 }
 

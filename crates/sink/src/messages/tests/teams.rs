@@ -266,7 +266,7 @@ fn a_page_goes_on_when_its_service_comes_to_follow_another_teams_outage() {
     rig.is_silent_for(100);
     rig.world.heal("api web");
     assert_eq!(rig.within(200), ["Resolved after 10m1s: web was down"]);
-    assert!(rig.all.iter().all(|it| it.key == rig.all[0].key && !it.memory.rings_again));
+    assert!(rig.all.iter().all(|it| it.key == rig.all[0].key && !it.bookkeeping.rings_again));
 }
 
 #[test]

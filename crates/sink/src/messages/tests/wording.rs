@@ -18,7 +18,7 @@ fn with(reason: Option<Reason>, detail: &str) -> Failure {
 fn the_title_says_why_and_no_line_repeats_it() {
     let mut rig = Rig::new(World::of(&["api-1", "site-1 needs=api"]));
     let detail = "GET http://api/: 503 Service Unavailable; reports: db: DOWN (too many clients)";
-    let components = vec![("db".to_owned(), "db: DOWN (too many clients)".to_owned())];
+    let components = vec![("db".to_owned(), "db: DOWN (too many clients)".to_owned()).into()];
     rig.world.fail_as("api", &Failure { components, ..with(Some(Reason::Status), detail) });
     rig.world.fail_as("site", &with(Some(Reason::Status), "GET http://site/: 502 Bad Gateway"));
     let expected = [

@@ -141,7 +141,7 @@ fn a_fix_that_fails_in_another_way_is_an_update_that_does_not_ring() {
     let evidence = &mut rig.world.verdicts.get_mut("web").unwrap().evidence;
     (evidence.cause, evidence.has_failed_fix) = ("the fix has no image".into(), true);
     assert_eq!(rig.within(400), ["Update: web is down: the fix has no image"]);
-    assert!(!rig.last().memory.rings_again);
+    assert!(!rig.last().bookkeeping.rings_again);
 }
 
 #[test]
