@@ -1,5 +1,13 @@
-//! Merges incidents that share no cause, where a message for each would flood people. Pages and warnings are counted
-//! apart. An incident that has been merged into another is left empty.
+//! Merges incidents that share no cause, where a message for each would flood people.
+//!
+//! Pages and warnings are counted apart:
+//!
+//! - A pager rings at most [`MAX_RINGS`] times within [`BURST_TIME`]. The incident that rings last is the *catch-all*,
+//!   which takes the further outages of that time.
+//! - More than [`MAX_BURST`] pages at one moment are a *flood*. They share a catch-all from the start.
+//! - More than [`MAX_BURST`] recent warnings share an incident of their own.
+//!
+//! An incident that has been merged into another is left empty, so that indices stay valid. The caller removes it.
 
 use std::{cmp::Reverse, mem};
 
@@ -10,27 +18,44 @@ use rollcall_model::Millis;
 use super::{record::Incident, sample::Sample};
 use crate::page::timing::{BURST_TIME, PROBE, SCHEDULED_PROBE, has_passed};
 
-/// Most pages that ring within [`BURST_TIME`]. The last takes all further outages.
+/// Most pages that ring within [`BURST_TIME`].
 const MAX_RINGS: usize = 3;
 
-/// Most warnings that go on and have opened within that time, and most pages at one moment that are told apart.
+/// Most pages at one moment that are told apart, and most warnings that go on and have opened within [`BURST_TIME`].
 pub(super) const MAX_BURST: usize = 5;
 
 /// How a sample has made an incident ring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ring {
+    /// No page of the incident was firing before.
     First,
-    /// For another of its services, whose alert cannot join the first.
+    /// A page opens for another of its services, and cannot join the group of the earlier ones.
     Further,
 }
 
-/// The recent pages. It is stored: a new field needs a default.
+/// An incident that is about to ring.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ringing {
+    /// The index of the incident among the active ones.
+    pub(super) index: usize,
+    pub(super) ring: Ring,
+}
+
+/// The recent rings of the pager. They are stored: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Rings {
     times: Vec<Millis>,
-    /// An id of the incident that takes further outages, and when it rang.
-    catch_all: Option<(String, Millis)>,
+    catch_all: Option<CatchAll>,
+}
+
+/// The incident that takes further outages. It is stored as an array.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(String, Millis)", into = "(String, Millis)")]
+struct CatchAll {
+    /// The id that the incident had when it rang. A merge may have given it another since.
+    id: String,
+    rang_at: Millis,
 }
 
 impl Rings {
@@ -38,93 +63,144 @@ impl Rings {
         self.times.is_empty()
     }
 
-    /// Takes the incidents that are about to ring, by their indices. Returns those whose new pages are to ring as one.
-    /// The first of them takes all further outages.
+    /// Counts the rings of one sample, and merges the incidents that would ring too often. Returns the indices of the
+    /// incidents whose new pages are to ring as one, beginning with the catch-all.
     pub(super) fn limit(
         &mut self,
-        all: &mut [Incident],
-        mut due: Vec<(usize, Ring)>,
+        incidents: &mut [Incident],
+        mut due: Vec<Ringing>,
         now: Millis,
     ) -> Vec<usize> {
         if due.is_empty() {
             return Vec::new();
         }
-        // A pager may have rung a little after its page opened.
-        let is_recent = |at: Millis| !has_passed(at, BURST_TIME + 2 * PROBE, now);
-        self.times.retain(|at| is_recent(*at));
-        let known = self.catch_all.as_ref().filter(|(_, at)| is_recent(*at));
-        let find = |id: &str| all.iter().position(|it| it.is_known_as(id) && it.is_firing());
-        let mut together: Vec<_> = known.and_then(|(id, _)| find(id)).into_iter().collect();
-        let is_overflow =
-            |it: &Incident| it.is_widespread && it.opened == now && !it.is_explained();
-        let is_flood = due.len() > MAX_BURST || due.iter().any(|it| is_overflow(&all[it.0]));
-        due.sort_by_key(|(index, _)| (Reverse(all[*index].services.len()), all[*index].began));
-        for (index, ring) in due {
-            let is_full = is_flood || self.times.len() >= MAX_RINGS;
-            match together.first().copied().filter(|into| is_full && *into != index) {
-                Some(into) if ring == Ring::First => merge(all, index, into),
-                Some(_) => together.push(index),
-                None => {
-                    self.times.push(now);
-                    if is_flood || self.times.len() >= MAX_RINGS {
-                        together = vec![index];
-                        self.catch_all = Some((all[index].id.clone(), now));
-                    }
+        self.times.retain(|rang_at| is_recent(*rang_at, now));
+        let mut together: Vec<_> = self.find_catch_all(incidents, now).into_iter().collect();
+        let is_flood = due.len() > MAX_BURST
+            || due.iter().any(|ringing| incidents[ringing.index].is_new_overflow(now));
+        // The rings that are left go to the largest incidents, and then to the earliest.
+        due.sort_by_key(|ringing| {
+            let incident = &incidents[ringing.index];
+            (Reverse(incident.services.len()), incident.began)
+        });
+
+        for Ringing { index, ring } in due {
+            if (is_flood || self.is_used_up())
+                && let Some(catch_all) = together.first().copied()
+                && catch_all != index
+            {
+                match ring {
+                    Ring::First => merge(incidents, index, catch_all),
+                    // People know of this incident already, so only its new pages join those of the catch-all.
+                    Ring::Further => together.push(index),
                 }
+                continue;
+            }
+            self.times.push(now);
+            if is_flood || self.is_used_up() {
+                together = vec![index];
+                self.catch_all = Some(CatchAll { id: incidents[index].id.clone(), rang_at: now });
             }
         }
-        if let Some(&into) = together.first().filter(|_| is_flood) {
-            for index in (0..all.len()).filter(|it| *it != into) {
-                if all[index].is_firing() && all[index].was_only_seen_first(now) {
-                    merge(all, index, into);
+
+        if is_flood && let Some(&catch_all) = together.first() {
+            for index in (0..incidents.len()).filter(|index| *index != catch_all) {
+                if incidents[index].is_firing() && incidents[index].was_only_seen_first(now) {
+                    merge(incidents, index, catch_all);
                 }
             }
         }
         together
     }
+
+    const fn is_used_up(&self) -> bool {
+        self.times.len() >= MAX_RINGS
+    }
+
+    /// The index of the catch-all, if it has rung recently. Once its page has closed, the next outage has to ring.
+    fn find_catch_all(&self, incidents: &[Incident], now: Millis) -> Option<usize> {
+        let CatchAll { id, rang_at } = self.catch_all.as_ref()?;
+        if !is_recent(*rang_at, now) {
+            return None;
+        }
+        incidents.iter().position(|incident| incident.is_known_as(id) && incident.is_firing())
+    }
 }
 
-/// Keeps the first few of the recent incidents that do not page, and makes the others one.
-pub(super) fn limit_warnings(all: &mut [Incident], sample: &Sample, now: Millis) {
-    let counts = |it: &Incident| now < it.opened + BURST_TIME && it.is_warning(sample);
-    let recent: Vec<_> = (0..all.len()).filter(|it| counts(&all[*it])).collect();
-    let mut burst = recent.iter().copied().find(|it| all[*it].takes_warnings);
+impl From<(String, Millis)> for CatchAll {
+    fn from((id, rang_at): (String, Millis)) -> Self {
+        Self { id, rang_at }
+    }
+}
+
+impl From<CatchAll> for (String, Millis) {
+    fn from(catch_all: CatchAll) -> Self {
+        (catch_all.id, catch_all.rang_at)
+    }
+}
+
+/// Whether a ring still counts against [`MAX_RINGS`].
+const fn is_recent(rang_at: Millis, now: Millis) -> bool {
+    // A pager may have rung a little after its page opened.
+    !has_passed(rang_at, BURST_TIME + 2 * PROBE, now)
+}
+
+/// Makes one incident of the recent warnings, if they are too many or already have one that takes them.
+pub(super) fn limit_warnings(incidents: &mut [Incident], sample: &Sample, now: Millis) {
+    let is_recent_warning =
+        |incident: &Incident| now < incident.opened + BURST_TIME && incident.is_warning(sample);
+    let recent: Vec<_> =
+        (0..incidents.len()).filter(|index| is_recent_warning(&incidents[*index])).collect();
+    let mut burst = recent.iter().copied().find(|index| incidents[*index].takes_warnings);
     if burst.is_none() && recent.len() <= MAX_BURST {
         return;
     }
     for (nth, index) in recent.into_iter().enumerate() {
-        if nth >= MAX_BURST || all[index].opened == now || all[index].was_only_seen_first(now) {
-            let into = *burst.get_or_insert(index);
-            all[into].takes_warnings = true;
-            if into != index {
-                merge(all, index, into);
-            }
+        // The first few keep their incidents, unless they have come with the burst.
+        let incident = &incidents[index];
+        if nth < MAX_BURST && incident.opened != now && !incident.was_only_seen_first(now) {
+            continue;
+        }
+        let into = *burst.get_or_insert(index);
+        incidents[into].takes_warnings = true;
+        if into != index {
+            merge(incidents, index, into);
         }
     }
 }
 
-fn merge(all: &mut [Incident], from: usize, into: usize) {
-    let (other, into) = (mem::take(&mut all[from]), &mut all[into]);
-    (into.is_widespread, into.place) = (true, None);
-    let is_told = other.services.values().any(|it| it.firing.is_some());
-    into.absorb(other, is_told);
+/// Empties one incident into another, which no single place explains any more.
+fn merge(incidents: &mut [Incident], from: usize, into: usize) {
+    let merged = mem::take(&mut incidents[from]);
+    let is_told = merged.services.values().any(|member| member.firing.is_some());
+    let burst = &mut incidents[into];
+    burst.is_widespread = true;
+    burst.place = None;
+    burst.absorb(merged, is_told);
 }
 
 impl Incident {
+    /// Whether it has just been opened for more unrelated outages than may have an incident each. It then stands for
+    /// a flood, although it rings only once.
+    fn is_new_overflow(&self, now: Millis) -> bool {
+        self.is_widespread && self.opened == now && !self.is_explained()
+    }
+
+    /// Whether a place, or the loss of several nodes, explains it as a whole.
     fn is_explained(&self) -> bool {
         self.place.is_some() || self.lost_nodes().len() > 1
     }
 
-    /// Whether it is a single service that has failed just before a burst.
+    /// Whether it is a single service that has failed just before a burst. When everything fails at once, some services
+    /// happen to be probed first.
     fn was_only_seen_first(&self, now: Millis) -> bool {
         self.services.len() == 1 && self.last_end().is_none() && now < self.opened + SCHEDULED_PROBE
     }
 
     /// Whether it goes on, and none of its services pages or is about to.
     fn is_warning(&self, sample: &Sample) -> bool {
-        let mut ongoing = self.services.iter().filter(|(_, it)| it.ended.is_none()).peekable();
-        ongoing.peek().is_some()
+        self.ongoing().next().is_some()
             && !self.is_firing()
-            && !ongoing.any(|(name, _)| sample.pages(name))
+            && !self.ongoing().any(|(name, _)| sample.pages(name))
     }
 }

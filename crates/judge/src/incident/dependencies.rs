@@ -7,7 +7,7 @@ use std::{
 
 use arcstr::ArcStr;
 
-use super::sample::Sample;
+use super::{phrase::list, sample::Sample};
 
 /// The metadata key whose value lists the dependencies of a service, separated by commas.
 pub const KEY: &str = "depends_on";
@@ -38,7 +38,7 @@ impl Problem {
         }
     }
 
-    /// The names that it reveals.
+    /// The services whose names it reveals.
     pub fn services(&self) -> &[ArcStr] {
         match self {
             Self::Cycle(services) => services,
@@ -52,7 +52,7 @@ impl fmt::Display for Problem {
         match self {
             Self::Cycle(all) if all.len() == 1 => write!(f, "{} depends on itself", all[0]),
             Self::Cycle(all) => {
-                write!(f, "{} depend on each other", super::cause::list(all, MAX_NAMED))
+                write!(f, "{} depend on each other", list(all, MAX_NAMED))
             }
             Self::Unknown([service, name]) => {
                 write!(f, "{service} depends on {name}, which is no known service")
@@ -61,10 +61,10 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Adds the dependencies that one instance of a service lists.
-pub(super) fn declare(declared: &mut Declared, service: &ArcStr, list: &str) {
+/// Adds the dependencies that one instance of a service lists, separated by commas.
+pub(super) fn declare(declared: &mut Declared, service: &ArcStr, names: &str) {
     let known = declared.entry(service.clone()).or_default();
-    for name in list.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+    for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {
         if known.len() < MAX_DEPENDENCIES && !known.contains(name) {
             known.insert(name.into());
         }
@@ -99,9 +99,12 @@ pub fn cycles(declared: &Declared) -> Vec<Vec<ArcStr>> {
             dependents.entry(name).or_default().push(service);
         }
     }
-    let (mut seen, mut cycles) = (HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut cycles = Vec::new();
+    // In this order, a search along the reversed edges reaches just the services that are in a cycle with its start.
     for start in post_order(declared).into_iter().rev() {
-        let (mut stack, mut component) = (vec![start], Vec::new());
+        let mut stack = vec![start];
+        let mut component = Vec::new();
         while let Some(service) = stack.pop() {
             if seen.insert(service) {
                 component.push(service.clone());
@@ -120,14 +123,25 @@ pub fn cycles(declared: &Declared) -> Vec<Vec<ArcStr>> {
 /// The services that have dependencies, as a depth-first search leaves them. It does not recurse,
 /// since clients decide how long a chain is.
 fn post_order(declared: &Declared) -> Vec<&ArcStr> {
-    let (mut seen, mut order) = (HashSet::new(), Vec::new());
-    let mut stack: Vec<_> = declared.keys().map(|service| (service, false)).collect();
-    while let Some((service, is_left)) = stack.pop() {
-        if is_left {
-            order.push(service);
-        } else if let Some(own) = declared.get(service).filter(|_| seen.insert(service)) {
-            stack.push((service, true));
-            stack.extend(own.iter().map(|name| (name, false)));
+    enum Visit<'a> {
+        Enter(&'a ArcStr),
+        Leave(&'a ArcStr),
+    }
+
+    let mut seen = HashSet::new();
+    let mut order = Vec::new();
+    let mut stack: Vec<_> = declared.keys().map(Visit::Enter).collect();
+    while let Some(visit) = stack.pop() {
+        match visit {
+            Visit::Enter(service) => {
+                if let Some(own) = declared.get(service)
+                    && seen.insert(service)
+                {
+                    stack.push(Visit::Leave(service));
+                    stack.extend(own.iter().map(Visit::Enter));
+                }
+            }
+            Visit::Leave(service) => order.push(service),
         }
     }
     order

@@ -14,16 +14,17 @@ use rollcall_model::Millis;
 use super::sample::Failing;
 use crate::{
     page::timing::{LOOK_AROUND, has_passed},
-    service::{Counts, Health, State},
+    service::{Health, State},
 };
 
 /// Most services in [`Firing::now_down`].
 const MAX_NOW_DOWN: usize = 8;
 
-/// It is stored: a new field needs a default.
+/// A page that is open or closing. It is stored: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Firing {
+    /// When the page opened.
     pub since: Millis,
     /// The id of an incident, which it shares with the pages that are to ring as one.
     pub group: Option<ArcStr>,
@@ -76,24 +77,42 @@ impl Firing {
         }
     }
 
-    /// A page names each check that fails at most of its targets. If there is none, it names the one that fails most.
-    pub(super) fn name_checks(&mut self, failing: &Failing, counts: Health) {
-        let all = &failing.checks;
-        let majority = all.iter().filter(|(_, it)| it.counts.pages());
+    /// Names each check that fails at most of its targets. If there is none, the page keeps its checks, or else names
+    /// the one that fails most.
+    pub(super) fn name_checks(&mut self, failing: &Failing, health: Health) {
+        let majority = failing.checks.iter().filter(|(_, targets)| targets.counts.pages());
         let mut names: BTreeSet<_> = majority.map(|(id, _)| id.clone()).collect();
-        // Another name would be another alert for the same outage.
-        let may_end = !names.is_empty();
-        let stays = |it: &Counts| !may_end || it.sum(&[State::Critical, State::Pending]) > 0;
-        let kept = self.checks.iter().filter(|id| all.get(*id).is_some_and(|it| stays(&it.counts)));
-        names.extend(kept.cloned());
-        if names.is_empty() {
-            let erring = failing.errors.as_ref().filter(|_| counts.errors().is_some());
-            let critical = all.iter().filter(|(_, it)| it.counts.failing() > 0);
-            let worst = critical.min_by_key(|(_, it)| (Reverse(it.counts.failing()), it.stamp));
-            names.extend(erring.map(|it| &it.check).or(worst.map(|(id, _)| id)).cloned());
+        // Another name would be another alert for the same outage. So a check that is named stays, unless it has
+        // recovered and another stands for the page.
+        let has_majority = !names.is_empty();
+        for id in &self.checks {
+            let Some(targets) = failing.checks.get(id) else { continue };
+            let may_fail = targets.counts.sum(&[State::Critical, State::Pending]) > 0;
+            if may_fail || !has_majority {
+                names.insert(id.clone());
+            }
+        }
+        if names.is_empty()
+            && let Some(worst) = worst_check(failing, health)
+        {
+            names.insert(worst.clone());
         }
         if !names.is_empty() {
             self.checks = names;
         }
     }
+}
+
+/// The check with the intermittent errors for which a service pages, or else the one that fails at most targets. Of
+/// equals, that is the one which failed first.
+fn worst_check(failing: &Failing, health: Health) -> Option<&ArcStr> {
+    if health.errors().is_some()
+        && let Some(errors) = &failing.errors
+    {
+        return Some(&errors.check);
+    }
+    let critical = failing.checks.iter().filter(|(_, targets)| targets.counts.failing() > 0);
+    let (id, _) =
+        critical.min_by_key(|(_, targets)| (Reverse(targets.counts.failing()), targets.stamp))?;
+    Some(id)
 }

@@ -10,7 +10,7 @@ use arcstr::ArcStr;
 use rollcall_model::Millis;
 
 use super::{
-    cause::{MAX_NAMED, list},
+    phrase::{MAX_NAMED, list},
     place::{MANY, Place},
     sample::Sample,
 };

@@ -1,4 +1,8 @@
 //! When each service was down, and which of its dependents did without it.
+//!
+//! `grouping` blames the failure of a dependent on an [`Outage`] of its dependency. But a dependency that stays down,
+//! such as a dead cache, must not hide every later failure of its dependents. So a dependent that has served for
+//! [`TOGETHER`] while the dependency was down is noted as unaffected by that outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,22 +11,32 @@ use serde::{Deserialize, Serialize};
 
 use rollcall_model::Millis;
 
-use super::{record::Member, sample::Sample};
+use super::{membership::Memberships, record::Member, sample::Sample};
 use crate::page::timing::{ERRORS_TOGETHER, MAX_GRACE, TOGETHER};
 
-/// A time in which no instance of a service passed, with its relapses.
+/// The outages of the services that are down, or have been within [`MAX_GRACE`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Outages {
+    by_service: BTreeMap<ArcStr, Outage>,
+}
+
+/// A time in which a service was down. Relapses continue it, so a crash loop is one outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Outage {
+    /// When the service first went down.
     pub(super) since: Millis,
+    /// When it last recovered; `None` while it is down.
     pub(super) until: Option<Millis>,
+    /// The latest relapse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     relapse: Option<Relapse>,
-    /// The dependents whose failures it does not explain.
+    /// The dependents that have done without the service, so that this outage does not explain their failures.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) unaffected: BTreeSet<ArcStr>,
 }
 
-/// The latest relapse of an outage.
+/// A stretch of an outage that has begun after a recovery. Of the stretches before it, only their sum is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Relapse {
     since: Millis,
@@ -30,114 +44,170 @@ struct Relapse {
     down_before: Millis,
 }
 
-/// The services that are down, or have been within [`MAX_GRACE`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Outages(BTreeMap<ArcStr, Outage>);
-
-/// A time in which a service is known to have served.
+/// A time in which a dependent is known to have served.
 #[derive(Debug, Clone, Copy)]
-struct Served {
+struct Served<'a> {
+    dependent: &'a ArcStr,
+    /// Its own last recovery, or the earliest possible time if it has had no recent failure.
     since: Millis,
+    /// Its last success that shows it to be well.
     until: Millis,
 }
 
 impl Outages {
     pub(super) fn get(&self, service: &str) -> Option<&Outage> {
-        self.0.get(service)
+        self.by_service.get(service)
     }
 
-    pub(super) fn ends_mut(&mut self) -> impl Iterator<Item = &mut Option<Millis>> {
-        self.0.values_mut().map(|outage| &mut outage.until)
+    /// Moves the ends that lie in the future to `now`.
+    pub(super) fn rewind(&mut self, now: Millis) {
+        for outage in self.by_service.values_mut() {
+            outage.until = outage.until.map(|until| until.min(now));
+        }
     }
 
-    /// Applies a sample. `member` gives the latest part of a service in an incident, as it was before.
-    pub(super) fn follow<'a>(
+    /// Applies a sample. Call it before the sample's failures are put into incidents.
+    pub(super) fn follow(
         &mut self,
         sample: &Sample,
-        member: impl Fn(&ArcStr) -> Option<&'a Member>,
+        memberships: &Memberships<'_>,
         now: Millis,
         is_warming_up: bool,
     ) {
-        for (name, outage) in &mut self.0 {
-            let serves = sample.health_of(name).serving() > 0 && !sample.is_down(name);
-            if serves || sample.end_of(name, is_warming_up).is_some() {
-                outage.until.get_or_insert(now);
+        self.end_recovered(sample, now, is_warming_up);
+        // Just after a start, dependents have not had the time to be probed, so their grace goes on.
+        if !is_warming_up {
+            self.by_service
+                .retain(|_, outage| outage.until.is_none_or(|until| now < until + MAX_GRACE));
+        }
+
+        // This comes before `begin`, since a dependent that goes down in this very sample has served until now.
+        let mut all_served = Vec::new();
+        for dependent in sample.declared.keys() {
+            // Just after a start, a dependent may pass because its dependency has recovered unseen.
+            if is_warming_up && !sample.is_failing(dependent) {
+                continue;
+            }
+            let member = memberships.get(dependent).map(|membership| membership.member);
+            if let Some(served) = self.served(sample, dependent, member, now) {
+                all_served.push(served);
             }
         }
-        // Just after a start, dependents have not had the time to be probed.
-        let is_recent = |until| is_warming_up || now < until + MAX_GRACE;
-        self.0.retain(|_, outage| outage.until.is_none_or(is_recent));
-        // Asked before the outages of this sample begin, which may be those of the dependents.
-        let dependents: Vec<_> = (sample.declared.keys())
-            // Just after a start, one may pass because its dependency has recovered unseen.
-            .filter(|name| !is_warming_up || sample.failing.contains_key(*name))
-            .filter_map(|name| Some((name, self.served(sample, name, member(name), now)?)))
-            .collect();
         self.begin(sample);
-        for (name, served) in dependents {
-            for dependency in &sample.declared[name] {
-                if let Some(outage) = self.0.get_mut(dependency).filter(|it| it.spares(served)) {
-                    outage.unaffected.insert(name.clone());
-                }
-            }
+        for served in all_served {
+            self.note_unaffected(sample, served);
         }
+
+        // Only a sample that has all services shows that a dependent is gone.
         if !is_warming_up && !sample.is_incomplete {
-            for outage in self.0.values_mut() {
+            for outage in self.by_service.values_mut() {
                 outage.unaffected.retain(|name| sample.services.contains_key(name));
             }
         }
     }
 
-    fn begin(&mut self, sample: &Sample) {
-        for (name, failing) in &sample.failing {
-            if sample.is_down(name) {
-                let new = Outage { since: failing.latest, ..Outage::default() };
-                let outage = self.0.entry(name.clone()).or_insert(new);
-                if let Some(until) = outage.until.take() {
-                    let down_before = outage.down_between(outage.since, until);
-                    outage.relapse = Some(Relapse { since: failing.latest, down_before });
-                }
+    /// Ends the outages of the services that serve again, if only in part, or have been removed.
+    fn end_recovered(&mut self, sample: &Sample, now: Millis, is_warming_up: bool) {
+        for (name, outage) in &mut self.by_service {
+            let serves = sample.health_of(name).serving() > 0 && !sample.is_down(name);
+            if serves || sample.end_of(name, is_warming_up).is_some() {
+                outage.until.get_or_insert(now);
             }
         }
     }
 
-    /// The time from a service's own last recovery to its last success.
-    fn served(
+    /// Begins an outage, or a relapse of its recent one, for each service that has gone down.
+    fn begin(&mut self, sample: &Sample) {
+        for (name, failing) in &sample.failing {
+            if !sample.is_down(name) {
+                continue;
+            }
+            // A service goes down with the last of its instances.
+            let since = failing.latest;
+            let new = Outage { since, ..Outage::default() };
+            let outage = self.by_service.entry(name.clone()).or_insert(new);
+            if let Some(recovered) = outage.until.take() {
+                let down_before = outage.down_between(outage.since, recovered);
+                outage.relapse = Some(Relapse { since, down_before });
+            }
+        }
+    }
+
+    /// Notes a dependent as unaffected by each outage of its dependencies through which it has served for long enough.
+    fn note_unaffected(&mut self, sample: &Sample, served: Served<'_>) {
+        for dependency in &sample.declared[served.dependent] {
+            if let Some(outage) = self.by_service.get_mut(dependency)
+                && outage.down_between(served.since, served.until) >= TOGETHER
+            {
+                outage.unaffected.insert(served.dependent.clone());
+            }
+        }
+    }
+
+    /// The latest time in which a dependent has served; `None` if none is known, or the dependent was down already.
+    /// `member` is its latest part in an incident.
+    fn served<'a>(
         &self,
         sample: &Sample,
-        service: &str,
-        before: Option<&Member>,
+        dependent: &'a ArcStr,
+        member: Option<&Member>,
         now: Millis,
-    ) -> Option<Served> {
-        let worst = before.filter(|it| it.ended.is_none()).map(|it| &it.description);
-        let has_paged = worst.is_some_and(|it| it.health().pages());
-        let until = if has_paged || sample.health_of(service).pages() {
-            // Most of it may have failed with a dependency. Then only a further failure is news.
-            let failing = sample.failing.get(service)?;
-            failing.last_passed.filter(|_| failing.count > before.map_or(0, |it| it.failing))?
-        } else {
-            sample.last_pass_of(service)?
-        };
+    ) -> Option<Served<'a>> {
+        let last_passed = last_telling_pass(sample, dependent, member)?;
         // Between intermittent errors, a success shows nothing.
-        let follows = before.is_some_and(|it| it.dependency.is_some());
-        let suspected = (sample.suspected.get(service))
-            .filter(|it| now - it.since < ERRORS_TOGETHER || (follows && it.is_recent));
-        let until = sample.errors_of(service).or(suspected).map_or(until, |it| until.min(it.since));
-        let up = self.get(service).map_or(Some(Millis::MIN), |own| own.until)?;
-        Some(Served { since: up.max(before.and_then(|it| it.ended).unwrap_or(up)), until })
+        let until = match errors_since(sample, dependent, member, now) {
+            Some(errors_began) => last_passed.min(errors_began),
+            None => last_passed,
+        };
+        let outage_ended = match self.get(dependent) {
+            Some(own) => own.until?,
+            None => Millis::MIN,
+        };
+        let failure_ended = member.and_then(|member| member.ended).unwrap_or(Millis::MIN);
+        Some(Served { dependent, since: outage_ended.max(failure_ended), until })
     }
 }
 
 impl Outage {
-    fn spares(&self, dependent: Served) -> bool {
-        self.down_between(dependent.since, dependent.until) >= TOGETHER
-    }
-
     /// For how long the service was down between two moments, at least.
     fn down_between(&self, from: Millis, to: Millis) -> Millis {
-        let Relapse { since, down_before } =
-            self.relapse.unwrap_or(Relapse { since: self.since, down_before: 0 });
-        let latest = to.min(self.until.unwrap_or(to)).saturating_sub(from.max(since)).max(0);
-        if from <= self.since && to >= since { down_before + latest } else { latest }
+        let latest = self.relapse.unwrap_or(Relapse { since: self.since, down_before: 0 });
+        let overlap_begins = from.max(latest.since);
+        let overlap_ends = to.min(self.until.unwrap_or(to));
+        let overlap = overlap_ends.saturating_sub(overlap_begins).max(0);
+        // The times of the earlier stretches are not kept, so they count only if all of them lie between the moments.
+        let has_all_earlier = from <= self.since && to >= latest.since;
+        if has_all_earlier { latest.down_before + overlap } else { overlap }
     }
+}
+
+/// The latest success of a dependent that may show it to do without its dependencies.
+fn last_telling_pass(sample: &Sample, dependent: &str, member: Option<&Member>) -> Option<Millis> {
+    let has_paged =
+        member.is_some_and(|member| member.ended.is_none() && member.description.health().pages());
+    if !has_paged && !sample.health_of(dependent).pages() {
+        return sample.last_pass_of(dependent);
+    }
+    // Most of its instances may have failed with a dependency, and the few that pass do not disprove that. Only a
+    // further failure is news, and then it counts how long the failing instances have gone on passing.
+    let failing = sample.failing.get(dependent)?;
+    let failed_before = member.map_or(0, |member| member.failing);
+    if failing.count > failed_before { failing.last_passed } else { None }
+}
+
+/// Since when a dependent has intermittent errors. Errors that are only suspected count while they are new, or while
+/// they go on and the dependent follows a dependency.
+fn errors_since(
+    sample: &Sample,
+    dependent: &str,
+    member: Option<&Member>,
+    now: Millis,
+) -> Option<Millis> {
+    if let Some(found) = sample.errors_of(dependent) {
+        return Some(found.since);
+    }
+    let suspected = sample.suspected.get(dependent)?;
+    let is_new = now - suspected.since < ERRORS_TOGETHER;
+    let follows_dependency = member.is_some_and(|member| member.dependency.is_some());
+    (is_new || (follows_dependency && suspected.is_recent)).then_some(suspected.since)
 }

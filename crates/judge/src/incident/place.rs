@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use rollcall_model::{Answer, Certificate, Millis, Reason};
 
-use super::why::moment;
+use super::phrase::moment;
 use crate::reason::is_response;
 
 /// So many failures are no coincidence, even if they do not point to their place by themselves.
@@ -63,13 +63,16 @@ pub enum Symptom {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trace {
     pub symptom: Symptom,
+    /// The places that its probes have met.
     pub places: Vec<Place>,
+    /// When it began to fail.
     pub since: Millis,
 }
 
 impl Symptom {
     pub fn of(reason: Option<Reason>, answer: Answer, has_components: bool) -> Self {
         match (reason, answer) {
+            // Whatever the status, only the service itself can report its components.
             _ if has_components => Self::Answer,
             (Some(Reason::Dns), _) => Self::Dns,
             (Some(Reason::TimeoutConnect | Reason::Unreachable), _) => Self::Unreachable,
@@ -78,7 +81,7 @@ impl Symptom {
                 Self::Certificate
             }
             (Some(Reason::TlsOther), _) => Self::Handshake,
-            // Those from 520 on are Cloudflare's.
+            // The statuses from 520 on are Cloudflare's.
             (Some(Reason::Status), Answer::Http(502 | 504 | 520..=530)) => Self::Gateway,
             (Some(Reason::Status), Answer::Http(503)) => Self::Unavailable,
             _ if reason.is_some_and(is_response) => Self::Answer,
@@ -93,46 +96,54 @@ impl Symptom {
 }
 
 impl Place {
-    /// Those of a probe that has asked for a `name`, if not for an address, and has got as far as a `peer`.
+    /// The places of a probe that has asked for a `name`, if not for an address, and has got as far as a `peer`.
     pub fn of_probe(
         name: Option<&str>,
         peer: Option<SocketAddr>,
         certificate: Option<&Certificate>,
     ) -> impl Iterator<Item = Self> {
-        let domains = iter::successors(name.map(|it| it.trim_end_matches('.')), |name| {
-            name.split_once('.').map(|it| it.1).filter(|parent| !is_public_suffix(parent))
+        let domains = iter::successors(name.map(|name| name.trim_end_matches('.')), |domain| {
+            let (_, parent) = domain.split_once('.')?;
+            (!is_public_suffix(parent)).then_some(parent)
         });
-        let host = peer.map(|it| match it.ip() {
+        let host = peer.map(|peer| match peer.ip() {
             IpAddr::V4(ip) => arcstr::format!("{ip}"),
             IpAddr::V6(ip) => arcstr::format!("[{ip}]"),
         });
-        let certificate = certificate.map(|it| {
-            Self::Certificate(if it.chain_expiry < it.expiry {
-                arcstr::format!("a certificate in the chain of {}", it.issuer)
-            } else if it.subject.is_empty() {
-                arcstr::format!(
-                    "the certificate that is valid until {}",
-                    moment(it.expiry.millis())
-                )
-            } else {
-                arcstr::format!("the certificate {}", it.subject)
-            })
-        });
-        let everywhere =
-            Self::Everywhere { is_local: peer.is_some_and(|it| it.ip().is_loopback()) };
-        let others = [certificate, host.map(Self::Host), peer.map(Self::Address), Some(everywhere)];
-        domains.map(|it| Self::Domain(it.into())).chain(others.into_iter().flatten())
+        let is_local = peer.is_some_and(|peer| peer.ip().is_loopback());
+        let others = [
+            certificate.map(Self::of_certificate),
+            host.map(Self::Host),
+            peer.map(Self::Address),
+            Some(Self::Everywhere { is_local }),
+        ];
+        domains.map(|domain| Self::Domain(domain.into())).chain(others.into_iter().flatten())
+    }
+
+    /// The certificate of a chain that expires first, under a name that can begin a sentence.
+    fn of_certificate(certificate: &Certificate) -> Self {
+        Self::Certificate(if certificate.chain_expiry < certificate.expiry {
+            arcstr::format!("a certificate in the chain of {}", certificate.issuer)
+        } else if certificate.subject.is_empty() {
+            let expiry = moment(certificate.expiry.millis());
+            arcstr::format!("the certificate that is valid until {expiry}")
+        } else {
+            arcstr::format!("the certificate {}", certificate.subject)
+        })
     }
 
     /// How many instances have to fail in this way before it is blamed; `None` if it cannot explain that.
     pub(super) const fn threshold(&self, symptom: Symptom) -> Option<usize> {
         match (self, symptom) {
+            // A service gives its own answers, and a name that is not resolved leads to no host.
             (_, Symptom::Answer) | (Self::Host(_) | Self::Address(_), Symptom::Dns) => None,
             (Self::Address(_), Symptom::Unavailable) => Some(MANY),
+            // These symptoms point to their place by themselves.
             (Self::Certificate(_), Symptom::Expiry | Symptom::Certificate)
             | (Self::Domain(_), Symptom::Dns)
             | (Self::Host(_), Symptom::Unreachable)
             | (Self::Address(_), _) => Some(2),
+            // A response shows that the way to the host works, and a cached place has no symptoms but those above.
             _ if symptom.is_response() || self.is_cached() => None,
             _ => Some(MANY),
         }

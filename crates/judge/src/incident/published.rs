@@ -8,12 +8,12 @@ use rollcall_model::Millis;
 
 use super::{
     awaited::Awaited,
-    cause::Fact,
+    fact::Fact,
     firing::Firing,
     pages::Tick,
     record::{Incident, Member},
     roots::Roots,
-    sample::{Failing, Sample},
+    sample::{Failing, Newcomer, Sample},
     why::in_words,
 };
 use crate::{
@@ -91,7 +91,7 @@ pub struct Outline {
 impl ServiceStates {
     pub(super) fn new(incidents: &[Incident], tick: &Tick<'_>) -> Self {
         let mut all = Self::default();
-        for (service, since) in tick.sample.starting.values() {
+        for Newcomer { service, since } in tick.sample.starting.values() {
             let earliest = all.entry(service).starting_since.get_or_insert(*since);
             *earliest = (*earliest).min(*since);
         }
@@ -255,7 +255,8 @@ impl Member {
     /// with a page that is delayed, which it would otherwise give away.
     fn is_delayed(&self, failing: &Failing, now: Millis) -> bool {
         matches!(self.tracker.hold(), Some(Hold::Delayed | Hold::Dependency))
-            || (self.tracker.page() != Page::Open && !has_passed(failing.first.0, self.delay, now))
+            || (self.tracker.page() != Page::Open
+                && !has_passed(failing.first.since, self.delay, now))
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::{Millis, closed_set, compact::Pairs};
 
 use super::{
-    cause::{Fact, Kind},
+    fact::{Fact, Kind},
     firing::Firing,
     why::Why,
 };
@@ -27,7 +27,7 @@ const MAX_MERGED: usize = 100;
 /// One outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
-    /// Follows from its first failure, so daemons that see the same failures agree on it.
+    /// The id follows from its first failure, so daemons that see the same failures agree on it.
     pub id: String,
     /// The ids of the incidents that have turned out to be this one.
     pub merged: Vec<String>,
@@ -40,15 +40,16 @@ pub struct Incident {
     pub services: BTreeMap<ArcStr, Member>,
     /// How many services are left out, because their failure is long over or it has been closed.
     pub omitted: usize,
-    /// Oldest first.
+    /// What has happened to its services, oldest first.
     pub timeline: Vec<Entry>,
     /// When it was noticed, which may be long after it began.
     pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
     pub is_widespread: bool,
-    /// Whether these are only warnings. A service that begins to page leaves it.
+    /// Whether the failures that it so takes are only warnings. A service that begins to page leaves it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) takes_warnings: bool,
+    /// Present if one common cause explains all its services that follow no dependency.
     pub(super) place: Option<PlaceEvidence>,
 }
 
@@ -56,7 +57,9 @@ pub struct Incident {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PlaceEvidence {
     pub(super) text: String,
+    /// How many instances failed there at the worst moment.
     pub(super) instances: usize,
+    /// How many services it explains, without their dependents.
     pub(super) services: usize,
 }
 
@@ -65,10 +68,11 @@ pub(super) struct PlaceEvidence {
 pub struct Member {
     /// When it last began to fail.
     pub since: Millis,
+    /// When it recovered, was removed, or moved to another incident; `None` while it fails in this one.
     pub ended: Option<Millis>,
     /// How many instances fail now.
     pub failing: usize,
-    /// The most that have failed at once.
+    /// The most instances that have failed at once.
     pub peak: usize,
     /// The declared dependency whose outage it belongs to. Only this may fold a notification into
     /// another; services without it are in one incident by inference.
@@ -78,15 +82,17 @@ pub struct Member {
     /// Present if its failure has begun in another incident, behind a dependency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<Earlier>,
-    /// What is wrong at the place with which it has failed, and with how many instances that was found.
+    /// The widest common cause with which it has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub common_cause: Option<(ArcStr, usize)>,
+    pub common_cause: Option<CauseSummary>,
     pub description: Description,
+    /// The state of its page.
     #[serde(flatten)]
     pub tracker: Tracker,
+    /// Present while its page is open or closing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) firing: Option<Firing>,
-    /// When it last began to page, or lost more instances than before.
+    /// When it last began to page, or lost more instances than before. That ends an earlier acknowledgement.
     #[serde(default)]
     pub(super) worsened: Millis,
     /// Some of its parts that have failed, such as ports or nodes.
@@ -101,12 +107,22 @@ pub struct Member {
     /// Its intermittent errors as they were found, so that they go on after a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) errors: Option<Errors>,
-    /// They decide who is told, so they stay as they are while its page fires.
+    /// Its labels, which decide who is told, so they stay as they are while its page fires.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
     pub labels: Pairs,
-    /// The [`Routing::key`](super::sample::Routing::key) for which they were read.
+    /// The [`Routing::key`](super::sample::Routing::key) for which the labels were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) routing: Option<u64>,
+}
+
+/// A common cause as one of its services keeps it. It is stored as an array.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(ArcStr, usize)", into = "(ArcStr, usize)")]
+pub struct CauseSummary {
+    /// The cause in a few words, which name none of the services that it explains.
+    pub(super) text: ArcStr,
+    /// How many instances failed when it was found.
+    pub(super) instances: usize,
 }
 
 /// What a service has been through before it came to its present incident.
@@ -122,8 +138,9 @@ pub struct Earlier {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a service")]
 pub struct Description {
+    /// How many instances failed. It is zero for intermittent errors.
     pub failing: usize,
-    /// Without those in maintenance.
+    /// How many instances there were, without those in maintenance.
     pub total: usize,
     /// The first of the failing instances.
     pub instances: Vec<ArcStr>,
@@ -149,6 +166,7 @@ pub struct Description {
     /// Where to look next, according to a stated cause.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub hint: String,
+    /// Its share of the cause of its incident.
     pub(super) facts: Vec<Fact>,
 }
 
@@ -165,32 +183,63 @@ impl Member {
 
     /// When its latest failure began, in this incident or in another.
     pub fn failing_since(&self) -> Millis {
-        self.earlier.map_or(self.since, |it| it.since)
+        self.earlier.map_or(self.since, |earlier| earlier.since)
     }
 
     /// When it began to page, in this incident or in another, while it does so.
     pub fn paged_since(&self) -> Option<Millis> {
-        self.earlier_page().or_else(|| self.firing.as_ref().map(|it| it.since))
+        self.earlier_page().or_else(|| self.firing.as_ref().map(|firing| firing.since))
     }
 
+    /// When it began to page in the incident that it has come from, if it has not ceased to since.
     pub(super) fn earlier_page(&self) -> Option<Millis> {
         self.earlier?.paged_since
     }
 
-    /// Goes on with the failure that it has had in another incident. If it still follows a dependency, that is no
-    /// worse for having moved.
-    pub(super) fn continue_from(&mut self, before: Self) {
+    /// Begins a failure, which may be a relapse. What was known of the cause of an earlier one is dropped.
+    pub(super) fn begin_failure(&mut self, since: Millis, outlasted: Option<ArcStr>) {
+        // A relapse does not begin before the failure ahead of it has ended.
+        self.since = since.max(self.ended.unwrap_or(since));
+        self.ended = None;
+        self.outlasted = outlasted;
+        self.earlier = None;
+        self.common_cause = None;
+        self.description.failing = 0;
+        self.description.errors = None;
+        self.description.why = None;
+        self.description.facts.clear();
+    }
+
+    /// Goes on with the failure that it has had in another incident.
+    pub(super) fn continue_from(&mut self, former: Self) {
         self.earlier =
-            Some(Earlier { since: before.failing_since(), paged_since: before.paged_since() });
-        (self.labels, self.routing) = (before.labels, before.routing);
+            Some(Earlier { since: former.failing_since(), paged_since: former.paged_since() });
+        self.labels = former.labels;
+        self.routing = former.routing;
+        // If it still follows a dependency, it is no worse for having moved, and so keeps its acknowledgement.
         if self.dependency.is_some() {
-            (self.worsened, self.peak) = (before.worsened, before.peak.max(self.peak));
-            (self.parts, self.was_intermittent) = (before.parts, before.was_intermittent);
+            self.worsened = former.worsened;
+            self.peak = self.peak.max(former.peak);
+            self.parts = former.parts;
+            self.was_intermittent = former.was_intermittent;
         }
     }
 }
 
+impl From<(ArcStr, usize)> for CauseSummary {
+    fn from((text, instances): (ArcStr, usize)) -> Self {
+        Self { text, instances }
+    }
+}
+
+impl From<CauseSummary> for (ArcStr, usize) {
+    fn from(summary: CauseSummary) -> Self {
+        (summary.text, summary.instances)
+    }
+}
+
 impl Description {
+    /// How the service was doing at that moment.
     pub fn health(&self) -> Health {
         let counts =
             Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
@@ -219,7 +268,7 @@ closed_set! {
         Recovered = "recovered",
         /// Nothing fails and nothing passes: its instances are gone or in maintenance.
         Removed = "removed",
-        /// It still fails, in another incident.
+        /// The service still fails, in another incident.
         Moved = "moved",
     }
 }
@@ -237,11 +286,13 @@ impl Incident {
 
     /// The incident as far as it concerns the services that are `shown`; `None` if it concerns none.
     pub fn restricted(&self, shown: impl Fn(&str) -> bool) -> Option<Self> {
-        self.services.keys().find(|name| shown(name))?;
+        if !self.services.keys().any(|name| shown(name)) {
+            return None;
+        }
         let services = self.services.iter().filter(|(name, _)| shown(name));
         let mut part = Self {
             services: services.map(|(name, member)| (name.clone(), member.clone())).collect(),
-            timeline: self.timeline.iter().filter(|it| shown(&it.service)).cloned().collect(),
+            timeline: self.timeline.iter().filter(|entry| shown(&entry.service)).cloned().collect(),
             id: self.id.clone(),
             merged: self.merged.clone(),
             place: self.place.clone(),
@@ -251,8 +302,10 @@ impl Incident {
             member.dependency.take_if(|name| !shown(name));
             member.outlasted.take_if(|name| !shown(name));
         }
+        // These two count services that are not shown.
         if part.services.len() < self.services.len() {
-            (part.place, part.omitted) = (None, 0);
+            part.place = None;
+            part.omitted = 0;
         }
         Some(part)
     }
@@ -266,9 +319,24 @@ impl Incident {
 
     /// When the last of its services ceased to fail, if all have.
     pub fn last_end(&self) -> Option<Millis> {
-        self.services.values().map(|member| member.ended).reduce(|a, b| Some(a?.max(b?)))?
+        let mut last = None;
+        for member in self.services.values() {
+            last = last.max(Some(member.ended?));
+        }
+        last
     }
 
+    /// The members that still fail.
+    pub(super) fn ongoing(&self) -> impl Iterator<Item = (&ArcStr, &Member)> {
+        self.services.iter().filter(|(_, member)| member.ended.is_none())
+    }
+
+    /// The members that follow no dependency, whether they still fail or not.
+    pub(super) fn roots(&self) -> impl Iterator<Item = (&ArcStr, &Member)> {
+        self.services.iter().filter(|(_, member)| member.dependency.is_none())
+    }
+
+    /// Adds an entry to the timeline. One that is full loses its middle.
     pub(super) fn note(&mut self, entry: Entry) {
         let at = self.timeline.partition_point(|earlier| earlier.at <= entry.at);
         self.timeline.insert(at, entry);
@@ -280,7 +348,9 @@ impl Incident {
     /// Ends the part of a service.
     pub(super) fn end(&mut self, service: &ArcStr, step: Step, now: Millis) {
         if let Some(member) = self.services.get_mut(service) {
-            (member.ended, member.failing, member.errors) = (Some(now), 0, None);
+            member.ended = Some(now);
+            member.failing = 0;
+            member.errors = None;
             member.tracker.end(now);
             self.note(Entry { at: now, service: service.clone(), step });
         }
@@ -291,27 +361,35 @@ impl Incident {
         !self.id.is_empty() && (self.began, self.id.as_str()) <= (began, id)
     }
 
+    /// Whether a pager has the page of any of its services open.
     pub(super) fn is_firing(&self) -> bool {
-        self.services.values().any(|it| it.tracker.page().is_firing())
+        self.services.values().any(|member| member.tracker.page().is_firing())
     }
 
-    /// Makes it one with an incident of this beginning and id. The earlier one gives both. If there are too many former
-    /// ids, its own is kept, and one that `is_told` to a pager.
-    pub(super) fn merge(&mut self, began: Millis, mut id: String, is_told: bool) {
+    /// Makes it one with an incident of this beginning and id. The earlier of the two gives both, and the other id
+    /// becomes a former one. The given id `is_told` if a pager knows it.
+    pub(super) fn merge(&mut self, began: Millis, id: String, is_told: bool) {
         let is_earlier = !self.precedes(began, &id);
-        if is_earlier {
+        let former = if is_earlier {
             self.began = began;
-            std::mem::swap(&mut self.id, &mut id);
+            std::mem::replace(&mut self.id, id)
+        } else {
+            id
+        };
+        // An incident that has just been opened has had no id.
+        if former.is_empty() {
+            return;
         }
-        if !id.is_empty() {
-            self.merged.insert(if is_earlier || is_told { 0 } else { self.merged.len() }, id);
-            self.merged.truncate(MAX_MERGED);
-        }
+        // Too many former ids are cut off at the end, so those that people may know go to the front.
+        let index = if is_earlier || is_told { 0 } else { self.merged.len() };
+        self.merged.insert(index, former);
+        self.merged.truncate(MAX_MERGED);
     }
 
-    /// Takes over the services, the past and the ids of another incident.
+    /// Takes over the services, the past and the ids of another incident, which `is_told` if a pager knows of it.
     pub(super) fn absorb(&mut self, other: Self, is_told: bool) {
         for (name, member) in other.services {
+            // Of a service that is in both, the part that goes on counts.
             if member.ended.is_none() || !self.services.contains_key(&name) {
                 self.services.insert(name, member);
             }
@@ -319,6 +397,7 @@ impl Incident {
         for entry in other.timeline {
             self.note(entry);
         }
+        // With the latest possible beginning, these stay former ids.
         for id in other.merged.into_iter().rev() {
             self.merge(Millis::MAX, id, is_told);
         }

@@ -6,7 +6,7 @@ use rollcall_model::Millis;
 
 use super::{
     foundation::Reliance,
-    sample::{Failing, Sample},
+    sample::{Beginning, Failing, Sample},
 };
 use crate::service::Health;
 
@@ -57,7 +57,7 @@ impl Sample {
             muted: if is_muted { count } else { 0 },
             // A verdict is always fresh, so no page waits for further probes of it.
             oldest_evidence: now,
-            first: (failure.since, failure.since),
+            first: Beginning::at(failure.since),
             latest: failure.since,
             last_failed: (!failure.is_recovering).then_some(now),
             instances: failure.instances,

@@ -9,7 +9,7 @@ use rollcall_model::Reason;
 use super::{
     History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
     dependencies::Problem,
-    sample::{Attributes, Failure, places},
+    sample::{Attributes, Component, Failure, places},
 };
 use crate::{error_rate::Errors, service::State, workload::Verdict};
 
@@ -97,7 +97,8 @@ impl World {
     }
 
     pub fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {
-        let components = vec![(name.to_owned(), format!("{name}: DOWN (refused)"))];
+        let components =
+            vec![Component { name: name.to_owned(), report: format!("{name}: DOWN (refused)") }];
         self.fail_as(
             prefixes,
             &Failure { reason: Some(Reason::Status), components, ..Failure::default() },

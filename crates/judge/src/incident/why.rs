@@ -1,10 +1,13 @@
 //! Says in a few words why a service fails, for the first line of a message.
+//!
+//! The words are cut from the details that probes and heartbeats have written, so this file knows how those are worded.
 
 use serde::{Deserialize, Serialize};
 
 use rollcall_model::{Millis, Outcome, Reason};
 
-use super::{cause::at_parts, sample::Failing};
+pub use super::phrase::moment;
+use super::{phrase::at_parts, sample::Failing};
 use crate::tally::without_tally;
 
 /// Most characters of what a target has said.
@@ -19,51 +22,60 @@ const TTL_EXPIRED: &str = "TTL expired";
 /// What is added to the silence of a job if the daemon has not been listening all the time.
 pub const MAY_BE_LOST: &str = "rollcall was away meanwhile, so a report may have been lost";
 
+/// The reason for a failure, in one of two grammatical forms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Why {
-    /// It follows "web is down: ", such as `connection refused`.
+    /// Words that follow "web is down: ", such as `connection refused`.
     Finding(String),
-    /// It follows the name in place of "is down", such as `failed with exit code 3`. It has nothing that a
+    /// Words that follow the name in place of "is down", such as `failed with exit code 3`. They have nothing that a
     /// target has written.
     Predicate(String),
 }
 
 impl Why {
-    /// `None` if nothing is known.
+    /// The reason for the failure of instances; `None` if nothing is known.
     pub(super) fn of(failing: &Failing) -> Option<Self> {
-        let Failing { detail, reason, components, .. } = failing;
+        let Failing { detail, reason, components, parts, last_report, .. } = failing;
         let detail = without_tally(detail);
-        let predicate = of_heartbeat(detail, failing.last_report).or_else(|| of_forecast(detail));
+        let predicate = of_heartbeat(detail, *last_report).or_else(|| of_coming_expiry(detail));
         if let Some(predicate) = predicate {
-            return Some(Self::Predicate(predicate + &at_parts(failing)));
+            return Some(Self::Predicate(predicate + &at_parts(parts)));
         }
-        let most_reported = components.values().rev().max_by_key(|(count, _)| *count);
+        // Of equals, `max_by_key` takes the last, and the first by name is wanted.
+        let most_reported = components.values().rev().max_by_key(|component| component.instances);
         let finding = match most_reported {
-            Some((_, report)) => shorten(of_component(report)),
+            Some(component) => shorten(of_component(&component.report)),
             None => of_probe(*reason, detail),
         };
-        let finding = format!("{finding}{}", at_parts(failing)).trim_start().to_owned();
+        let finding = format!("{finding}{}", at_parts(parts)).trim_start().to_owned();
         (!finding.is_empty()).then_some(Self::Finding(finding))
     }
 
-    /// For intermittent errors, whose reason is a status or the name of a [`Reason`].
+    /// The reason for intermittent errors, which is given as a status or as the name of a [`Reason`].
     pub(super) fn of_errors(reason: &str) -> Self {
-        let words = Reason::named(reason).map(|it| words(it).to_owned());
-        Self::Finding(words.unwrap_or_else(|| format!("status {reason}")))
+        Self::Finding(match Reason::named(reason) {
+            Some(named) => words(named).to_owned(),
+            None => format!("status {reason}"),
+        })
     }
 
-    /// For the cause that a hub has found, without the count of pods or the loss of a node at its beginning.
+    /// The cause that a hub has found, without the count of pods or the loss of a node at its beginning.
     pub(super) fn of_verdict(cause: &str) -> Self {
-        let of_node = cause.split_once(" is lost: ").filter(|it| it.0.starts_with("node "));
-        Self::Finding(in_words(of_node.map_or_else(|| without_count(cause), |it| it.1)))
+        let finding = match cause.split_once(" is lost: ") {
+            Some((subject, rest)) if subject.starts_with("node ") => rest,
+            Some(_) | None => without_count(cause),
+        };
+        Self::Finding(in_words(finding))
     }
 }
 
 /// The cause that a hub has found, without the count of pods at its beginning.
 pub fn without_count(cause: &str) -> &str {
-    let is_count = |text: &str| text.ends_with("serve") || text.ends_with("serves");
-    cause.split_once("; ").filter(|it| is_count(it.0)).map_or(cause, |it| it.1)
+    match cause.split_once("; ") {
+        Some((first, rest)) if first.ends_with("serve") || first.ends_with("serves") => rest,
+        Some(_) | None => cause,
+    }
 }
 
 /// A statement in which a [`Reason`] has its words, and not its name.
@@ -122,23 +134,17 @@ pub const fn of_own_fault(reason: Reason) -> &'static str {
     }
 }
 
-/// Such as `02:00 UTC on 2026-12-30`.
-pub fn moment(at: Millis) -> String {
-    let at = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
-    at.strftime("%H:%M UTC on %Y-%m-%d").to_string()
-}
-
 /// What a detail has besides that which its [`Why::Predicate`] says.
 pub fn further_detail(detail: &str) -> &str {
-    let last = last_output(detail).unwrap_or(detail);
-    match last.split_once(": ") {
-        _ if detail.starts_with(RUN_MISSED) => {
-            detail.split("; ").skip(1).find(|it| *it != MAY_BE_LOST).unwrap_or_default()
-        }
-        found if last.starts_with(JOB_FAILED) || last.starts_with(JOB_SUCCEEDED) => {
-            found.map_or("", |(_, said)| said)
-        }
-        _ => last,
+    if detail.starts_with(RUN_MISSED) {
+        let mut remarks = detail.split("; ").skip(1);
+        return remarks.find(|remark| *remark != MAY_BE_LOST).unwrap_or_default();
+    }
+    let output = last_output(detail).unwrap_or(detail);
+    if output.starts_with(JOB_FAILED) || output.starts_with(JOB_SUCCEEDED) {
+        output.split_once(": ").map_or("", |(_, said)| said)
+    } else {
+        output
     }
 }
 
@@ -147,48 +153,59 @@ fn last_output(detail: &str) -> Option<&str> {
     Some(detail.strip_prefix(TTL_EXPIRED)?.split_once("): ").map_or("", |(_, last)| last))
 }
 
+/// The predicate for a heartbeat; `None` if the detail is not that of one.
 fn of_heartbeat(detail: &str, last_report: Option<Millis>) -> Option<String> {
     let predicate = of_reports(detail, last_report)?;
     // What follows a colon are the job's own words.
-    let is_unsure = detail.split(": ").next().is_some_and(|it| it.contains(MAY_BE_LOST));
+    let is_unsure = detail.split(": ").next().is_some_and(|own| own.contains(MAY_BE_LOST));
     Some(if is_unsure { format!("{predicate} ({MAY_BE_LOST})") } else { predicate })
 }
 
+/// What a job has reported, or has failed to report.
 fn of_reports(detail: &str, last_report: Option<Millis>) -> Option<String> {
-    let failed =
-        |output: &str| {
-            let rest = output.strip_prefix(JOB_FAILED)?;
-            let code =
-                rest.strip_prefix(" with exit status ").and_then(|it| it.split([':', ' ']).next());
-            let code = code.and_then(|it| it.parse::<u8>().ok());
-            Some(code.map_or("reported a failure".to_owned(), |it| {
-                format!("failed with exit code {it}")
-            }))
-        };
     if let Some(last) = last_output(detail) {
-        return Some(match (failed(last), last_report) {
+        return Some(match (of_failed_job(last), last_report) {
             (Some(failed), _) => format!("{failed}, and has not reported since"),
             (None, Some(at)) => format!("has not reported since {}", moment(at)),
             (None, None) => "has not reported in time".to_owned(),
         });
     }
-    let missed = detail.strip_prefix(RUN_MISSED).and_then(|it| it.split_once(" has not reported"));
-    failed(detail).or_else(|| Some(format!("has not reported its run of {}", missed?.0)))
+    if let Some(failed) = of_failed_job(detail) {
+        return Some(failed);
+    }
+    let (run, _) = detail.strip_prefix(RUN_MISSED)?.split_once(" has not reported")?;
+    Some(format!("has not reported its run of {run}"))
 }
 
-/// For a `certificate` check that fails although the certificate is still valid.
-fn of_forecast(detail: &str) -> Option<String> {
+/// The predicate for a job whose output says that it has failed.
+fn of_failed_job(output: &str) -> Option<String> {
+    let rest = output.strip_prefix(JOB_FAILED)?;
+    let status =
+        rest.strip_prefix(" with exit status ").and_then(|after| after.split([':', ' ']).next());
+    Some(match status.and_then(|status| status.parse::<u8>().ok()) {
+        Some(code) => format!("failed with exit code {code}"),
+        None => "reported a failure".to_owned(),
+    })
+}
+
+/// The predicate for a `certificate` check that fails although the certificate is still valid.
+fn of_coming_expiry(detail: &str) -> Option<String> {
     let (_, rest) = detail.strip_prefix("certificate ")?.split_once(" expires at ")?;
-    let day = rest.get(..10).filter(|it| it.chars().all(|c| c.is_ascii_digit() || c == '-'))?;
-    Some(format!("has a certificate that expires on {day}"))
+    let day = rest.get(.."2026-12-30".len())?;
+    let is_date = day.chars().all(|c| c.is_ascii_digit() || c == '-');
+    is_date.then(|| format!("has a certificate that expires on {day}"))
 }
 
-/// `db: DOWN (too many clients)` gives `db: too many clients`.
+/// The report of a component without its status: `db: DOWN (too many clients)` gives `db: too many clients`.
 fn of_component(report: &str) -> String {
-    let parts = report
-        .split_once(": ")
-        .and_then(|(name, rest)| Some((name, rest.split_once(" (")?.1.strip_suffix(')')?)));
-    parts.map_or_else(|| report.to_owned(), |(name, message)| format!("{name}: {message}"))
+    if let Some((name, rest)) = report.split_once(": ")
+        && let Some((_status, remark)) = rest.split_once(" (")
+        && let Some(message) = remark.strip_suffix(')')
+    {
+        format!("{name}: {message}")
+    } else {
+        report.to_owned()
+    }
 }
 
 /// The words for a reason, unless the detail says more.
@@ -218,15 +235,12 @@ fn shorten(said: String) -> String {
 
 /// A detail without what was probed, what was expected, and markup.
 fn of_detail(detail: &str) -> String {
-    // Such as `GET http://10.0.0.1/` or `TCP 10.0.0.1:80`.
-    let is_target = |text: &str| {
-        text.split(' ').count() <= 3
-            && text.rsplit(' ').next().is_some_and(|it| it.contains([':', '/']))
-    };
-    let finding = detail.split_once(": ").filter(|it| is_target(it.0)).map_or(detail, |it| it.1);
-    let quotes =
-        ["; body: ", "; page: ", " Output: "].iter().filter_map(|it| finding.split_once(it));
-    let (own, said) = quotes.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+    // The probe's own words come first, and then perhaps a quote of what the target has said.
+    let finding = without_target(detail);
+    let splits =
+        ["; body: ", "; page: ", " Output: "].iter().filter_map(|mark| finding.split_once(mark));
+    let (own, said) = splits.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+
     // An error speaks for itself, but `200 OK` does not.
     let is_error = own.starts_with(['4', '5']);
     let is_noise = |part: &str| {
@@ -234,21 +248,31 @@ fn of_detail(detail: &str) -> String {
             || part.starts_with("trace ")
             || part == "no body"
     };
-    let mut parts: Vec<_> = own.split("; ").filter(|it| !is_noise(it)).collect();
+    let mut parts: Vec<_> = own.split("; ").filter(|part| !is_noise(part)).collect();
     // A status that is in order only distracts from the expectation that is not met.
     let has_more = parts.len() > 1;
-    let is_in_order = has_more && !parts[1].starts_with("expected ");
-    parts.retain(|it| !(is_in_order && it.starts_with("200 OK")));
+    if has_more && !parts[1].starts_with("expected ") {
+        parts.retain(|part| !part.starts_with("200 OK"));
+    }
     let own = parts.join("; ");
     let own = own.split(" (os error ").next().unwrap_or_default().trim();
+
     let said = said.split("\"; trace ").next().unwrap_or_default().trim().trim_matches('"');
-    if has_more || said.is_empty() || said.starts_with(['<', '{', '[']) || own.contains(said) {
+    let is_markup = said.starts_with(['<', '{', '[']);
+    if has_more || said.is_empty() || is_markup || own.contains(said) {
         own.to_owned()
     } else if said.contains(own) {
         said.to_owned()
     } else {
         format!("{own}: {said}")
     }
+}
+
+/// A detail without what was probed at its beginning, such as `GET http://10.0.0.1/` or `TCP 10.0.0.1:80`.
+fn without_target(detail: &str) -> &str {
+    let Some((first, rest)) = detail.split_once(": ") else { return detail };
+    let ends_in_address = first.rsplit(' ').next().is_some_and(|word| word.contains([':', '/']));
+    if ends_in_address && first.split(' ').count() <= 3 { rest } else { detail }
 }
 
 #[cfg(test)]

@@ -1,0 +1,224 @@
+//! Words how one service fails, and keeps that as the [`Description`] of its member.
+//!
+//! A description is that of the failure's worst moment, so a recovery does not rewrite it. It is also left alone for
+//! slight changes, since each change is saved. `cause` puts the descriptions of an incident's members together.
+
+use std::cmp::Reverse;
+
+use super::{
+    fact::{Fact, Kind},
+    phrase::{MAX_NAMED, at_parts},
+    record::{Description, Member},
+    sample::{Failing, KEYS, ReportedComponent},
+    stated::StatedCause,
+    why::Why,
+};
+use crate::{error_rate::Errors, page::Hold, reason::with_reason, service::Health};
+
+/// The subject of a sentence about some of a number of things.
+struct Subject {
+    /// Words such as `2 of 3 instances`.
+    who: String,
+    /// The ending of its verb, which is `s` in the singular.
+    ending: &'static str,
+}
+
+impl Member {
+    /// The fact about what it shares with other failing services, in words that name none of them.
+    pub(super) fn place(&self) -> Option<Fact> {
+        let summary = self.common_cause.as_ref()?;
+        Some(Fact { kind: Kind::Place, text: summary.text.to_string() })
+    }
+
+    /// The evidence about this service alone.
+    pub(super) fn facts(&self, name: &str) -> impl Iterator<Item = Fact> + use<'_> {
+        // `Incident::brief` knows this fact by the word "although".
+        let outlasted = self.outlasted.as_ref().map(|dependency| Fact {
+            kind: Kind::Dependency,
+            text: format!("{name} still fails although {dependency} has recovered"),
+        });
+        outlasted.into_iter().chain(self.description.facts.iter().cloned())
+    }
+
+    /// Takes in how the service fails now.
+    pub(super) fn update(&mut self, service: &str, failing: &Failing, health: Health) {
+        self.failing = failing.count;
+        self.keep_errors(failing.errors.as_ref());
+        let pages_only_for_errors = health.errors().is_some();
+        if pages_only_for_errors && let Some(errors) = &failing.errors {
+            self.describe_errors(errors, health.in_service());
+        } else if let Some(cause) = &failing.stated_cause {
+            self.describe_stated(service, cause, failing, health);
+        } else {
+            self.describe_instances(service, failing, health);
+        }
+    }
+
+    /// Keeps the intermittent errors that are `found`. The time of their last failure is renewed only once a minute.
+    fn keep_errors(&mut self, found: Option<&Errors>) {
+        let outline =
+            |errors: &Errors| (errors.percent, errors.check.clone(), errors.last_failed / 60_000);
+        if found.map(outline) != self.errors.as_ref().map(outline) {
+            self.errors = found.cloned();
+        }
+    }
+
+    /// Describes a failure by what the probes of the critical instances have found.
+    fn describe_instances(&mut self, service: &str, failing: &Failing, health: Health) {
+        // Some of the instances may be back, as in a rolling restart, and this would stay as the worst moment.
+        if self.tracker.hold() == Some(Hold::Verifying) && self.description.failing > 0 {
+            return;
+        }
+        self.peak = self.peak.max(failing.count);
+        let old = &self.description;
+        let is_recovering = failing.count < old.failing;
+        let says_less = failing.count == old.failing && failing.is_undescribed;
+        // Errors have paged, which is worse than a few critical instances that do not.
+        let is_milder_than_errors = old.errors.is_some() && !health.pages();
+        if is_recovering || says_less || is_milder_than_errors {
+            return;
+        }
+
+        let total = health.in_service();
+        let why = Why::of(failing);
+        let mut facts = component_facts(service, failing);
+        facts.extend(attribute_facts(service, failing));
+        facts.push(failure_fact(service, failing, total, why.as_ref()));
+        let is_unchanged = old.facts.iter().map(Fact::brief).eq(facts.iter().map(Fact::brief))
+            // Earlier releases have stored no `why`.
+            && old.why.is_some() == why.is_some()
+            && old.failing == failing.count
+            && old.instances == failing.instances;
+        if is_unchanged {
+            return;
+        }
+        self.description = Description {
+            failing: failing.count,
+            total,
+            instances: failing.instances.clone(),
+            detail: failing.detail.clone(),
+            why,
+            facts,
+            ..Description::default()
+        };
+    }
+
+    /// Describes a failure in the words of a stated verdict.
+    fn describe_stated(
+        &mut self,
+        service: &str,
+        cause: &StatedCause,
+        failing: &Failing,
+        health: Health,
+    ) {
+        self.peak = self.peak.max(failing.count);
+        let old = &self.description;
+        // Only an outage keeps its worst moment. What is merely degraded may be so for weeks, for changing reasons.
+        let has_outage_on_record = old.failing > 0 && !old.is_stated_ticket;
+        let is_as_bad = health.pages() && failing.count >= old.failing;
+        if has_outage_on_record && !is_as_bad {
+            return;
+        }
+        let is_node = failing.is_node();
+        // The cause of a node names it already.
+        let text = if is_node { cause.text.clone() } else { format!("{service}: {}", cause.text) };
+        self.description = Description {
+            failing: failing.count,
+            total: health.in_service(),
+            instances: failing.instances.clone(),
+            why: Some(Why::of_verdict(&cause.text)),
+            is_stated_ticket: !health.pages(),
+            is_node,
+            is_affected: failing.is_affected(),
+            has_failed_fix: cause.has_failed_fix,
+            hint: cause.hint.clone(),
+            facts: vec![Fact { kind: Kind::Kubernetes, text }],
+            ..Description::default()
+        };
+    }
+
+    /// Describes intermittent errors at a service of `total` instances, whenever their percentage changes.
+    fn describe_errors(&mut self, errors: &Errors, total: usize) {
+        let Errors { service, percent, reason, detail, .. } = errors;
+        if self.description.errors == Some(*percent) {
+            return;
+        }
+        let text = format!("about {percent} % of the requests to {service} fail with {reason}");
+        self.peak = self.peak.max(errors.targets.min(total));
+        self.description = Description {
+            total,
+            detail: detail.to_string(),
+            why: Some(Why::of_errors(reason)),
+            errors: Some(*percent),
+            facts: vec![Fact { kind: Kind::Failure, text }],
+            ..Description::default()
+        };
+    }
+}
+
+impl Subject {
+    fn new(count: usize, total: usize, noun: &str) -> Self {
+        let who = match total {
+            1 => format!("the only {noun}"),
+            _ if count == total => format!("all {total} {noun}s"),
+            _ => format!("{count} of {total} {noun}s"),
+        };
+        Self { who, ending: if count == 1 { "s" } else { "" } }
+    }
+}
+
+/// A fact for each of the components that most instances report as failing.
+fn component_facts(service: &str, failing: &Failing) -> Vec<Fact> {
+    let mut components: Vec<_> = failing.components.values().collect();
+    components.sort_by_key(|component| Reverse(component.instances));
+    let fact = |ReportedComponent { instances, report }: &ReportedComponent| {
+        let Subject { who, ending } = Subject::new(*instances, failing.count, "failing instance");
+        Fact { kind: Kind::Component, text: format!("{who} of {service} report{ending} {report}") }
+    };
+    components.into_iter().take(MAX_NAMED).map(fact).collect()
+}
+
+/// A fact for each attribute that all failing instances have and no passing one has, beginning with the version.
+fn attribute_facts(service: &str, failing: &Failing) -> Vec<Fact> {
+    let Failing { count, common, others, .. } = failing;
+    // One instance always differs in something. And until most others have been probed, it is only
+    // known which failed first.
+    if *count < 2 || others.confirmed * 2 <= others.count {
+        return Vec::new();
+    }
+    let passing = others.count;
+    let verb = if passing == 1 { "passes" } else { "pass" };
+    let mut facts = Vec::new();
+    for (index, key) in KEYS.iter().enumerate().rev() {
+        let Some(value) = &common[index] else { continue };
+        if others.shares[index] {
+            continue;
+        }
+        let which = match &others.common[index] {
+            Some(other) => format!("with {key}={other}"),
+            None => "without it".to_owned(),
+        };
+        let text = format!(
+            "all {count} failing instances of {service} have {key}={value}; \
+             the {passing} {which} {verb}"
+        );
+        facts.push(Fact { kind: Kind::Attribute, text });
+    }
+    facts
+}
+
+/// The fact that says how many of `total` instances fail, and how.
+fn failure_fact(service: &str, failing: &Failing, total: usize, why: Option<&Why>) -> Fact {
+    let Subject { who, ending } = Subject::new(failing.count, total, "instance");
+    let how = at_parts(&failing.parts) + &with_reason(failing.reason);
+    let text = match (why, failing.instances.first()) {
+        (Some(Why::Predicate(predicate)), _) if total == 1 => format!("{service} {predicate}"),
+        // The predicate is made from the detail of the first instance, and may not hold for the others.
+        (Some(Why::Predicate(predicate)), Some(instance)) => {
+            format!("{who} of {service} fail{ending}; {instance} {predicate}")
+        }
+        _ if total == 1 && !failing.parts.is_empty() => format!("{service} fails{how}"),
+        _ => format!("{who} of {service} fail{ending}{how}"),
+    };
+    Fact { kind: Kind::Failure, text }
+}

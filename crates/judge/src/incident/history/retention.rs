@@ -1,0 +1,87 @@
+//! Closes incidents and forgets old ones, so that the history is bounded in time and in size.
+
+use std::{collections::HashSet, mem, sync::Arc};
+
+use rollcall_model::Millis;
+
+use super::History;
+use crate::{incident::record::Incident, page::timing::RELAPSE};
+
+/// For how many days after its end an incident is kept.
+const KEPT_DAYS: Millis = 30;
+
+const DAY: Millis = 86_400_000;
+
+/// Most closed incidents. The oldest are dropped.
+const MAX_CLOSED: usize = 1000;
+
+/// Most services in all closed incidents together. The oldest incidents are dropped.
+const MAX_CLOSED_SERVICES: usize = 10_000;
+
+/// Most services that a closed incident keeps.
+const MAX_SERVICES: usize = 100;
+
+/// Most services that an active incident keeps although they can have no relapse any more.
+const MAX_PAST_SERVICES: usize = 500;
+
+impl History {
+    /// Closes the incidents that can have no relapse any more.
+    pub(super) fn close_ended(&mut self, now: Millis) {
+        let past = self.active.extract_if(.., |incident| is_past_relapse(incident.ended, now));
+        for mut incident in past {
+            // The services that explain most are kept: those that follow no dependency, and then the earliest.
+            let mut services: Vec<_> = mem::take(&mut incident.services).into_iter().collect();
+            services.sort_by_key(|(_, member)| (member.dependency.is_some(), member.since));
+            incident.omitted += services.len().saturating_sub(MAX_SERVICES);
+            incident.services = services.into_iter().take(MAX_SERVICES).collect();
+            incident.is_closed = true;
+            self.closed.push(Arc::new(incident));
+        }
+    }
+
+    /// Forgets the closed incidents that are too old, and the oldest of too many.
+    pub(super) fn forget_old(&mut self, now: Millis) {
+        let oldest = now - KEPT_DAYS * DAY;
+        self.closed.retain(|incident| incident.ended >= Some(oldest));
+
+        let mut kept = 0;
+        let mut services = 0;
+        for incident in self.closed.iter().rev().take(MAX_CLOSED) {
+            services += incident.services.len();
+            if services > MAX_CLOSED_SERVICES {
+                break;
+            }
+            kept += 1;
+        }
+        let surplus = self.closed.len() - kept;
+        self.closed.drain(..surplus);
+    }
+}
+
+/// Keeps an incident that never ends from growing with every service that has ever been in it. Of the services that
+/// can have no relapse any more, the first and the latest stay, and those that others still follow.
+pub(super) fn forget_past_services(incident: &mut Incident, now: Millis) {
+    if incident.services.len() <= MAX_PAST_SERVICES {
+        return;
+    }
+    let (past, present): (Vec<_>, Vec<_>) =
+        incident.services.iter().partition(|(_, member)| is_past_relapse(member.ended, now));
+    let followed: HashSet<_> =
+        present.iter().filter_map(|(_, member)| member.dependency.as_ref()).collect();
+    let unfollowed = past.into_iter().filter(|(name, _)| !followed.contains(name));
+    let mut by_age: Vec<_> =
+        unfollowed.map(|(name, member)| (member.since, name.clone())).collect();
+    by_age.sort_unstable();
+
+    let surplus = by_age.len().saturating_sub(MAX_PAST_SERVICES);
+    // As many of the first stay as the incident can keep once it is closed.
+    for (_, name) in by_age.iter().skip(MAX_SERVICES).take(surplus) {
+        incident.services.remove(name);
+    }
+    incident.omitted += surplus;
+}
+
+/// Whether a failure has ended so long ago that a further one would be a new outage.
+fn is_past_relapse(ended: Option<Millis>, now: Millis) -> bool {
+    ended.is_some_and(|ended| now >= ended + RELAPSE)
+}
