@@ -18,25 +18,38 @@ use super::{Agent, rows};
 /// The pause between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// The same while no verdict changes.
+/// The pause between two rounds while no verdict changes.
 const AT_REST: Duration = Duration::from_secs(5);
 
 /// Results that are recorded at the same time, so that they share a write to the disk.
 const AT_ONCE: usize = 256;
 
+/// A result that a check has yet to get.
+struct Change {
+    /// The public id of the check.
+    id: String,
+    health: Health,
+    output: String,
+}
+
 /// Never returns. What cannot be recorded, as for an instance that is not registered yet, is left to the next round.
 pub async fn follow(agent: Arc<Agent>, handle: hub::Handle) {
     loop {
         let hub = handle.present();
-        let (mut due, mut is_settled) = (Vec::new(), true);
+        let mut due = Vec::new();
+        let mut are_all_registered = true;
         for report in hub.all() {
-            let check = check_of(&agent, report);
-            is_settled &= check.is_some();
-            due.extend(check.and_then(|it| change(&it, report)));
+            let Some(check) = check_of(&agent, report) else {
+                are_all_registered = false;
+                continue;
+            };
+            if let Some(change) = change(&check, report) {
+                due.push(change);
+            }
         }
-        let end =
-            Instant::now() + if is_settled && due.is_empty() { AT_REST } else { Duration::ZERO };
-        let record = |(id, health, output): (String, Health, String)| {
+        let is_at_rest = are_all_registered && due.is_empty();
+        let end = Instant::now() + if is_at_rest { AT_REST } else { Duration::ZERO };
+        let record = |Change { id, health, output }: Change| {
             let agent = Arc::clone(&agent);
             async move { drop(agent.heartbeats.record(&id, health, &output).await) }
         };
@@ -54,18 +67,20 @@ fn check_of(agent: &Agent, report: &Report) -> Option<Arc<Check>> {
     agent.local.check_table.check(&key)
 }
 
-/// The id of a report's check with its result, unless it has that already.
-fn change(check: &Check, report: &Report) -> Option<(String, Health, String)> {
+/// The result that a report gives its check; `None` if the check has that already.
+fn change(check: &Check, report: &Report) -> Option<Change> {
     let verdict = &report.verdict;
     let health = match verdict.condition {
+        // People see at once that no pod serves, although it pages only if no pod starts in time.
         _ if verdict.is_interrupted => Health::Critical,
         Condition::Fine => Health::Passing,
         Condition::Degraded => Health::Warning,
         Condition::Down => Health::Critical,
     };
-    let (stats, output) = (check.slot.read(), report.output());
+    let stats = check.slot.read();
+    let output = report.output();
     let is_same = rows::health(stats.verdict) == Some(health)
         && stats.detail.as_deref() == Some(&output)
         && stats.status != Status::Unknown;
-    (!is_same).then(|| (check.public_id().into_owned(), health, output))
+    (!is_same).then(|| Change { id: check.public_id().into_owned(), health, output })
 }

@@ -1,10 +1,9 @@
 //! The hub: one daemon that judges all workloads and nodes of a cluster by what the API server says of them.
 //!
 //! `summary`, `pods` and `services` keep a little of each object, and `defaults` adds what its Namespace says.
-//! `planner` divides the agents' work, and `inbox` adds what
-//! they have reported; both go through the `node_leases`. `verdicts` has all that judged, with the
-//! `warnings` that it asks for, and `instances` registers it. Every replica does that.
-//! The holder of the `lease` also tells people, and keeps what it has told in `state`.
+//! `planner` divides the agents' work, and `inbox` adds what they have reported; both go through the `node_leases`.
+//! `verdicts` has these `objects` judged, with the `warnings` that it asks for, and `instances` registers the result.
+//! Every replica does that. The holder of the `lease` also tells people, and keeps what it has told in `state`.
 
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
@@ -28,6 +27,7 @@ pub mod maintenance;
 mod messages;
 mod networks;
 mod node_leases;
+mod objects;
 mod planner;
 mod pods;
 mod references;
@@ -61,19 +61,19 @@ use rollcall_source::kubernetes::{Config, HubConfig};
 pub(crate) use self::instances::Instances;
 pub use self::verdicts::Verdicts;
 use self::{
-    caches::Caches,
+    caches::{CacheState, Caches},
     inbox::Inbox,
     lease::Contact,
+    objects::{Context, Objects},
     planner::{Plan, Planner},
     summary::{Key, millis_of},
-    verdicts::{Objects, Setting},
     warnings::Warnings,
 };
 
 /// The time between two looks for changes.
 const TICK: Duration = Duration::from_millis(500);
 
-/// In a large cluster, it is this many times the CPU time of judging, up to a limit.
+/// In a large cluster, that time is this many times the CPU time of judging, up to a limit.
 const SHARE: u32 = 10;
 const MAX_TICK: Duration = Duration::from_secs(3);
 
@@ -89,19 +89,20 @@ pub struct Hub {
     pub own: HubConfig,
     pub client: Client,
     pub metrics: Metrics,
-    /// Gets the blind spots.
+    /// The table that gets the hub's blind spots.
     pub check_table: Arc<CheckTable>,
-    /// Gets the reports.
+    /// The handle that gets the reports.
     pub published: Handle,
     /// `None` until the state of the last leader has been read.
     pub verdicts: Arc<Mutex<Option<Verdicts>>>,
     pub contact: watch::Receiver<Contact>,
+    /// The subjects of the last reports, which are to be registered as instances.
     pub subjects: watch::Sender<Vec<Arc<Subject>>>,
-    /// Turns true once these have been registered.
+    /// Whether the first `subjects` have been registered.
     pub listed: watch::Receiver<bool>,
 }
 
-/// What a hub has whose agents take work from it and report to it.
+/// The exchange with the agents, at a hub that gives them work and reads their reports.
 #[derive(Debug)]
 struct Agents {
     planner: Planner,
@@ -118,10 +119,10 @@ impl Agents {
     }
 
     /// Divides the work, and adds the reports to the objects.
-    fn exchange(&mut self, objects: &mut Objects, setting: Setting) {
-        set_count(&self.ready, objects.agents.iter().filter(|it| it.is_ready).count());
-        self.plan.send_replace(self.planner.plan(objects, setting));
-        for flaw in self.inbox.deliver(objects, setting) {
+    fn exchange(&mut self, objects: &mut Objects, context: Context) {
+        set_count(&self.ready, objects.agents.iter().filter(|agent| agent.is_ready).count());
+        self.plan.send_replace(self.planner.plan(objects, context));
+        for flaw in self.inbox.deliver(objects, context) {
             self.rejected.with_label_values(&[flaw.as_str()]).inc();
         }
     }
@@ -132,23 +133,44 @@ impl Agents {
 struct Freeze {
     /// When the last verdicts were made, if the caches have been out of date since.
     since: Option<Instant>,
-    /// When they were last found to be.
+    /// When the caches were last found to be out of date.
     stale: Option<Instant>,
     /// Whether the API server has been away altogether since the last verdicts.
     is_outage: bool,
+    /// When the API server last came back.
     outage_ended: Option<Millis>,
+}
+
+/// The time in which the hub has not seen the cluster, for which the next verdicts have to allow.
+#[derive(Debug, Clone, Copy)]
+struct Gap {
+    /// For how long nothing has been judged because the caches were out of date.
+    frozen: Duration,
+    /// When the API server last came back.
+    outage_ended: Option<Millis>,
+}
+
+/// The result of one look at the caches.
+#[derive(Debug, Default)]
+struct Judgement {
+    /// `None` if nothing has been judged.
+    reports: Option<Arc<Reports>>,
+    /// The CPU time of judging, which decides how long the hub pauses.
+    cpu_time: Duration,
 }
 
 impl Freeze {
     /// `None` if nothing is to be judged; otherwise for how long nothing has been.
     fn thaw(&mut self, is_watching: bool, is_reachable: bool) -> Option<Duration> {
         let now = Instant::now();
-        self.is_outage |= !is_reachable;
+        if !is_reachable {
+            self.is_outage = true;
+        }
         if !(is_watching && is_reachable) {
             self.since.get_or_insert(now);
             self.stale = Some(now);
         }
-        if self.stale.is_some_and(|it| now < it + CATCH_UP) {
+        if self.stale.is_some_and(|stale| now < stale + CATCH_UP) {
             return None;
         }
         if std::mem::take(&mut self.is_outage) {
@@ -171,56 +193,49 @@ impl Hub {
     pub async fn run(self) -> Infallible {
         let plan = watch::Sender::default();
         let (caches, watches) = Caches::watch(&self, plan.subscribe());
-        tokio::join!(self.follow(caches, self.agents(plan)), watches).0
+        let (never, _) = tokio::join!(self.follow(caches, self.agents(plan)), watches);
+        never
     }
 
+    /// `None` unless the agents report to this hub.
     fn agents(&self, plan: watch::Sender<Plan>) -> Option<Arc<Mutex<Agents>>> {
         self.own.lease_prefix.as_ref()?;
         let rejected = self.metrics.register_rejected_reports();
+        // Each series is exported from the start, with the value 0.
         for flaw in Flaw::ALL {
             rejected.with_label_values(&[flaw.as_str()]);
         }
-        let (planner, ready) = (Planner::new(&self.config), self.metrics.register_agents());
         Some(Arc::new(Mutex::new(Agents {
-            planner,
+            planner: Planner::new(&self.config),
             plan,
             inbox: Inbox::default(),
-            ready,
+            ready: self.metrics.register_agents(),
             rejected,
         })))
     }
 
     /// Judges the caches whenever they change, and while a wait is running.
     async fn follow(&self, mut caches: Caches, agents: Option<Arc<Mutex<Agents>>>) -> Infallible {
-        let (mut freeze, mut has_judged) = (Freeze::default(), false);
+        let mut freeze = Freeze::default();
         let mut warnings = Warnings::default();
+        let mut has_judged = false;
         loop {
-            let ((is_watching, refusal), contact) = (caches.state(), self.contact.borrow().clone());
+            let CacheState { is_current, refusal } = caches.state();
+            let contact = self.contact.borrow().clone();
             let refusal = refusal.or(contact.refusal.clone());
-            let (mut reports, mut took) = (None, Duration::ZERO);
-            // The wait for the first lists is no outage.
-            if let Some(frozen) = freeze.thaw(is_watching, contact.is_recent()) {
-                freeze.outage_ended.take_if(|_| !has_judged);
-                let frozen = if has_judged { frozen } else { Duration::ZERO };
-                let now = clock::now().millis();
-                let is_at_rest = !caches.take_changes(now)
-                    && frozen.is_zero()
-                    && self.verdicts.lock().as_ref().is_some_and(Verdicts::is_settled)
-                    && agents.as_ref().is_none_or(|it| it.lock().rest(now));
-                let judge = |warnings, frozen| {
-                    self.judge((&caches, warnings), agents.clone(), frozen, freeze.outage_ended)
-                };
-                if !is_at_rest {
-                    (reports, took) = judge(warnings.all(), frozen).await;
+            let Judgement { reports, cpu_time } = match freeze.thaw(is_current, contact.is_recent())
+            {
+                Some(mut frozen) => {
+                    // The wait for the first lists is no outage.
+                    if !has_judged {
+                        freeze.outage_ended = None;
+                        frozen = Duration::ZERO;
+                    }
+                    let gap = Gap { frozen, outage_ended: freeze.outage_ended };
+                    self.round(&mut caches, &mut warnings, agents.as_ref(), gap).await
                 }
-                let is_outdated = reports.as_ref().is_some_and(|it| warnings.follow(it));
-                // Nobody is told of a verdict before it has had its answer.
-                let list = |key, inquiry| warnings::list(&self.client, key, inquiry);
-                if warnings.fetch(list, now).await || is_outdated {
-                    (reports, took) = judge(warnings.all(), Duration::ZERO).await;
-                    _ = reports.as_ref().map(|it| warnings.follow(it));
-                }
-            }
+                None => Judgement::default(),
+            };
             if let Some(reports) = &reports {
                 if !has_judged {
                     filters::warn_of_unmatched(&self.config, &caches.objects(&self.config));
@@ -232,13 +247,48 @@ impl Hub {
             self.report_blind_spots(is_frozen, contact.is_recent(), refusal.as_deref());
             let notices = reports.is_some().then(|| Arc::new(caches.notices()));
             self.published.change(|hub| {
-                hub.notices = notices.or(hub.notices.take());
                 hub.refusal.clone_from(&refusal);
                 hub.is_outdated = freeze.is_long();
-                hub.reports = reports.clone().or(hub.reports.take());
+                if reports.is_some() {
+                    hub.reports = reports;
+                    hub.notices = notices;
+                }
             });
-            sleep((took * SHARE).clamp(TICK, MAX_TICK)).await;
+            sleep((cpu_time * SHARE).clamp(TICK, MAX_TICK)).await;
         }
+    }
+
+    /// Judges caches that are up to date, unless nothing can have changed, and fetches the warnings that are due.
+    async fn round(
+        &self,
+        caches: &mut Caches,
+        warnings: &mut Warnings,
+        agents: Option<&Arc<Mutex<Agents>>>,
+        gap: Gap,
+    ) -> Judgement {
+        let now = clock::now().millis();
+        let is_at_rest = !caches.take_changes(now)
+            && gap.frozen.is_zero()
+            && self.verdicts.lock().as_ref().is_some_and(Verdicts::is_settled)
+            && agents.is_none_or(|agents| agents.lock().rest(now));
+        let mut judgement = if is_at_rest {
+            Judgement::default()
+        } else {
+            self.judge(caches, warnings.all(), agents.cloned(), gap).await
+        };
+        let has_outdated_warning =
+            judgement.reports.as_ref().is_some_and(|reports| warnings.follow(reports));
+        // Nobody is told of a verdict before it has had its answer.
+        let list = |key, inquiry| warnings::list(&self.client, key, inquiry);
+        if warnings.fetch(list, now).await || has_outdated_warning {
+            // The frozen time has been taken off the clocks already.
+            let gap = Gap { frozen: Duration::ZERO, ..gap };
+            judgement = self.judge(caches, warnings.all(), agents.cloned(), gap).await;
+            if let Some(reports) = &judgement.reports {
+                warnings.follow(reports);
+            }
+        }
+        judgement
     }
 
     /// The return of the API server ends its blind spot at once, before the watches have caught up. The leader has
@@ -247,54 +297,56 @@ impl Hub {
         let blind_spots = self.check_table.blind_spots();
         // Watches that have been told of do not recover by losing the API server too.
         let is_of_watches = is_reachable || blind_spots.hiding_outages() == Some(Cause::Watches);
-        for (cause, holds) in [(Cause::ApiServer, !is_of_watches), (Cause::Watches, is_of_watches)]
-        {
-            let detail =
-                || refusal.map(|it| format!("The API server says: {it}")).unwrap_or_default();
-            let state = || State::hiding(blind_spots.since(cause), detail());
-            blind_spots.set(cause, (is_frozen && holds).then(state));
+        let present = if is_of_watches { Cause::Watches } else { Cause::ApiServer };
+        for cause in [Cause::ApiServer, Cause::Watches] {
+            let state = (is_frozen && cause == present).then(|| {
+                let detail = refusal.map(|refusal| format!("The API server says: {refusal}"));
+                State::hiding(blind_spots.since(cause), detail.unwrap_or_default())
+            });
+            blind_spots.set(cause, state);
         }
     }
 
-    /// Also returns the CPU time that it took.
+    /// Judges all objects once. There are no reports until the state of the last leader has been read.
     async fn judge(
         &self,
-        (caches, warnings): (&Caches, BTreeMap<Key, Warning>),
+        caches: &Caches,
+        warnings: BTreeMap<Key, Warning>,
         agents: Option<Arc<Mutex<Agents>>>,
-        frozen: Duration,
-        outage_ended: Option<Millis>,
-    ) -> (Option<Arc<Reports>>, Duration) {
+        gap: Gap,
+    ) -> Judgement {
         let stopwatch = Stopwatch::start();
-        let (mut objects, listing) =
-            (Objects { warnings, ..caches.objects(&self.config) }, stopwatch.stop());
-        let setting = Setting {
+        let mut objects = Objects { warnings, ..caches.objects(&self.config) };
+        let listing = stopwatch.stop();
+        let context = Context {
             grace: millis_of(self.own.grace.get()),
             sees_all: self.config.label_selector.is_empty(),
             quotes: self.own.quotes,
-            outage_ended,
+            outage_ended: gap.outage_ended,
             now: clock::now().millis(),
         };
         let verdicts = Arc::clone(&self.verdicts);
         blocking(move || {
             let stopwatch = Stopwatch::start();
             if let Some(agents) = agents {
-                agents.lock().exchange(&mut objects, setting);
+                agents.lock().exchange(&mut objects, context);
             }
             let reports = verdicts.lock().as_mut().map(|verdicts| {
-                verdicts.skip(millis_of(frozen));
-                Arc::new(verdicts.judge(&objects, setting))
+                verdicts.skip(millis_of(gap.frozen));
+                Arc::new(verdicts.judge(&objects, context))
             });
-            (reports, listing + stopwatch.stop())
+            Judgement { reports, cpu_time: listing + stopwatch.stop() }
         })
         .await
     }
 
-    /// The first list is waited for. Without their instances, the reports would seem to be about nothing.
+    /// Has the subjects registered as instances, and waits for that the first time. Without their instances, the
+    /// reports would seem to be about nothing.
     async fn register(&self, reports: &Reports, has_registered: bool) {
-        let subjects = || reports.values().flatten().map(|it| &it.subject);
+        let subjects = || reports.values().flatten().map(|report| &report.subject);
         if !has_registered || !self.subjects.borrow().iter().eq(subjects()) {
             self.subjects.send_replace(subjects().cloned().collect());
         }
-        drop(self.listed.clone().wait_for(|is_so| *is_so).await);
+        drop(self.listed.clone().wait_for(|is_listed| *is_listed).await);
     }
 }

@@ -1,8 +1,8 @@
 //! What the Kubernetes hub has found: a verdict on every workload, node and probed target.
 //!
 //! Each is an instance of the check table, with the one check [`CHECK`]. That gives it a place in the registry, and
-//! lets it be put into maintenance. Metrics and the web page read the verdict itself, which says more, and `handover` passes
-//! it on to incidents and alerts.
+//! lets it be put into maintenance. Metrics and the web page read the verdict itself, which says more, and `handover`
+//! passes it on to incidents and alerts.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,7 +10,7 @@ use arcstr::ArcStr;
 
 mod handover;
 
-use rollcall_judge::workload::{Condition, Example, Tally, Verdict, node};
+use rollcall_judge::workload::{Condition, Example, Log, Tally, Verdict, node};
 use rollcall_model::{InstanceId, ServiceName, sync::Mutex};
 
 pub use self::handover::Workloads;
@@ -37,17 +37,18 @@ pub struct Handle {
 /// A hub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hub {
-    /// The same for all its replicas, and their successors. A hub of another cluster has another.
+    /// The id that all its replicas and their successors share. A hub of another cluster has another.
     pub id: ArcStr,
-    /// `None` until it has judged the cluster.
+    /// The verdicts; `None` until it has judged the cluster.
     pub reports: Option<Arc<Reports>>,
-    /// Those of all agents, from then on.
+    /// The notices of all agents, from then on.
     pub notices: Latest,
-    /// Whether it has long been unable to renew them.
+    /// Whether it has long been unable to renew its verdicts.
     pub is_outdated: bool,
     pub role: Role,
-    /// What the API server says when it refuses a watch or the Lease, and the state.
+    /// What the API server says when it refuses a watch or the Lease.
     pub refusal: Option<String>,
+    /// What the API server says when it refuses the `ConfigMap` of the state.
     pub state_refusal: Option<String>,
 }
 
@@ -56,7 +57,7 @@ pub enum Role {
     #[default]
     Standby,
     Leader,
-    /// It has lost the API server, or cannot judge. It repeats its alerts until another replica leads.
+    /// A leader that has lost the API server, or cannot judge. It repeats its alerts until another replica leads.
     LastLeader,
 }
 
@@ -83,7 +84,7 @@ pub struct Subject {
 pub struct Report {
     pub subject: Arc<Subject>,
     pub verdict: Verdict,
-    /// Only for a node.
+    /// For a node, its finer condition.
     pub node: Option<node::Condition>,
     /// For a target, the services behind it whose outages explain its own.
     pub follows: Vec<ArcStr>,
@@ -139,7 +140,13 @@ impl Subject {
     pub const CLUSTER_SERVICES: &str = "services.cluster";
 
     /// `None` if the id or the service is no valid name.
-    pub fn new(id: &str, service: &str, [kind, namespace, name]: [ArcStr; 3]) -> Option<Self> {
+    pub fn new(
+        id: &str,
+        service: &str,
+        kind: ArcStr,
+        namespace: ArcStr,
+        name: ArcStr,
+    ) -> Option<Self> {
         Some(Self {
             id: id.parse().ok()?,
             service: service.parse().ok()?,
@@ -154,7 +161,7 @@ impl Subject {
         })
     }
 
-    /// The owner of a pod may have a kind of the same name.
+    /// The kind alone does not tell, since the owner of a pod may have a kind of the same name.
     pub fn is_network(&self) -> bool {
         self.is_target && self.kind == Self::NETWORK
     }
@@ -177,11 +184,12 @@ impl Report {
 
     /// The `kubectl` line that shows more, unless it is fine.
     pub fn command(&self) -> Option<String> {
-        let (Subject { kind, namespace, name, service, .. }, Verdict { condition, evidence, .. }) =
-            (&*self.subject, &self.verdict);
+        let Subject { kind, namespace, name, service, .. } = &*self.subject;
+        let Verdict { condition, evidence, .. } = &self.verdict;
         // People paste it into a shell, and Kubernetes does not check the owner that a pod names.
-        let is_name =
-            |it: &str| it.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
+        let is_name = |text: &str| {
+            text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte))
+        };
         if *condition == Condition::Fine || kind == Subject::CONFIGURED {
             return None;
         }
@@ -192,7 +200,7 @@ impl Report {
                 Subject::CLUSTER_SERVICES => "get daemonsets -A".to_owned(),
                 _ => format!("get pods -A --field-selector spec.nodeName={name}"),
             },
-            (_, Some(Example { pod, log: Some((container, is_previous)), .. })) => {
+            (_, Some(Example { pod, log: Some(Log { container, is_previous }), .. })) => {
                 let previous = if *is_previous { " --previous" } else { "" };
                 format!("-n {namespace} logs {pod} -c {container}{previous}")
             }
@@ -207,44 +215,50 @@ impl Report {
 
     /// The output of its check.
     pub fn output(&self) -> String {
-        let Verdict { condition, evidence, is_recovering, is_scaled_to_zero, pods, .. } =
-            &self.verdict;
+        match self.verdict.condition {
+            Condition::Fine => self.output_if_fine(),
+            Condition::Degraded | Condition::Down => self.output_if_failing(),
+        }
+    }
+
+    fn output_if_fine(&self) -> String {
+        let Verdict { evidence, is_scaled_to_zero, pods, .. } = &self.verdict;
         let Tally { wanted, serving, starting, .. } = *pods;
-        match (condition, self.node) {
-            (Condition::Fine, Some(node)) => format!("the node is {}", node.as_str()),
-            (Condition::Fine, None) if self.subject.is_network() => {
-                "names resolve, and Services answer".to_owned()
-            }
-            (Condition::Fine, None) if self.subject.kind == Subject::CONFIGURED => {
-                format!("{serving} of {wanted} instances pass")
-            }
-            (Condition::Fine, None) if self.subject.is_target && !evidence.cause.is_empty() => {
+        if let Some(node) = self.node {
+            format!("the node is {}", node.as_str())
+        } else if self.subject.is_network() {
+            "names resolve, and Services answer".to_owned()
+        } else if self.subject.kind == Subject::CONFIGURED {
+            format!("{serving} of {wanted} instances pass")
+        } else if self.subject.is_target {
+            if !evidence.cause.is_empty() {
                 evidence.cause.clone()
-            }
-            (Condition::Fine, None) if self.subject.is_target && starting > 0 => {
+            } else if starting > 0 {
                 "it fails, but it or the workload behind it may be starting or going down"
                     .to_owned()
-            }
-            (Condition::Fine, None) if self.subject.is_target => {
+            } else {
                 "no check fails for all of its agents".to_owned()
             }
-            (Condition::Fine, None) if *is_scaled_to_zero => "no pod is wanted".to_owned(),
-            (Condition::Fine, None) if wanted == 0 => "no pod runs".to_owned(),
-            (Condition::Fine, None) => {
-                let starting =
-                    if starting > 0 { format!(", {starting} starting") } else { String::new() };
-                let separator = if evidence.cause.is_empty() { "" } else { "; " };
-                format!("{serving} of {wanted} pods serve{starting}{separator}{}", evidence.cause)
-            }
-            (Condition::Degraded | Condition::Down, _) => {
-                let earlier = if *is_recovering { "waiting for it to recover from: " } else { "" };
-                let who = if evidence.is_reported { "kubelet or the agents" } else { "kubelet" };
-                let pods = match &evidence.pods[..] {
-                    [] => String::new(),
-                    names => format!(". Not serving, according to {who}: {}", names.join(", ")),
-                };
-                format!("{earlier}{}{pods}", evidence.cause)
-            }
+        } else if *is_scaled_to_zero {
+            "no pod is wanted".to_owned()
+        } else if wanted == 0 {
+            "no pod runs".to_owned()
+        } else {
+            let starting =
+                if starting > 0 { format!(", {starting} starting") } else { String::new() };
+            let separator = if evidence.cause.is_empty() { "" } else { "; " };
+            format!("{serving} of {wanted} pods serve{starting}{separator}{}", evidence.cause)
         }
+    }
+
+    fn output_if_failing(&self) -> String {
+        let Verdict { evidence, is_recovering, .. } = &self.verdict;
+        let earlier = if *is_recovering { "waiting for it to recover from: " } else { "" };
+        let who = if evidence.is_reported { "kubelet or the agents" } else { "kubelet" };
+        let pods = match &evidence.pods[..] {
+            [] => String::new(),
+            names => format!(". Not serving, according to {who}: {}", names.join(", ")),
+        };
+        format!("{earlier}{}{pods}", evidence.cause)
     }
 }

@@ -54,8 +54,9 @@ pub(super) struct Leadership {
     data_dir: PathBuf,
     /// The term in which the receivers run.
     term: Option<u64>,
-    /// What was last written in this term, and when the store was last used.
+    /// What was last written in this term.
     written: Option<State>,
+    /// When the store was last used.
     used: Option<Instant>,
     /// Why that has failed.
     problem: Option<Error>,
@@ -96,6 +97,7 @@ impl Leadership {
         }
         if self.term.is_some() {
             self.receivers.turn(None).await;
+            // The last write is due at once.
             self.used = None;
             self.save(&contact).await;
         }
@@ -105,8 +107,10 @@ impl Leadership {
     async fn follow(&mut self, contact: &watch::Receiver<Contact>) {
         loop {
             let Contact { role, term, .. } = *contact.borrow();
+            // These requests wait for the leader's incidents, and go on when they are dropped below.
             let waiting = self.incidents.take_waiting();
             match (role, self.term) {
+                // It has been a standby since its receivers started, if only for a moment.
                 (_, Some(own)) if own != term => {
                     self.receivers.turn(None).await;
                     self.term = None;
@@ -123,6 +127,7 @@ impl Leadership {
             drop(waiting);
             let refusal = self.problem.as_ref().and_then(Error::refusal);
             self.published.change(|hub| {
+                // It does not count as the leader until its receivers run.
                 hub.role = if self.term.is_some() { role } else { Role::Standby };
                 hub.state_refusal.clone_from(&refusal);
             });
@@ -134,12 +139,22 @@ impl Leadership {
         self.used.is_none_or(|at| at.elapsed() >= FOLLOW_EVERY)
     }
 
+    /// Takes in the result of a use of the store. Only the first of a run of failures is logged.
     fn note<T>(&mut self, result: Result<T, Error>) -> Option<T> {
-        if let (Err(error), None) = (&result, &self.problem) {
-            warn!(%error, "Cannot use the hub's state in its ConfigMap; will retry");
+        self.used = Some(Instant::now());
+        match result {
+            Ok(value) => {
+                self.problem = None;
+                Some(value)
+            }
+            Err(error) => {
+                if self.problem.is_none() {
+                    warn!(%error, "Cannot use the hub's state in its ConfigMap; will retry");
+                }
+                self.problem = Some(error);
+                None
+            }
         }
-        (self.used, self.problem) = (Some(Instant::now()), None);
-        result.map_err(|error| self.problem = Some(error)).ok()
     }
 
     /// Takes over the leader's verdicts and incidents, and returns its files.
@@ -163,7 +178,8 @@ impl Leadership {
         // The verdicts that were taken over are judged again first.
         sleep(TICK * 2).await;
         drop(timeout(SAMPLE_WAIT, self.incidents.adopted()).await);
-        (self.term, self.written) = (Some(term), None);
+        self.term = Some(term);
+        self.written = None;
         self.receivers.turn(Some(Contact::fence(contact.clone(), term))).await;
         info!("This hub sends the notifications");
     }
@@ -172,11 +188,12 @@ impl Leadership {
     async fn save(&mut self, contact: &watch::Receiver<Contact>) {
         let directory = self.data_dir.clone();
         let files = blocking(move || read_files(&directory)).await;
-        if !self.is_due() && self.written.as_ref().is_some_and(|it| it.files == files) {
+        if !self.is_due() && self.written.as_ref().is_some_and(|written| written.files == files) {
             return;
         }
         let verdicts = self.verdicts.lock().as_ref().map(Verdicts::open).unwrap_or_default();
         let state = State::new(verdicts, Arc::clone(&self.incidents.present().history), files);
+        // Another replica may lead by now, and its state must not be replaced.
         if !self.term.is_some_and(|term| Contact::fence(contact.clone(), term).is_open()) {
             return;
         }
@@ -195,14 +212,16 @@ impl Leadership {
 
 fn is_of_receiver(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-    FILES.iter().any(|it| name.starts_with(it))
-        && Path::new(name).extension().is_some_and(|it| it == "json")
+    FILES.iter().any(|prefix| name.starts_with(prefix))
+        && Path::new(name).extension().is_some_and(|extension| extension == "json")
         && name.chars().all(is_plain)
 }
 
 fn names(directory: &Path) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.filter_map(|it| it.file_name().into_string().ok()).filter(|it| is_of_receiver(it))
+    entries
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(|name| is_of_receiver(name))
 }
 
 fn read_files(directory: &Path) -> BTreeMap<String, Value> {

@@ -43,6 +43,7 @@ impl Replica {
         loop {
             match self.round().await {
                 Ok(()) => has_failed = false,
+                // The ConfigMap has changed meanwhile, and the next round merges again.
                 Err(Error::Overtaken) => {}
                 Err(_) if has_failed => {}
                 Err(error) => {
@@ -58,10 +59,13 @@ impl Replica {
         let shared = self.store.read_maintenance().await?;
         let own = self.planner.requests();
         let mut merged = merge(&self.base, &own, shared.clone());
-        let hub =
-            Some(self.published.present()).filter(|it| !self.is_pruned && it.reports.is_some());
-        if let Some(hub) = &hub {
-            let ids: HashSet<_> = hub.all().map(|it| it.subject.id.as_str()).chain([""]).collect();
+        let hub = self.published.present();
+        // What exists is known only once the hub has judged the cluster.
+        let prunes = !self.is_pruned && hub.reports.is_some();
+        if prunes {
+            // The empty id stands for the node.
+            let ids: HashSet<_> =
+                hub.all().map(|report| report.subject.id.as_str()).chain([""]).collect();
             // A configured service is unknown until it fails.
             let may_exist = |id: &str| ids.contains(id) || id.ends_with(".configured");
             merged.retain(|key, _| may_exist(instance_of(key)));
@@ -72,7 +76,10 @@ impl Replica {
         if let Err(error) = self.planner.adopt(changes(&own, &merged).collect()).await {
             warn!(%error, "Cannot store the maintenance of the other replica");
         }
-        (self.base, self.is_pruned) = (merged, self.is_pruned || hub.is_some());
+        self.base = merged;
+        if prunes {
+            self.is_pruned = true;
+        }
         Ok(())
     }
 }

@@ -14,12 +14,16 @@ pub struct Annotation(pub Store);
 
 impl Keeper for Annotation {
     fn read(&self) -> BoxFuture<'_, Result<String, String>> {
-        Box::pin(async { self.0.read_annotation(ANNOTATION).await.map_err(|it| it.to_string()) })
+        let Self(store) = self;
+        Box::pin(async move {
+            store.read_annotation(ANNOTATION).await.map_err(|error| error.to_string())
+        })
     }
 
     fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>> {
+        let Self(store) = self;
         Box::pin(async move {
-            match self.0.write_annotation(ANNOTATION, |found| found == old, new).await {
+            match store.write_annotation(ANNOTATION, |found| found == old, new).await {
                 Ok(()) => Ok(true),
                 Err(Error::Overtaken) => Ok(false),
                 Err(error) => Err(error.to_string()),

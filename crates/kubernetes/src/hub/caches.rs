@@ -22,11 +22,11 @@ use super::{
     Hub,
     jobs::CleanedUp,
     node_leases::{LABEL, NodeLease, Writer},
+    objects::Objects,
     planner::Plan,
     pods::Owned,
     services::Service,
     summary::{self, Machine, Owner},
-    verdicts::Objects,
 };
 use crate::{
     agents::Agent,
@@ -53,8 +53,8 @@ pub(super) struct Caches {
     pods: Reader<Owned>,
     nodes: Reader<Machine>,
     namespaces: Reader<Namespace>,
-    /// Otherwise verdicts wait only for the first answer about Namespaces, which a role that the user has written may
-    /// not allow.
+    /// Whether Namespaces decide what is judged. Otherwise verdicts wait only for the first answer about them, since a
+    /// role that the user has written may not allow the watch.
     has_namespace_selector: bool,
     owners: [Reader<Owner>; 4],
     deleted_jobs: mpsc::Receiver<Arc<Owner>>,
@@ -67,8 +67,17 @@ pub(super) struct Caches {
 struct OfReports {
     leases: Reader<NodeLease>,
     agents: Reader<Agent>,
-    /// With the number of lists once all have been read.
-    targets: (watch::Receiver<Lists>, usize),
+    targets: watch::Receiver<Lists>,
+    /// How many lists `targets` has once all have been read.
+    target_sources: usize,
+}
+
+/// Whether the caches can be judged.
+pub(super) struct CacheState {
+    /// Whether all have been listed, and are being watched.
+    pub(super) is_current: bool,
+    /// What the API server says of the first watch that it does not allow.
+    pub(super) refusal: Option<String>,
 }
 
 /// The watches that have been set up.
@@ -80,7 +89,8 @@ struct Watches<'a> {
 impl<'a> Watches<'a> {
     fn add<K, T: PartialEq + Send + Sync + 'static>(
         &mut self,
-        (source, api): (SourceId, fn(Client) -> Api<K>),
+        source: SourceId,
+        api: fn(Client) -> Api<K>,
         labels: &str,
         summarise: impl Fn(&K) -> Option<T> + Send + Sync + 'a,
     ) -> Reader<T>
@@ -100,7 +110,8 @@ impl<'a> Watches<'a> {
     ) where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
     {
-        let (client, config) = (&self.hub.client, watcher::Config::default().labels(labels));
+        let client = &self.hub.client;
+        let config = watcher::Config::default().labels(labels);
         self.all.push(async move { watch.run(client, api, config).await }.boxed());
     }
 
@@ -111,46 +122,59 @@ impl<'a> Watches<'a> {
         plan: watch::Receiver<Plan>,
     ) -> OfReports {
         let Hub { config, own, client, metrics, contact, .. } = self.hub;
-        let (labels, summarise) =
-            (format!("{LABEL}={}", own.name), |it: &Lease| NodeLease::of(it, prefix));
-        let leases = self.add((REPORTS, Api::default_namespaced), &labels, summarise);
-        let agents = self.add((AGENTS, Api::default_namespaced), &config.agent_selector, Agent::of);
+        let labels = format!("{LABEL}={}", own.name);
+        let summarise = |lease: &Lease| NodeLease::of(lease, prefix);
+        let leases = self.add(REPORTS, Api::default_namespaced, &labels, summarise);
+        let agents = self.add(AGENTS, Api::default_namespaced, &config.agent_selector, Agent::of);
         let (lists, targets) = watch::channel(Lists::new());
         self.all.push(Targets { config, client, metrics, lists }.run().boxed());
-        let (hub, contact) = (own.name.as_str(), contact.clone());
-        let writer =
-            Writer { client, hub, prefix, metrics, contact, nodes, leases: leases.clone(), plan };
+        let writer = Writer {
+            client,
+            hub: own.name.as_str(),
+            prefix,
+            metrics,
+            contact: contact.clone(),
+            nodes,
+            leases: leases.clone(),
+            plan,
+        };
         self.all.push(writer.run().boxed());
-        OfReports { leases, agents, targets: (targets, config.shared_sources().count()) }
+        OfReports { leases, agents, targets, target_sources: config.shared_sources().count() }
     }
 }
 
 impl Caches {
-    /// Also returns what keeps them up to date.
+    /// Returns the caches, and the future that keeps them up to date.
     pub(super) fn watch(
         hub: &Hub,
         plan: watch::Receiver<Plan>,
     ) -> (Self, impl Future<Output = Vec<()>>) {
-        let (Hub { config, own, .. }, mut watches) = (hub, Watches { hub, all: Vec::new() });
-        let of_pod = |it: &core::Pod| Owned::of(it, config);
-        let pods = watches.add((PODS, Api::all), &config.label_selector, of_pod);
-        let nodes = watches.add((NODES, Api::all), "", |it| summary::node(it, &own.removal_taints));
+        let Hub { config, own, .. } = hub;
+        let mut watches = Watches { hub, all: Vec::new() };
+        let of_pod = |pod: &core::Pod| Owned::of(pod, config);
+        let pods = watches.add(PODS, Api::all, &config.label_selector, of_pod);
+        let nodes =
+            watches.add(NODES, Api::all, "", |node| summary::node(node, &own.removal_taints));
         let (namespaces, watch) = namespaces::follow(config, &hub.client, &hub.metrics);
         watches.all.push(watch.boxed());
         let (deleted, deleted_jobs) = mpsc::channel(MAX_DELETED);
-        let (jobs, watch) = Watch::of_hub(JOBS, |it: &Job| Owner::of_job(it, config), &hub.metrics);
+        let (jobs, watch) =
+            Watch::of_hub(JOBS, |job: &Job| Owner::of_job(job, config), &hub.metrics);
         watches.run(watch.passing_on(deleted), Api::all, "");
         let owners = [
-            watches.add((DEPLOYMENTS, Api::all), "", |it| Owner::of_deployment(it, config)),
-            watches.add((STATEFUL_SETS, Api::all), "", |it| Owner::of_stateful_set(it, config)),
-            watches.add((DAEMON_SETS, Api::all), "", |it| Owner::of_daemon_set(it, config)),
+            watches.add(DEPLOYMENTS, Api::all, "", |deployment| {
+                Owner::of_deployment(deployment, config)
+            }),
+            watches.add(STATEFUL_SETS, Api::all, "", |set| Owner::of_stateful_set(set, config)),
+            watches.add(DAEMON_SETS, Api::all, "", |set| Owner::of_daemon_set(set, config)),
             jobs,
         ];
-        let of_service = |it: &core::Service| Service::of(it, config);
-        let services = config.services.then(|| watches.add((SELECTORS, Api::all), "", of_service));
-        let reports =
-            own.lease_prefix.as_deref().map(|it| watches.add_reports(it, nodes.clone(), plan));
-        let cleaned_up = CleanedUp::default();
+        let of_service = |service: &core::Service| Service::of(service, config);
+        let services = config.services.then(|| watches.add(SELECTORS, Api::all, "", of_service));
+        let reports = own
+            .lease_prefix
+            .as_deref()
+            .map(|prefix| watches.add_reports(prefix, nodes.clone(), plan));
         let caches = Self {
             pods,
             nodes,
@@ -158,7 +182,7 @@ impl Caches {
             has_namespace_selector: config.has_namespace_selector(),
             owners,
             deleted_jobs,
-            cleaned_up,
+            cleaned_up: CleanedUp::default(),
             services,
             reports,
         };
@@ -170,17 +194,17 @@ impl Caches {
         fn take<T>(reader: &mut watch::Receiver<T>) -> bool {
             reader.borrow_and_update().has_changed()
         }
+        // Every reader is asked, so that none shows its change again at the next call.
         let mut all = vec![take(&mut self.pods), take(&mut self.nodes), take(&mut self.namespaces)];
         all.extend(self.owners.iter_mut().map(take).chain(self.services.as_mut().map(take)));
-        if let Some(OfReports { leases, agents, targets }) = &mut self.reports {
-            all.extend([take(leases), take(agents), take(&mut targets.0)]);
+        if let Some(OfReports { leases, agents, targets, .. }) = &mut self.reports {
+            all.extend([take(leases), take(agents), take(targets)]);
         }
         let deleted = iter::from_fn(|| self.deleted_jobs.try_recv().ok());
         self.cleaned_up.follow(deleted, now) || all.contains(&true)
     }
 
-    /// Whether all are being watched, and what the API server refuses.
-    pub(super) fn state(&self) -> (bool, Option<String>) {
+    pub(super) fn state(&self) -> CacheState {
         let mut all = vec![self.pods.borrow().state(), self.nodes.borrow().state()];
         let namespaces = self.namespaces.borrow();
         all.push(if self.has_namespace_selector {
@@ -188,32 +212,39 @@ impl Caches {
         } else {
             (namespaces.objects.is_some(), None)
         });
-        all.extend(self.owners.iter().map(|it| it.borrow().state()));
-        all.extend(self.services.as_ref().map(|it| it.borrow().state()));
-        if let Some(OfReports { leases, agents, targets: (lists, count) }) = &self.reports {
-            let are_listed = lists.borrow().len() == *count;
+        all.extend(self.owners.iter().map(|owners| owners.borrow().state()));
+        if let Some(services) = &self.services {
+            all.push(services.borrow().state());
+        }
+        if let Some(OfReports { leases, agents, targets, target_sources }) = &self.reports {
+            let are_listed = targets.borrow().len() == *target_sources;
             all.extend([leases.borrow().state(), agents.borrow().state(), (are_listed, None)]);
         }
-        all.into_iter().fold((true, None), |(all, first), (is_current, refusal)| {
-            (all && is_current, first.or(refusal))
-        })
+        CacheState {
+            is_current: all.iter().all(|(is_current, _)| *is_current),
+            refusal: all.into_iter().find_map(|(_, refusal)| refusal),
+        }
     }
 
-    /// Those of the agents that run: nobody would end the others.
+    /// The notices of the agents that are ready. Nobody would end those of the others.
     pub(super) fn notices(&self) -> Notices {
         let Some(OfReports { leases, agents, .. }) = &self.reports else {
             return Notices::default();
         };
         let mut leases = leases.borrow().list().unwrap_or_default();
-        leases.retain(|it| !it.notices.is_empty());
-        let agents = (!leases.is_empty()).then(|| agents.borrow().list()).flatten();
-        let ready = agents.iter().flatten().filter(|it| it.is_ready);
-        let nodes: HashSet<_> = ready.map(|it| &it.node).collect();
+        leases.retain(|lease| !lease.notices.is_empty());
+        if leases.is_empty() {
+            return Notices::default();
+        }
+        let agents = agents.borrow().list().unwrap_or_default();
+        let ready = agents.iter().filter(|agent| agent.is_ready);
+        let nodes: HashSet<_> = ready.map(|agent| &agent.node).collect();
         let mut all = Notices::default();
-        for lease in leases.iter().filter(|it| nodes.contains(&it.node)) {
+        for lease in leases.iter().filter(|lease| nodes.contains(&lease.node)) {
             for notice in &lease.notices {
                 all.add(notice);
-                if let Some(known) = all.due.get_mut(&notice.topic).filter(|_| notice.is_blind_spot)
+                if notice.is_blind_spot
+                    && let Some(known) = all.due.get_mut(&notice.topic)
                 {
                     known.agents.insert(lease.node.clone());
                 }
@@ -228,9 +259,9 @@ impl Caches {
         }
         // Reports before pods, and these before the rest: what is missing would give them another meaning.
         let reports = self.reports.as_ref();
-        let leases = reports.map(|it| list(&it.leases)).unwrap_or_default();
+        let leases = reports.map(|reports| list(&reports.leases)).unwrap_or_default();
         let pods = list(&self.pods);
-        let targets = reports.map(|it| it.targets.0.borrow().clone()).unwrap_or_default();
+        let targets = reports.map(|reports| reports.targets.borrow().clone()).unwrap_or_default();
         let mut objects = Objects {
             leases,
             pods,
@@ -241,7 +272,7 @@ impl Caches {
             services: self.services.as_ref().map(list).unwrap_or_default(),
             are_services_unknown: self.services.is_none(),
             shared: targets.into_values().flatten().collect(),
-            agents: reports.map(|it| list(&it.agents)).unwrap_or_default(),
+            agents: reports.map(|reports| list(&reports.agents)).unwrap_or_default(),
             ..Objects::default()
         };
         objects.apply_namespaces(config);

@@ -14,7 +14,7 @@ use rollcall_judge::{
     workload::{
         Condition, Evidence, MINUTE, Tally, Verdict,
         probe::Failure,
-        target::{Backend, Memory, Target},
+        target::{Backend, FailingCheck, Target, Tracker},
     },
 };
 use rollcall_monitor::{
@@ -23,7 +23,7 @@ use rollcall_monitor::{
     profiles::Profile,
 };
 
-use super::verdicts::{Objects, Setting};
+use super::objects::{Context, Objects};
 
 /// An instance with the checks that fail for all its agents.
 #[derive(Debug)]
@@ -32,79 +32,94 @@ pub(super) struct Failing {
     pub(super) failures: Vec<Failure>,
 }
 
-/// By name. One that has recovered stays, so that its page does not end as that of a removed service.
+/// The configured services that have had a failure. One that has recovered stays, so that its page does not end as
+/// that of a removed service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Services(BTreeMap<ArcStr, Service>);
+#[serde(transparent)]
+pub(super) struct Services {
+    by_name: BTreeMap<ArcStr, Service>,
+}
 
-/// A successor of the hub reads it: a new field needs a default.
+/// The verdict on a service and its instances. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Service {
     /// What was last reported of any of its instances.
     known: Configured,
     /// The verdicts that are open, by the id of the instance.
-    instances: BTreeMap<ArcStr, Memory>,
+    instances: BTreeMap<ArcStr, Tracker>,
     verdict: Verdict,
     /// Since when some instances have been down, but not most.
     partial_since: Option<Millis>,
 }
 
 impl Services {
-    pub(super) fn judge(&mut self, objects: &Objects, setting: Setting) -> Vec<Report> {
+    pub(super) fn judge(&mut self, objects: &Objects, context: Context) -> Vec<Report> {
         let mut profiles = BTreeMap::<&ArcStr, Profile>::new();
         for (id, Failing { instance, .. }) in &objects.configured {
             // Agents may say anything, and no annotation makes tickets of a configured service.
             let own = Profile::of(&instance.profile.to_meta().collect(), &objects.label_keys);
             let profile = profiles.entry(&instance.service).or_default();
             *profile = Profile { never_pages: false, ..profile.merged(&own) };
-            let service = self.0.entry(instance.service.clone()).or_default();
+            let service = self.by_name.entry(instance.service.clone()).or_default();
             service.known = Configured { profile: profile.clone(), ..instance.clone() };
             service.instances.entry(id.clone()).or_default();
         }
-        let each = self.0.values_mut().filter_map(|service| {
-            service.judge_instances(objects, setting);
-            service.conclude(setting.now);
+        let each = self.by_name.values_mut().filter_map(|service| {
+            service.judge_instances(objects, context);
+            service.conclude(context.now);
             Some(Report::new(Arc::new(service.subject()?), service.verdict.clone()))
         });
         each.collect()
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.0.values().all(|it| it.instances.is_empty())
+        self.by_name.values().all(|service| service.instances.is_empty())
     }
 
-    /// Those that a successor has to know.
+    /// The services that a successor has to know.
     pub(super) fn open(&self) -> Self {
-        let open = self.0.iter().filter(|it| it.1.verdict.condition != Condition::Fine);
-        Self(open.map(|(name, it)| (name.clone(), it.clone())).collect())
+        let open =
+            self.by_name.iter().filter(|(_, service)| service.verdict.condition != Condition::Fine);
+        Self { by_name: open.map(|(name, service)| (name.clone(), service.clone())).collect() }
     }
 
     pub(super) fn adopt(&mut self, told: Self) {
-        self.0.extend(told.0);
+        self.by_name.extend(told.by_name);
     }
 }
 
 impl Service {
-    fn judge_instances(&mut self, objects: &Objects, setting: Setting) {
-        self.instances.retain(|id, memory| {
-            let reported =
-                objects.configured.get(id).filter(|it| it.instance.service == self.known.service);
-            let failures = reported.into_iter().flat_map(|it| &it.failures);
+    /// Judges each instance, and keeps only the verdicts that are open.
+    fn judge_instances(&mut self, objects: &Objects, context: Context) {
+        self.instances.retain(|id, tracker| {
+            let reported = objects
+                .configured
+                .get(id)
+                .filter(|failing| failing.instance.service == self.known.service);
+            let failures = reported.into_iter().flat_map(|failing| &failing.failures);
+            let failing = failures.map(|failure| FailingCheck {
+                failure: failure.clone(),
+                backend: Backend::Unknown,
+            });
             let target = Target {
-                failing: failures.map(|it| (it.clone(), Backend::Unknown)).collect(),
+                failing: failing.collect(),
                 agents: objects.division.agents_of(objects.division.nodes_of(id)),
                 interval: self.known.interval.into(),
-                outage_ended: setting.outage_ended,
+                outage_ended: context.outage_ended,
                 ..Target::default()
             };
-            *memory = mem::take(memory).judge(&target, setting.now);
-            memory.is_open()
+            *tracker = mem::take(tracker).judge(&target, context.now);
+            tracker.is_open()
         });
     }
 
+    /// Makes the verdict on the service from those on its instances.
     fn conclude(&mut self, now: Millis) {
-        let all = self.instances.iter().map(|(id, it)| (id, &it.verdict));
-        let down: Vec<_> = all.filter(|it| it.1.condition == Condition::Down).collect();
-        let (failing, open) = (down.len(), self.instances.len());
+        let all = self.instances.iter().map(|(id, tracker)| (id, &tracker.verdict));
+        let down: Vec<_> =
+            all.filter(|(_, verdict)| verdict.condition == Condition::Down).collect();
+        let failing = down.len();
+        let open = self.instances.len();
         let wanted = usize::from(self.known.instances).max(open);
         let pods =
             Tally { wanted, serving: wanted - open, starting: open - failing, failing, blocked: 0 };
@@ -120,6 +135,7 @@ impl Service {
         };
         let last = mem::take(&mut self.verdict);
         self.verdict = match down.first() {
+            // Too few instances fail for a page, but the rest may be about to recover too.
             Some(_) if condition == Condition::Down && !pages => {
                 Verdict { is_recovering: true, pods, ..last }
             }
@@ -137,7 +153,7 @@ impl Service {
                         failing,
                         ..first.evidence.clone()
                     },
-                    is_recovering: down.iter().all(|it| it.1.is_recovering),
+                    is_recovering: down.iter().all(|(_, verdict)| verdict.is_recovering),
                     pods,
                     ..Verdict::default()
                 }
@@ -149,8 +165,14 @@ impl Service {
     fn subject(&self) -> Option<Subject> {
         let Configured { service, tags, depends_on, notify_after, profile, .. } =
             self.known.clone();
-        let names = [Subject::CONFIGURED.into(), ArcStr::new(), service.clone()];
-        let plain = Subject::new(&format!("{service}.configured"), &service, names)?;
+        let id = format!("{service}.configured");
+        let plain = Subject::new(
+            &id,
+            &service,
+            Subject::CONFIGURED.into(),
+            ArcStr::new(),
+            service.clone(),
+        )?;
         Some(Subject { is_target: true, tags, depends_on, notify_after, profile, ..plain })
     }
 }

@@ -4,7 +4,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use rollcall_source::kubernetes::Config;
 
-use super::{summary::Key, verdicts::Objects};
+use super::{objects::Objects, summary::Key};
 use crate::service::Shared;
 
 impl Objects {
@@ -12,8 +12,8 @@ impl Objects {
     pub(super) fn apply_namespaces(&mut self, config: &Config) {
         let Self { pods, owners, services, shared, namespaces, .. } = self;
         // A controller that opts in undoes the opt-out of its Namespace, also for its pods.
-        let opted_in = owners.iter().filter(|it| it.opts_in);
-        let opted_in: HashSet<Key> = opted_in.map(|it| it.key.clone()).collect();
+        let opted_in = owners.iter().filter(|owner| owner.opts_in);
+        let opted_in: HashSet<Key> = opted_in.map(|owner| owner.key.clone()).collect();
         let probe = |default: Option<bool>, owner: &Key| {
             default.filter(|is_on| *is_on || !opted_in.contains(owner))
         };
@@ -40,6 +40,6 @@ impl Objects {
             }
             true
         });
-        *shared = shared.iter().filter_map(|it| Shared::within(it, namespaces)).collect();
+        *shared = shared.iter().filter_map(|target| Shared::within(target, namespaces)).collect();
     }
 }

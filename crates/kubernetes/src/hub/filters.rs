@@ -5,7 +5,7 @@ use tracing::warn;
 use rollcall_model::pattern;
 use rollcall_source::kubernetes::Config;
 
-use super::verdicts::Objects;
+use super::objects::Objects;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Filter<'a> {
@@ -13,7 +13,7 @@ pub(super) struct Filter<'a> {
     pub(super) pattern: &'a str,
 }
 
-/// It is only a warning, since the pods may still be to come.
+/// A filter without a match is no error, since its pods may still be to come.
 pub(super) fn warn_of_unmatched(config: &Config, objects: &Objects) {
     for Filter { setting, pattern } in unmatched(config, objects) {
         warn!(setting, pattern, "A filter matches no pod so far");

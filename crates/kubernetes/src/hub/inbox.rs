@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
+    mem,
     sync::Arc,
 };
 
@@ -24,164 +25,240 @@ use rollcall_monitor::node_report::{
 
 use super::{
     configured::Failing,
+    networks::NodePath,
     node_leases::NodeLease,
+    objects::{Context, Objects},
     pods::Owned,
     summary::{MAX_NAME, bounded},
-    targets::Probed,
-    verdicts::{Objects, Setting},
+    targets::{Check, Probed},
 };
 use crate::pod::Expected;
 
-/// The entries about one object, each with the node that has written it.
-type Claims<'a> = Vec<(&'a ArcStr, &'a Entry)>;
-
-/// What the last round has to pass on.
+/// What one round of reading the reports passes on to the next.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
-    /// The reports by node, each with the flaws that have been counted.
-    seen: HashMap<ArcStr, (Arc<NodeLease>, BTreeSet<Flaw>)>,
+    /// The last report of each node.
+    seen: HashMap<ArcStr, Seen>,
     /// When pods last had a failure, by UID, while that is recent.
     failed: HashMap<ArcStr, Millis>,
 }
 
+/// A report that has been read. It is read again in every round, but each of its flaws counts only once.
+#[derive(Debug)]
+struct Seen {
+    lease: Arc<NodeLease>,
+    /// The flaws that have been counted.
+    flaws: BTreeSet<Flaw>,
+}
+
+/// An entry of a report, with the node that has written it.
+#[derive(Clone, Copy)]
+struct Claim<'a> {
+    node: &'a ArcStr,
+    entry: &'a Entry,
+}
+
+/// Why the report of a node, or one of its entries, is not believed.
+struct Rejection<'a> {
+    node: &'a ArcStr,
+    flaw: Flaw,
+}
+
 impl Inbox {
     /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
-    pub(super) fn deliver(&mut self, objects: &mut Objects, setting: Setting) -> Vec<Flaw> {
+    pub(super) fn deliver(&mut self, objects: &mut Objects, context: Context) -> Vec<Flaw> {
         let Objects { pods, targets, leases, division, configured, network, .. } = objects;
-        let (now, mut before) = (setting.now, std::mem::take(&mut self.seen));
-        let (mut claims, mut flaws) = (HashMap::<&ArcStr, Claims<'_>>::new(), Vec::new());
-        for lease in leases.iter() {
-            let Some(report) = &lease.report else { continue };
-            let known = before.remove(&lease.node).filter(|it| it.0.report == lease.report);
-            // Its agent has had no chance to renew it.
-            let is_spared = setting.is_after_outage()
-                && known.as_ref().is_some_and(|it| !it.1.contains(&Flaw::Old));
-            match report {
-                Err(flaw) => flaws.push((&lease.node, *flaw)),
-                Ok(report) if report.is_old(now) && !is_spared => {
-                    flaws.push((&lease.node, Flaw::Old));
-                }
-                Ok(report) => {
-                    for entry in &report.critical {
-                        claims.entry(&entry.uid).or_default().push((&lease.node, entry));
-                    }
-                }
-            }
-            let known = known.unwrap_or_else(|| (Arc::clone(lease), BTreeSet::new()));
-            self.seen.insert(lease.node.clone(), known);
-        }
+        let now = context.now;
+        let mut rejections = Vec::new();
+        let mut claims = self.read(leases, context, &mut rejections);
         self.failed.retain(|_, at| (now - *at).abs() < STEADY);
-        let has_news = !claims.is_empty() || !self.failed.is_empty();
-        for owned in pods.iter_mut().filter(|_| has_news) {
-            let claims = claims.remove(&owned.uid).unwrap_or_default();
-            self.add_to_pod(owned, claims, now, &mut flaws);
+        // No pod needs a look while none is reported or recovering.
+        if !claims.is_empty() || !self.failed.is_empty() {
+            for owned in pods {
+                let claims = claims.remove(&owned.uid).unwrap_or_default();
+                self.add_to_pod(owned, claims, now, &mut rejections);
+            }
         }
         for target in targets {
             let Some(claims) = claims.remove(&target.uid) else { continue };
-            add_to_target(target, claims, now, &mut flaws);
+            add_to_target(target, claims, now, &mut rejections);
         }
-        for (node, entry) in claims.remove(&ArcStr::from(OWN_NODE)).unwrap_or_default() {
-            match Path::named(&entry.check) {
-                Some(path) => drop(network.insert((path, node.clone()), entry.since.clamp(0, now))),
-                None => flaws.push((node, Flaw::Unknown)),
+        for Claim { node, entry } in claims.remove(&ArcStr::from(OWN_NODE)).unwrap_or_default() {
+            let Some(path) = Path::named(&entry.check) else {
+                rejections.push(Rejection { node, flaw: Flaw::Unknown });
+                continue;
+            };
+            network.insert(NodePath { path, node: node.clone() }, entry.since.clamp(0, now));
+        }
+        // What is left names no object of the cluster, and so can only be about a configured instance.
+        for (id, claims) in claims {
+            if let Some(failing) =
+                of_configured(division.nodes_of(id), claims, now, &mut rejections)
+            {
+                configured.insert(id.clone(), failing);
             }
         }
-        for (id, claims) in claims {
-            let failing = of_configured(division.nodes_of(id), claims, now, &mut flaws);
-            configured.extend(failing.map(|it| (id.clone(), it)));
+        let mut new_flaws = Vec::new();
+        for Rejection { node, flaw } in rejections {
+            if self.seen.get_mut(node).is_some_and(|seen| seen.flaws.insert(flaw)) {
+                new_flaws.push(flaw);
+            }
         }
-        flaws.retain(|(node, flaw)| self.seen.get_mut(*node).is_some_and(|it| it.1.insert(*flaw)));
-        flaws.into_iter().map(|(_, flaw)| flaw).collect()
+        new_flaws
     }
 
-    /// Whether time alone changes nothing.
+    /// Whether time alone changes nothing: no pod is recovering, and no report has yet to expire.
     pub(super) fn is_settled(&self) -> bool {
-        self.failed.is_empty() && self.seen.values().all(|it| it.1.contains(&Flaw::Old))
+        self.failed.is_empty() && self.seen.values().all(Seen::has_expired)
+    }
+
+    /// The entries of the reports that are valid, by the UID or the id of what they are about.
+    fn read<'a>(
+        &mut self,
+        leases: &'a [Arc<NodeLease>],
+        context: Context,
+        rejections: &mut Vec<Rejection<'a>>,
+    ) -> HashMap<&'a ArcStr, Vec<Claim<'a>>> {
+        let mut before = mem::take(&mut self.seen);
+        let mut claims = HashMap::<_, Vec<_>>::new();
+        for lease in leases {
+            let Some(report) = &lease.report else { continue };
+            let node = &lease.node;
+            let known = before.remove(node).filter(|seen| seen.lease.report == lease.report);
+            // Without the API server, its agent has had no chance to renew it.
+            let is_spared =
+                context.is_after_outage() && known.as_ref().is_some_and(|seen| !seen.has_expired());
+            match report {
+                Err(flaw) => rejections.push(Rejection { node, flaw: *flaw }),
+                Ok(report) if report.is_old(context.now) && !is_spared => {
+                    rejections.push(Rejection { node, flaw: Flaw::Old });
+                }
+                Ok(report) => {
+                    for entry in &report.critical {
+                        claims.entry(&entry.uid).or_default().push(Claim { node, entry });
+                    }
+                }
+            }
+            let seen =
+                known.unwrap_or_else(|| Seen { lease: Arc::clone(lease), flaws: BTreeSet::new() });
+            self.seen.insert(node.clone(), seen);
+        }
+        claims
     }
 
     fn add_to_pod<'a>(
         &mut self,
         owned: &mut Arc<Owned>,
-        claims: Claims<'a>,
+        claims: Vec<Claim<'a>>,
         now: Millis,
-        flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+        rejections: &mut Vec<Rejection<'a>>,
     ) {
         let mut failures = Vec::new();
-        for (node, entry) in claims {
-            match Expected::find(&owned.checks, &entry.check) {
-                _ if owned.pod.node.as_ref() != Some(node) => flaws.push((node, Flaw::Foreign)),
-                None => flaws.push((node, Flaw::Unknown)),
-                Some((role, interval)) => failures.push(failure(entry, role, interval, now)),
+        for Claim { node, entry } in claims {
+            if owned.pod.node.as_ref() != Some(node) {
+                rejections.push(Rejection { node, flaw: Flaw::Foreign });
+            } else if let Some((role, interval)) = Expected::find(&owned.checks, &entry.check) {
+                failures.push(failure(entry, role, interval, now));
+            } else {
+                rejections.push(Rejection { node, flaw: Flaw::Unknown });
             }
         }
         if Failure::of_pod(&failures, owned.pod.readiness).is_some() {
             self.failed.insert(owned.uid.clone(), now);
         }
-        let is_recovering = self.failed.contains_key(&owned.uid);
-        if is_recovering || !failures.is_empty() {
+        let has_just_failed = self.failed.contains_key(&owned.uid);
+        // The cache shares the summary, so changing it makes a copy.
+        if has_just_failed || !failures.is_empty() {
             let pod = &mut Arc::make_mut(owned).pod;
-            (pod.failures, pod.has_just_failed) = (failures, is_recovering);
+            pod.failures = failures;
+            pod.has_just_failed = has_just_failed;
         }
+    }
+}
+
+impl Seen {
+    fn has_expired(&self) -> bool {
+        self.flaws.contains(&Flaw::Old)
     }
 }
 
 fn add_to_target<'a>(
     target: &mut Probed,
-    claims: Claims<'a>,
+    claims: Vec<Claim<'a>>,
     now: Millis,
-    flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+    rejections: &mut Vec<Rejection<'a>>,
 ) {
     let nodes = &target.probers;
-    let (own, foreign): (Claims<'_>, _) = claims.into_iter().partition(|it| nodes.contains(it.0));
-    flaws.extend(foreign.into_iter().map(|(node, _)| (node, Flaw::Foreign)));
-    let unknown = own.iter().filter(|(_, entry)| target.checks().all(|it| it.0 != entry.check));
-    flaws.extend(unknown.map(|(node, _)| (*node, Flaw::Unknown)));
+    let (own, foreign): (Vec<_>, Vec<_>) =
+        claims.into_iter().partition(|claim| nodes.contains(claim.node));
+    for Claim { node, .. } in foreign {
+        rejections.push(Rejection { node, flaw: Flaw::Foreign });
+    }
+    for &Claim { node, entry } in &own {
+        if target.checks().all(|check| check.id != entry.check) {
+            rejections.push(Rejection { node, flaw: Flaw::Unknown });
+        }
+    }
     target.failures = target.checks().filter_map(|check| agreed(check, nodes, &own, now)).collect();
 }
 
 /// What these `nodes` agree on about an instance that is no object of the cluster.
 fn of_configured<'a>(
     nodes: &[ArcStr],
-    claims: Claims<'a>,
+    claims: Vec<Claim<'a>>,
     now: Millis,
-    flaws: &mut Vec<(&'a ArcStr, Flaw)>,
+    rejections: &mut Vec<Rejection<'a>>,
 ) -> Option<Failing> {
-    let mut own = Claims::new();
-    for (node, entry) in claims {
-        match entry.configured {
-            None => flaws.push((node, Flaw::Unknown)),
-            Some(_) if nodes.contains(node) => own.push((node, entry)),
-            Some(_) => flaws.push((node, Flaw::Foreign)),
+    let mut own = Vec::new();
+    for Claim { node, entry } in claims {
+        if entry.configured.is_none() {
+            rejections.push(Rejection { node, flaw: Flaw::Unknown });
+        } else if nodes.contains(node) {
+            own.push(Claim { node, entry });
+        } else {
+            rejections.push(Rejection { node, flaw: Flaw::Foreign });
         }
     }
-    let of_first = own.iter().filter(|it| Some(it.0) == nodes.first());
-    let checks = of_first.filter_map(|it| Some((&*it.1.check, it.1.configured.as_ref()?)));
-    let each =
-        checks.clone().filter_map(|(id, it)| agreed((id, it.interval.into()), nodes, &own, now));
-    let failures: Vec<_> = each.collect();
-    let instance = checks.map(|it| it.1).max_by_key(|it| it.interval)?;
-    // An agent of an earlier release reports none.
-    let all = own.iter().filter_map(|it| it.1.configured.as_ref());
-    let profile = all.map(|it| &it.profile).find(|it| !it.is_empty()).cloned().unwrap_or_default();
-    (!failures.is_empty())
-        .then(|| Failing { instance: Configured { profile, ..instance.clone() }, failures })
+    // A check has to fail for all nodes, so the entries of the first name every check that can.
+    let of_first = own.iter().filter(|claim| Some(claim.node) == nodes.first());
+    let agreed_on = |claim: &Claim<'_>| {
+        let interval = claim.entry.configured.as_ref()?.interval.into();
+        agreed(Check { id: &claim.entry.check, interval }, nodes, &own, now)
+    };
+    let failures: Vec<_> = of_first.clone().filter_map(agreed_on).collect();
+    if failures.is_empty() {
+        return None;
+    }
+    let instance = of_first
+        .filter_map(|claim| claim.entry.configured.as_ref())
+        .max_by_key(|configured| configured.interval)?;
+    // An agent of an earlier release reports no profile.
+    let mut profiles =
+        own.iter().filter_map(|claim| Some(&claim.entry.configured.as_ref()?.profile));
+    let profile = profiles.find(|profile| !profile.is_empty()).cloned().unwrap_or_default();
+    Some(Failing { instance: Configured { profile, ..instance.clone() }, failures })
 }
 
 /// A check fails only if it does for all its agents, so that one which is cut off pages no team.
 fn agreed(
-    (id, interval): (&str, Millis),
+    check: Check<'_>,
     nodes: &[ArcStr],
-    claims: &Claims<'_>,
+    claims: &[Claim<'_>],
     now: Millis,
 ) -> Option<Failure> {
-    let of = |node| claims.iter().find(|it| it.0 == node && it.1.check == id).map(|it| it.1);
-    let entries: Vec<_> = nodes.iter().map(of).collect::<Option<_>>()?;
-    let has_passed = entries.iter().any(|it| it.has_passed);
-    Some(Failure { has_passed, ..failure(entries.first()?, Role::Other, interval, now) })
+    let mut entries = Vec::new();
+    for node in nodes {
+        let claim =
+            claims.iter().find(|claim| claim.node == node && claim.entry.check == check.id)?;
+        entries.push(claim.entry);
+    }
+    let has_passed = entries.iter().any(|entry| entry.has_passed);
+    Some(Failure { has_passed, ..failure(entries.first()?, Role::Other, check.interval, now) })
 }
 
+/// The failure that an entry reports, cut to the limits that an agent may have ignored.
 fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure {
-    let components = entry.components.iter().filter(|it| is_component(it)).take(MAX_COMPONENTS);
+    let components = entry.components.iter().filter(|name| is_component(name)).take(MAX_COMPONENTS);
     Failure {
         check: bounded(&entry.check, MAX_NAME),
         role,

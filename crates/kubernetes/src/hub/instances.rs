@@ -30,7 +30,8 @@ pub struct Instances {
 
 impl Instances {
     pub(super) fn new(subjects: watch::Receiver<Vec<Arc<Subject>>>) -> Self {
-        let (name, shown) = ("Available according to Kubernetes".into(), [super::TICK; 2]);
+        let name = "Available according to Kubernetes".into();
+        let shown = [super::TICK; 2];
         // A verdict stands while the API server is away.
         let definition =
             Definition::of_ttl(hub::CHECK, name, Definition::ENDLESS, shown, Verdict::Unknown);
@@ -46,8 +47,12 @@ impl Instances {
         } else if !subject.is_target {
             meta.push((NODE, name));
         }
-        meta.extend(notify_after.as_deref().map(|delay| (NOTIFY_AFTER, delay)));
-        meta.extend(depends_on.as_deref().map(|names| (dependencies::KEY, names)));
+        if let Some(delay) = notify_after.as_deref() {
+            meta.push((NOTIFY_AFTER, delay));
+        }
+        if let Some(names) = depends_on.as_deref() {
+            meta.push((dependencies::KEY, names));
+        }
         let instance = Instance {
             id: id.clone(),
             service: service.clone(),
@@ -83,6 +88,6 @@ impl Source for Instances {
 
     fn instances(&mut self, (): &()) -> Vec<Discovered> {
         let subjects = self.subjects.borrow_and_update().clone();
-        subjects.iter().map(|it| self.instance(it)).collect()
+        subjects.iter().map(|subject| self.instance(subject)).collect()
     }
 }

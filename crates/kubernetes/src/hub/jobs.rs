@@ -9,9 +9,19 @@ use rollcall_judge::{
 
 use super::summary::{Key, Owner};
 
-/// The newest of each workload, and until when it is kept. Nothing tells whether its `CronJob` still exists.
+/// The Jobs that have been cleaned up. They are kept only for a while, since nothing tells whether their `CronJob`
+/// still exists.
 #[derive(Debug, Default)]
-pub(super) struct CleanedUp(BTreeMap<Key, (Arc<Owner>, Millis)>);
+pub(super) struct CleanedUp {
+    /// The newest Job of each workload.
+    newest: BTreeMap<Key, Kept>,
+}
+
+#[derive(Debug)]
+struct Kept {
+    job: Arc<Owner>,
+    until: Millis,
+}
 
 impl CleanedUp {
     /// Takes in the Jobs that have just been `deleted`. Returns whether anything has changed.
@@ -20,16 +30,17 @@ impl CleanedUp {
         deleted: impl Iterator<Item = Arc<Owner>>,
         now: Millis,
     ) -> bool {
-        let before = self.0.len();
-        self.0.retain(|_, (_, until)| now < *until);
-        let mut has_changed = self.0.len() < before;
-        for job in deleted.filter(|it| it.has_just_finished(now)) {
-            let has_failed = job.controller.run.as_ref().is_some_and(|it| it.failure.is_some());
+        let before = self.newest.len();
+        self.newest.retain(|_, kept| now < kept.until);
+        let mut has_changed = self.newest.len() < before;
+        for job in deleted.filter(|job| job.has_just_finished(now)) {
+            let has_failed = job.controller.run.as_ref().is_some_and(|run| run.failure.is_some());
+            // A success matters only where it may end an earlier failure.
             if has_failed
                 || job.controller.kind == Kind::CronJob
-                || self.0.contains_key(&job.workload)
+                || self.newest.contains_key(&job.workload)
             {
-                self.0.insert(job.workload.clone(), (job, now + FAILED_JOB));
+                self.newest.insert(job.workload.clone(), Kept { job, until: now + FAILED_JOB });
                 has_changed = true;
             }
         }
@@ -37,6 +48,6 @@ impl CleanedUp {
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = Arc<Owner>> {
-        self.0.values().map(|it| Arc::clone(&it.0))
+        self.newest.values().map(|kept| Arc::clone(&kept.job))
     }
 }

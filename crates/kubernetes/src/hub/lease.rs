@@ -54,13 +54,36 @@ const REPLICAS: SourceId = SourceId("kubernetes-hubs");
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
     pub role: Role,
+    /// When the last round began that the API server has answered.
     at: Option<Instant>,
     /// Rises whenever it is a standby, so that it tells one time of leading from the next.
     pub term: u64,
-    /// Until when no other replica can lead, by both clocks: the monotonic one stops while a machine is suspended.
-    valid_until: Option<(Instant, Timestamp)>,
+    /// Until when no other replica can lead.
+    valid_until: Option<Moment>,
     /// Why it may not use the Lease.
     pub(crate) refusal: Option<String>,
+}
+
+/// A moment by both clocks, since the monotonic one stops while a machine is suspended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Moment {
+    instant: Instant,
+    time: Timestamp,
+}
+
+impl Moment {
+    fn now() -> Self {
+        Self { instant: Instant::now(), time: clock::now() }
+    }
+
+    fn after(self, period: Duration) -> Self {
+        Self { instant: self.instant + period, time: self.time.after(period) }
+    }
+
+    /// Whether neither clock has reached it.
+    fn is_ahead(self) -> bool {
+        Instant::now() < self.instant && clock::now() < self.time
+    }
 }
 
 impl Contact {
@@ -68,15 +91,11 @@ impl Contact {
         self.at.is_some_and(|at| at.elapsed() < MAX_SILENCE)
     }
 
-    /// One whose role does not expire during a test.
+    /// A contact whose role does not expire during a test.
     #[cfg(test)]
     pub(super) fn lasting(role: Role) -> Self {
         let day = Duration::from_secs(86_400);
-        Self {
-            role,
-            valid_until: Some((Instant::now() + day, clock::now().after(day))),
-            ..Self::default()
-        }
+        Self { role, valid_until: Some(Moment::now().after(day)), ..Self::default() }
     }
 
     /// Whether it holds the Lease at this very moment.
@@ -85,8 +104,7 @@ impl Contact {
     }
 
     fn may_send(&self) -> bool {
-        let is_valid = |(instant, time)| Instant::now() < instant && clock::now() < time;
-        self.role != Role::Standby && self.valid_until.is_some_and(is_valid)
+        self.role != Role::Standby && self.valid_until.is_some_and(Moment::is_ahead)
     }
 
     /// The fence of what is sent in one term.
@@ -101,7 +119,7 @@ impl Contact {
 /// One replica's part in the election.
 pub struct Election {
     pub client: Client,
-    /// That of the Lease, and of the replicas' Deployment.
+    /// The name of the Lease, and of the replicas' Deployment.
     pub name: String,
     /// The name of this replica's pod.
     pub identity: String,
@@ -114,9 +132,27 @@ pub struct Election {
 /// What a replica has seen of the Lease.
 #[derive(Default)]
 struct Seen {
-    /// Its version, and since when.
-    version: Option<(Option<String>, Instant)>,
+    /// `None` until the Lease has been read, and after a request that has failed.
+    version: Option<Version>,
     last: Lease,
+}
+
+/// A resource version of the Lease, and since when it has been seen.
+struct Version {
+    id: Option<String>,
+    since: Instant,
+}
+
+impl Seen {
+    /// Takes in the Lease as it has just been read. Returns for how long it has been unchanged.
+    fn observe(&mut self, lease: Lease) -> Duration {
+        let id = lease.resource_version();
+        self.last = lease;
+        if self.version.as_ref().is_some_and(|known| known.id != id) {
+            self.version = None;
+        }
+        self.version.get_or_insert(Version { id, since: Instant::now() }).since.elapsed()
+    }
 }
 
 impl Election {
@@ -124,7 +160,10 @@ impl Election {
     pub async fn run(&self, is_able: impl Fn() -> bool) {
         let address = |pod: &Pod| {
             let is_twin = Workload::of(pod).name == self.name && pod.name_any() != self.identity;
-            pod.status.as_ref()?.pod_ip.as_ref()?.parse::<IpAddr>().ok().filter(|_| is_twin)
+            if !is_twin {
+                return None;
+            }
+            pod.status.as_ref()?.pod_ip.as_ref()?.parse::<IpAddr>().ok()
         };
         let (twins, of_twins) = Watch::new(REPLICAS, address, &self.metrics);
         let watching =
@@ -133,9 +172,11 @@ impl Election {
     }
 
     async fn campaign(&self, is_able: impl Fn() -> bool, twins: watch::Receiver<Cache<IpAddr>>) {
-        let (mut seen, mut began) = (Seen::default(), Instant::now());
+        let mut seen = Seen::default();
+        let mut began = Instant::now();
         loop {
-            let (last, was_frozen) = (self.contact.borrow().clone(), began.elapsed() > MAX_SILENCE);
+            let last = self.contact.borrow().clone();
+            let was_frozen = began.elapsed() > MAX_SILENCE;
             began = Instant::now();
             // Even if it still has the Lease, what it was about to send is out of date.
             let mut next = if was_frozen {
@@ -143,11 +184,15 @@ impl Election {
             } else {
                 self.round(&mut seen, last.clone(), is_able(), &twins).await
             };
-            next.term += u64::from(next.role == Role::Standby);
+            if next.role == Role::Standby {
+                next.term += 1;
+            }
             if next.role != last.role {
                 info!(role = ?next.role, "The role of this hub has changed");
             }
-            if let Some(error) = next.refusal.as_ref().filter(|_| last.refusal.is_none()) {
+            if last.refusal.is_none()
+                && let Some(error) = &next.refusal
+            {
                 warn!(error, "Cannot use the hub's Lease");
             }
             self.contact.send_replace(next);
@@ -155,6 +200,7 @@ impl Election {
         }
     }
 
+    /// Tries once to renew or take the Lease, and returns what follows for this replica.
     async fn round(
         &self,
         seen: &mut Seen,
@@ -162,18 +208,25 @@ impl Election {
         is_able: bool,
         twins: &watch::Receiver<Cache<IpAddr>>,
     ) -> Contact {
-        let (began, time) = (Instant::now(), clock::now());
-        let valid_for = |period| Some((began + period, time.after(period)));
+        let began = Moment::now();
+        let valid_for = |period| Some(began.after(period));
         match timeout(TIMEOUT, Box::pin(self.attempt(seen, last.role, is_able))).await {
             Ok(Ok(role)) => {
                 let valid_until = valid_for(MAX_SILENCE);
-                Contact { role, at: Some(began), valid_until, refusal: None, term: last.term }
+                Contact {
+                    role,
+                    at: Some(began.instant),
+                    valid_until,
+                    refusal: None,
+                    term: last.term,
+                }
             }
+            // The Lease has been written since it was read. The next round shows by whom.
             Ok(Err(kube::Error::Api(status))) if status.code == 409 => last,
             failure => {
                 // Its holder has not been able to renew it either.
                 seen.version = None;
-                let refusal = failure.ok().and_then(|it| refusal(&it.err()?));
+                let refusal = failure.ok().and_then(|answer| refusal(&answer.err()?));
                 if last.role == Role::Standby || last.is_recent() {
                     Contact { refusal, ..last }
                 } else if self.is_cut_off(twins).await {
@@ -203,14 +256,13 @@ impl Election {
     /// Renews the Lease, or takes it if it is free.
     async fn attempt(&self, seen: &mut Seen, role: Role, is_able: bool) -> kube::Result<Role> {
         let api = Api::<Lease>::default_namespaced(self.client.clone());
-        seen.last = self.read(&api, &seen.last).await?;
-        let (mut lease, version) = (seen.last.clone(), seen.last.resource_version());
-        seen.version.take_if(|(known, _)| *known != version);
-        let unchanged = seen.version.get_or_insert((version, Instant::now())).1.elapsed();
+        let mut lease = self.read(&api, &seen.last).await?;
+        let unchanged = seen.observe(lease.clone());
         let spec = lease.spec.get_or_insert_default();
         let holder = spec.holder_identity.as_deref().unwrap_or_default();
         let is_own = holder == self.identity;
         let is_free = holder.is_empty() || unchanged.as_secs() >= DURATION_SECONDS.into();
+        // A leader that cannot judge stops renewing, but goes on until another replica has the Lease.
         if is_own && !is_able && role != Role::Standby {
             return Ok(Role::LastLeader);
         }
@@ -235,8 +287,10 @@ impl Election {
         let api = Api::<Lease>::default_namespaced(self.client.clone());
         let releasing = async {
             let mut lease = api.get(&self.name).await?;
-            let holder = lease.spec.as_mut().map(|it| &mut it.holder_identity);
-            if holder.and_then(|it| it.take_if(|it| *it == self.identity)).is_some() {
+            if let Some(spec) = &mut lease.spec
+                && spec.holder_identity.as_ref() == Some(&self.identity)
+            {
+                spec.holder_identity = None;
                 api.replace(&self.name, &PostParams::default(), &lease).await?;
             }
             Ok::<_, kube::Error>(())
@@ -249,12 +303,15 @@ impl Election {
     /// Whether only this replica has lost the API server: another says that it leads, or none can be reached. What
     /// this one went on to queue would be out of date by the time that it arrived.
     async fn is_cut_off(&self, twins: &watch::Receiver<Cache<IpAddr>>) -> bool {
-        let answer = async |address: IpAddr| {
-            timeout(RENEW_EVERY, leads(SocketAddr::new(address, self.port?))).await.ok()?
+        let Some(port) = self.port else { return false };
+        let answer = |address: IpAddr| async move {
+            timeout(RENEW_EVERY, leads(SocketAddr::new(address, port))).await.ok().flatten()
         };
-        let addresses = twins.borrow().list().filter(|_| self.port.is_some()).unwrap_or_default();
-        let answers = join_all(addresses.iter().map(|it| answer(**it))).await;
-        answers.contains(&Some(true)) || !(answers.is_empty() || answers.contains(&Some(false)))
+        let addresses = twins.borrow().list().unwrap_or_default();
+        let answers = join_all(addresses.iter().map(|address| answer(**address))).await;
+        let another_leads = answers.contains(&Some(true));
+        let reaches_none = !answers.is_empty() && answers.iter().all(Option::is_none);
+        another_leads || reaches_none
     }
 }
 
@@ -270,7 +327,8 @@ pub(super) async fn leads(replica: SocketAddr) -> Option<bool> {
     }
 }
 
-/// For an object that a hub lacks. With the labels and annotations that it had `last`, Helm still takes it for its own.
+/// The metadata of an object that a hub has to create. With the labels and annotations that it had `last`, Helm still
+/// takes it for its own.
 pub(super) fn new_metadata(name: &str, hub: &str, last: &ObjectMeta) -> ObjectMeta {
     // `kubectl apply --server-side` removes the other fields of whoever has written this one.
     let mut annotations = last.annotations.clone().unwrap_or_default();

@@ -11,7 +11,7 @@ const ANNOTATION: &str = "rollcall.dev/maintenance";
 
 pub type Requests = BTreeMap<ArcStr, ArcStr>;
 
-/// One that cannot be read is empty, so that outages page.
+/// An annotation that cannot be read is empty, so that outages page.
 fn requests(text: &str) -> Requests {
     serde_json::from_str(text).unwrap_or_default()
 }

@@ -16,7 +16,7 @@ const WRAPPERS: [&str; 4] = [
 
 /// The end of a log, or of an error that is wrapped in others.
 pub(super) fn end_of(text: &str) -> ArcStr {
-    let text = WRAPPERS.iter().fold(text, |text, it| text.split_once(it).map_or(text, |it| it.1));
+    let text = WRAPPERS.iter().fold(text, |text, wrapper| after(text, wrapper));
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     if text.len() <= MAX_MESSAGE {
         return bounded(&text, MAX_MESSAGE);
@@ -35,7 +35,7 @@ pub(super) fn of_pull(mut text: &str) -> ArcStr {
     ];
     for wrapper in wrappers {
         if let Some((_, rest)) = text.split_once(wrapper) {
-            text = rest.split_once("\": ").map_or("", |it| it.1);
+            text = rest.split_once("\": ").map_or("", |(_, reason)| reason);
         }
     }
     end_of(text.strip_prefix("ErrImagePull: ").unwrap_or(text))
@@ -44,18 +44,25 @@ pub(super) fn of_pull(mut text: &str) -> ArcStr {
 /// The scheduler's message, without its attempts to make room.
 pub(super) fn of_scheduler(text: &str) -> &str {
     let attempts = [" preemption:", " no new claims to deallocate"];
-    attempts.iter().fold(text, |text, it| text.split_once(it).map_or(text, |it| it.0))
+    attempts
+        .iter()
+        .fold(text, |text, attempt| text.split_once(attempt).map_or(text, |(before, _)| before))
 }
 
+/// The part of an Event's message that adds to its finding.
 pub(super) fn of_event(finding: Finding, text: &str) -> ArcStr {
-    let after = |mark| text.split_once(mark).map_or(text, |it| it.1).trim();
     match finding {
         Finding::Pull => of_pull(text),
         Finding::Sandbox => end_of(text),
         Finding::LivenessKill | Finding::StartupKill | Finding::Probe => {
-            bounded(after(" probe failed:"), MAX_MESSAGE)
+            bounded(after(text, " probe failed:").trim(), MAX_MESSAGE)
         }
-        Finding::Refusal => bounded(after(" failed error: "), MAX_MESSAGE),
+        Finding::Refusal => bounded(after(text, " failed error: ").trim(), MAX_MESSAGE),
         Finding::MissingVolume | Finding::Mount | Finding::Setup => bounded(text, MAX_MESSAGE),
     }
+}
+
+/// What follows the first `mark` in a text, or all of a text without one.
+fn after<'a>(text: &'a str, mark: &str) -> &'a str {
+    text.split_once(mark).map_or(text, |(_, rest)| rest)
 }

@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem,
     sync::Arc,
 };
 
@@ -21,7 +22,7 @@ use rollcall_monitor::{
     node_report::Path,
 };
 
-use super::verdicts::{Objects, Setting};
+use super::objects::{Context, Objects};
 
 /// The [`Link::group`] of these outages, of what follows them, and of the pods behind the cluster's DNS.
 pub(super) const GROUP: ArcStr = arcstr::literal!("the network");
@@ -30,16 +31,23 @@ pub(super) const GROUP: ArcStr = arcstr::literal!("the network");
 const CONFIRMATION: Millis = 2 * STEADY;
 
 /// Since when each path fails for the agent of a node.
-pub(super) type Failures = BTreeMap<(Path, ArcStr), Millis>;
+pub(super) type Failures = BTreeMap<NodePath, Millis>;
 
-/// A successor of the hub reads it: a new field needs a default.
+/// A path as the agent of one node checks it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NodePath {
+    pub(super) path: Path,
+    pub(super) node: ArcStr,
+}
+
+/// The verdicts on the network. A successor of the hub reads them: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Networks {
-    /// By the name of the service. One that has recovered stays, so that its end reads as a recovery.
+    /// The outages by the name of their service. One that is over stays, so that its end reads as a recovery.
     outages: BTreeMap<ArcStr, Outage>,
     /// The failures on nodes that are ready and meant to stay.
     #[serde(skip)]
-    suspicions: BTreeMap<(Path, ArcStr), Suspicion>,
+    suspicions: BTreeMap<NodePath, Suspicion>,
     /// How many such nodes have an agent.
     #[serde(skip)]
     nodes: usize,
@@ -54,13 +62,30 @@ struct Outage {
     absent: Option<Millis>,
 }
 
+/// A reported failure, which is an outage once it has lasted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Suspicion {
+    /// When it began, according to the agent.
     since: Millis,
     /// When it is an outage.
     due: Millis,
     /// Whether it may be long over, so that it explains nothing before then.
     is_old: bool,
+}
+
+/// An outage that the present reports show.
+struct Finding {
+    /// `None` for the cluster.
+    node: Option<ArcStr>,
+    evidence: Evidence,
+}
+
+/// How a cause speaks of a path.
+struct Words {
+    /// What fails.
+    name: &'static str,
+    /// What pods cannot do then.
+    ability: &'static str,
 }
 
 const fn service_of(path: Path) -> &'static str {
@@ -70,149 +95,164 @@ const fn service_of(path: Path) -> &'static str {
     }
 }
 
-/// What fails, and what pods cannot do then.
-const fn words(path: Path) -> (&'static str, &'static str) {
+const fn words(path: Path) -> Words {
     match path {
-        Path::Services => ("Service network", "connect through Services"),
-        Path::Dns => ("DNS", "resolve names"),
+        Path::Services => Words { name: "Service network", ability: "connect through Services" },
+        Path::Dns => Words { name: "DNS", ability: "resolve names" },
     }
 }
 
 impl Networks {
-    pub(super) fn judge(&mut self, objects: &Objects, nodes: &Nodes, setting: Setting) {
-        let now = setting.now;
-        self.follow(objects, nodes, setting);
-        let mut causes = BTreeMap::new();
+    pub(super) fn judge(&mut self, objects: &Objects, nodes: &Nodes, context: Context) {
+        let now = context.now;
+        self.follow(objects, nodes, context);
+        let mut findings = BTreeMap::<ArcStr, Finding>::new();
         for &path in Path::ALL {
-            let due = self.of(path).filter(|it| now >= it.1.due).count();
             let was_down = self.is_down(service_of(path));
-            if self.is_most(if was_down { self.of(path).count() } else { due }) {
-                causes.insert(service_of(path).into(), (None, self.evidence_of_cluster(path)));
+            // Only a failure that has lasted begins an outage, but any keeps it going.
+            let failing =
+                self.of(path).filter(|(_, suspicion)| was_down || now >= suspicion.due).count();
+            if self.is_most(failing) {
+                let finding = Finding { node: None, evidence: self.evidence_of_cluster(path) };
+                findings.insert(service_of(path).into(), finding);
             }
-            // Nodes recover one by one.
+            // Nodes recover one by one, and the last ones are not to become outages of their own.
             if was_down {
-                let own = self.suspicions.iter_mut().filter(|it| it.0.0 == path);
-                own.for_each(|(_, it)| it.due = now + CONFIRMATION);
+                self.postpone(path, now + CONFIRMATION);
             }
         }
-        for node in objects.network.keys().map(|it| &it.1) {
+        for NodePath { node, .. } in objects.network.keys() {
             let service = arcstr::format!("{node}.network");
-            let counts = |path: &&Path| {
-                let key = (**path, node.clone());
-                let is_due = self.suspicions.get(&key).is_some_and(|it| now >= it.due);
-                (is_due && !self.is_wide(**path))
-                    || (self.is_down(&service) && objects.network.contains_key(&key))
+            let was_down = self.is_down(&service);
+            let counts = |path: Path| {
+                let key = NodePath { path, node: node.clone() };
+                let is_due =
+                    self.suspicions.get(&key).is_some_and(|suspicion| now >= suspicion.due);
+                (is_due && !self.is_wide(path)) || (was_down && objects.network.contains_key(&key))
             };
-            let unable: Vec<_> = Path::ALL.iter().filter(counts).map(|it| words(*it).1).collect();
-            if !unable.is_empty() {
-                let cause = format!("{node} is Ready, but its pods cannot {}", unable.join(" or "));
-                causes.insert(
-                    service,
-                    (Some(node.clone()), Evidence { cause, failing: 1, ..Evidence::default() }),
-                );
+            let failing = Path::ALL.iter().copied().filter(|path| counts(*path));
+            let lost: Vec<_> = failing.map(|path| words(path).ability).collect();
+            if !lost.is_empty() {
+                let cause = format!("{node} is Ready, but its pods cannot {}", lost.join(" or "));
+                let evidence = Evidence { cause, failing: 1, ..Evidence::default() };
+                findings.insert(service, Finding { node: Some(node.clone()), evidence });
             }
         }
-        for (service, (node, _)) in &causes {
-            self.outages.entry(service.clone()).or_default().node.clone_from(node);
+        for (service, finding) in &findings {
+            self.outages.entry(service.clone()).or_default().node.clone_from(&finding.node);
         }
-        self.outages.retain(|_, it| it.node.as_ref().is_none_or(|name| nodes.0.contains_key(name)));
+        // The outage of a node goes with the node.
+        let Nodes(known) = nodes;
+        self.outages
+            .retain(|_, outage| outage.node.as_ref().is_none_or(|node| known.contains_key(node)));
         for (service, outage) in &mut self.outages {
-            outage.follow(causes.remove(service).map(|it| it.1), now);
+            outage.follow(findings.remove(service).map(|finding| finding.evidence), now);
         }
     }
 
-    fn follow(&mut self, objects: &Objects, nodes: &Nodes, setting: Setting) {
-        let Setting { now, outage_ended, .. } = setting;
-        let last = std::mem::take(&mut self.suspicions);
+    /// Renews the suspicions from the reports.
+    fn follow(&mut self, objects: &Objects, nodes: &Nodes, context: Context) {
+        let last = mem::take(&mut self.suspicions);
         self.nodes = 0;
         if objects.network.is_empty() {
             return;
         }
-        let staying = objects.nodes.iter().filter(|it| it.node.mark == Mark::None);
+        let unmarked = objects.nodes.iter().filter(|machine| machine.node.mark == Mark::None);
         let staying: BTreeSet<_> =
-            staying.map(|it| &it.name).filter(|it| nodes.is_ready(it)).collect();
-        for (key, &since) in objects.network.iter().filter(|it| staying.contains(&it.0.1)) {
-            // The agent of a node that has just returned may not have probed again yet.
-            let is_old = last.get(key).map_or(now - since > CONFIRMATION, |it| it.is_old);
-            let wait = if is_old { MINUTE } else { CONFIRMATION };
-            let due = last.get(key).map_or(now + wait, |it| it.due.min(now + MINUTE));
-            // Without the API server, they could not withdraw a report.
-            let due = due.max(outage_ended.map_or(due, |it| it + MINUTE));
-            self.suspicions
-                .insert(key.clone(), Suspicion { since, due, is_old: is_old && now < due });
+            unmarked.map(|machine| &machine.name).filter(|name| nodes.is_ready(name)).collect();
+        for (key, &since) in &objects.network {
+            if staying.contains(&key.node) {
+                let suspicion = Suspicion::next(last.get(key).copied(), since, context);
+                self.suspicions.insert(key.clone(), suspicion);
+            }
         }
-        let ready = objects.agents.iter().filter(|it| it.is_ready).map(|it| &it.node);
-        let all =
-            ready.filter(|it| staying.contains(it)).chain(self.suspicions.keys().map(|it| &it.1));
-        self.nodes = all.collect::<BTreeSet<_>>().len();
+        let ready = objects.agents.iter().filter(|agent| agent.is_ready).map(|agent| &agent.node);
+        let reporting = self.suspicions.keys().map(|key| &key.node);
+        let with_agent = ready.filter(|node| staying.contains(node)).chain(reporting);
+        self.nodes = with_agent.collect::<BTreeSet<_>>().len();
     }
 
+    /// Makes all failures of a path due at this moment.
+    fn postpone(&mut self, path: Path, due: Millis) {
+        for (key, suspicion) in &mut self.suspicions {
+            if key.path == path {
+                suspicion.due = due;
+            }
+        }
+    }
+
+    /// The failures of a path, by node.
     fn of(&self, path: Path) -> impl Iterator<Item = (&ArcStr, &Suspicion)> {
-        self.suspicions.iter().filter(move |it| it.0.0 == path).map(|(key, it)| (&key.1, it))
+        let own = self.suspicions.iter().filter(move |(key, _)| key.path == path);
+        own.map(|(key, suspicion)| (&key.node, suspicion))
     }
 
     fn is_most(&self, count: usize) -> bool {
         2 * count > self.nodes
     }
 
+    /// Whether a path fails on most nodes, for however short a time.
     fn is_wide(&self, path: Path) -> bool {
         self.is_most(self.of(path).count())
     }
 
     fn is_down(&self, service: &str) -> bool {
-        self.outages.get(service).is_some_and(|it| it.verdict.condition == Condition::Down)
+        self.outages.get(service).is_some_and(Outage::is_down)
     }
 
-    /// It counts the nodes, so that an incident keeps its worst moment.
+    /// The evidence counts the failing nodes, so that an incident keeps its worst moment.
     fn evidence_of_cluster(&self, path: Path) -> Evidence {
-        let ((what, unable), failing) = (words(path), self.of(path).count());
+        let Words { name, ability } = words(path);
+        let failing = self.of(path).count();
         let nodes = match (failing, self.nodes) {
             (1, 1) => "the only node".to_owned(),
             (count, all) if count == all => format!("all {all} nodes"),
             (count, all) => format!("{count} of {all} nodes"),
         };
-        let cause = format!("the cluster's {what} fails; pods on {nodes} cannot {unable}");
+        let cause = format!("the cluster's {name} fails; pods on {nodes} cannot {ability}");
         Evidence { cause, failing, ..Evidence::default() }
     }
 
     /// The first path that fails for pods on one of these nodes.
     pub(super) fn need(&self, nodes: &BTreeSet<&ArcStr>) -> Option<Need> {
         Path::ALL.iter().find_map(|&path| {
-            let (is_wide, what) = (self.is_wide(path), words(path).0);
-            let own =
-                self.of(path).filter(|(node, it)| !it.is_old && (is_wide || nodes.contains(node)));
-            let (node, Suspicion { since, .. }) = own.min_by_key(|it| it.1.since)?;
+            let is_wide = self.is_wide(path);
+            let explaining = self
+                .of(path)
+                .filter(|(node, suspicion)| !suspicion.is_old && (is_wide || nodes.contains(node)));
+            let (node, first) = explaining.min_by_key(|(_, suspicion)| suspicion.since)?;
             let whose = if is_wide { "the cluster" } else { node };
-            let statement = format!("{whose}'s {what} went down");
+            let statement = format!("{whose}'s {} went down", words(path).name);
             let link = Link { group: GROUP, summary: Some(statement.as_str().into()) };
-            Some(Need { statement, link, out_since: *since })
+            Some(Need { statement, link, out_since: first.since })
         })
     }
 
-    /// The `dns` workload is given while nothing of it serves.
+    /// The reports on all outages. `dns` is the workload behind the cluster's DNS, while nothing of it serves.
     pub(super) fn reports(&self, dns: Option<&str>) -> impl Iterator<Item = Report> {
-        let origin = self.is_down(Subject::CLUSTER_SERVICES).then_some(Subject::CLUSTER_SERVICES);
-        let origin = dns.or(origin).map(|it| arcstr::format!("{it} went down"));
+        // An outage of the cluster's DNS follows that of its pods, or else that of the path through Services.
+        let services = self.is_down(Subject::CLUSTER_SERVICES).then_some(Subject::CLUSTER_SERVICES);
+        let origin = dns.or(services).map(|origin| arcstr::format!("{origin} went down"));
         self.outages.iter().filter_map(move |(service, Outage { node, verdict, .. })| {
-            let names =
-                [Subject::NETWORK.into(), ArcStr::new(), node.as_ref().unwrap_or(service).clone()];
-            let subject = Subject { is_target: true, ..Subject::new(service, service, names)? };
-            let (mut verdict, summary) =
-                (verdict.clone(), origin.clone().filter(|_| service == Subject::CLUSTER_DNS));
+            let name = node.as_ref().unwrap_or(service).clone();
+            let plain =
+                Subject::new(service, service, Subject::NETWORK.into(), ArcStr::new(), name)?;
+            let summary = if service == Subject::CLUSTER_DNS { origin.clone() } else { None };
+            let mut verdict = verdict.clone();
             verdict.evidence.link = Some(Link { group: GROUP, summary });
-            Some(Report::new(Arc::new(subject), verdict))
+            Some(Report::new(Arc::new(Subject { is_target: true, ..plain }), verdict))
         })
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.suspicions.is_empty() && self.outages.keys().all(|it| !self.is_down(it))
+        self.suspicions.is_empty() && !self.outages.values().any(Outage::is_down)
     }
 
-    /// Those that a successor has to know.
+    /// The outages that a successor has to know.
     pub(super) fn open(&self) -> Self {
-        let open = self.outages.iter().filter(|it| self.is_down(it.0));
+        let open = self.outages.iter().filter(|(_, outage)| outage.is_down());
         Self {
-            outages: open.map(|(name, it)| (name.clone(), it.clone())).collect(),
+            outages: open.map(|(service, outage)| (service.clone(), outage.clone())).collect(),
             ..Self::default()
         }
     }
@@ -223,25 +263,48 @@ impl Networks {
 }
 
 impl Outage {
-    /// It has `evidence` while it is reported.
+    fn is_down(&self) -> bool {
+        self.verdict.condition == Condition::Down
+    }
+
+    /// Makes the next verdict. There is `evidence` while the outage is reported.
     fn follow(&mut self, evidence: Option<Evidence>, now: Millis) {
-        let (was_down, pods) =
-            (self.verdict.condition == Condition::Down, Tally { wanted: 1, ..Tally::default() });
+        let was_down = self.is_down();
+        let pods = Tally { wanted: 1, ..Tally::default() };
         self.absent = (was_down && evidence.is_none()).then(|| self.absent.unwrap_or(now));
-        match (evidence, self.absent) {
-            (Some(evidence), _) => {
-                self.verdict = Verdict {
-                    condition: Condition::Down,
-                    since: if was_down { self.verdict.since } else { now },
-                    evidence,
-                    pods: Tally { failing: 1, ..pods },
-                    ..Verdict::default()
-                };
-            }
-            (None, Some(at)) if (now - at).abs() < STEADY => self.verdict.is_recovering = true,
-            (None, _) => {
-                self.verdict = Verdict { pods: Tally { serving: 1, ..pods }, ..Verdict::default() };
-            }
+        if let Some(evidence) = evidence {
+            self.verdict = Verdict {
+                condition: Condition::Down,
+                since: if was_down { self.verdict.since } else { now },
+                evidence,
+                pods: Tally { failing: 1, ..pods },
+                ..Verdict::default()
+            };
+        } else if self.absent.is_some_and(|since| (now - since).abs() < STEADY) {
+            self.verdict.is_recovering = true;
+        } else {
+            self.verdict = Verdict { pods: Tally { serving: 1, ..pods }, ..Verdict::default() };
         }
+    }
+}
+
+impl Suspicion {
+    /// The suspicion for a failure that is reported to have begun `since`. There is no `last` one when it is new.
+    fn next(last: Option<Self>, since: Millis, context: Context) -> Self {
+        let now = context.now;
+        let mut next = match last {
+            Some(last) => Self { since, due: last.due.min(now + MINUTE), is_old: last.is_old },
+            // The agent of a node that has just returned may not have probed again yet.
+            None if now - since > CONFIRMATION => Self { since, due: now + MINUTE, is_old: true },
+            None => Self { since, due: now + CONFIRMATION, is_old: false },
+        };
+        // Without the API server, agents could not withdraw a report.
+        if let Some(ended) = context.outage_ended {
+            next.due = next.due.max(ended + MINUTE);
+        }
+        if now >= next.due {
+            next.is_old = false;
+        }
+        next
     }
 }

@@ -56,8 +56,9 @@ pub(super) struct NodeLease {
     pub(super) node: ArcStr,
     pub(super) report: Option<Result<NodeReport, Flaw>>,
     pub(super) notices: Vec<Notice>,
-    /// A hash of its work, and the [`Work::share`] of that.
+    /// A hash of the text of its work.
     work: Option<u64>,
+    /// The [`Work::share`] of that work.
     pub(super) share: u64,
 }
 
@@ -81,20 +82,33 @@ struct Change {
     has_other_share: bool,
 }
 
+/// A node whose Lease was behind the plan when a round began.
+struct Due {
+    node: Arc<Machine>,
+    has_other_share: bool,
+}
+
+/// Why a Lease has not been written.
+enum WriteError {
+    /// The API server does not answer.
+    Timeout,
+    Failed(kube::Error),
+}
+
 impl NodeLease {
     pub(super) fn of(lease: &Lease, prefix: &str) -> Option<Self> {
         let text = lease.annotations().get(work::ANNOTATION);
-        let work = text.and_then(|it| Work::unpack(it).ok()).unwrap_or_default();
+        let work = text.and_then(|text| Work::unpack(text).ok()).unwrap_or_default();
         let notices = lease.annotations().get(notices::ANNOTATION);
-        let notices = notices.filter(|it| it.len() <= notices::MAX_SIZE);
+        let notices = notices.filter(|text| text.len() <= notices::MAX_SIZE);
         Some(Self {
-            notices: notices.and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default(),
+            notices: notices.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default(),
             node: lease.metadata.name.as_deref()?.strip_prefix(prefix)?.into(),
             report: lease
                 .annotations()
                 .get(node_report::ANNOTATION)
-                .map(|it| NodeReport::parse(it)),
-            work: text.map(|it| hash::check(it, "")),
+                .map(|text| NodeReport::parse(text)),
+            work: text.map(|text| hash::check(text, "")),
             share: work.share(),
         })
     }
@@ -105,61 +119,73 @@ impl Writer<'_> {
     pub(super) async fn run(self) {
         loop {
             let failure = self.round().await;
-            if self.leases.borrow().state().0 {
-                let is_refused =
-                    matches!(&failure, Some(Some(kube::Error::Api(it))) if it.code == 403);
+            // The watch of the Leases sets the same metric while it is refused itself.
+            let (is_watched, _) = self.leases.borrow().state();
+            if is_watched {
+                let is_refused = failure.as_ref().and_then(WriteError::status) == Some(403);
                 self.metrics.set_forbidden(LEASES, is_refused);
             }
-            if let Some(error) = &failure {
-                let error = error.as_ref().map(ToString::to_string);
+            if let Some(failure) = &failure {
+                let error = failure.message();
                 warn!(error, "Cannot write the Lease of a node; will retry");
             }
             sleep(if failure.is_some() { RETRY } else { EVERY }).await;
         }
     }
 
-    /// Returns the failure that has ended it early, or else the last one.
-    async fn round(&self) -> Option<Option<kube::Error>> {
+    /// Writes each Lease that differs from the plan. Returns the failure that has ended that early, or else the last.
+    async fn round(&self) -> Option<WriteError> {
         let mut nodes = self.nodes.borrow().list().unwrap_or_default();
-        // Their agents could not read it.
-        nodes.retain(|it| it.node.status != Status::Silent);
+        // The agent of a silent node could not read its Lease.
+        nodes.retain(|machine| machine.node.status != Status::Silent);
         let mut pace = interval(spacing(nodes.len()));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let due = |node: Arc<Machine>| Some((self.change(&node.name)?.has_other_share, node));
+        let due = |node: Arc<Machine>| {
+            let Change { has_other_share, .. } = self.change(&node.name)?;
+            Some(Due { node, has_other_share })
+        };
         let mut due: Vec<_> = nodes.into_iter().filter_map(due).collect();
-        due.sort_by_key(|(has_other_share, _)| !has_other_share);
+        // New shares go first, since verdicts wait for them.
+        due.sort_by_key(|due| !due.has_other_share);
         let ticks = stream::poll_fn(move |context| pace.poll_tick(context).map(Some));
-        let write = |((_, node), _): ((bool, Arc<Machine>), _)| async move {
+        let write = |(Due { node, .. }, _): (Due, _)| async move {
             // The plan may have changed again meanwhile.
             self.write(&node, self.change(&node.name)?).await.err()
         };
         let mut writes = stream::iter(due).zip(ticks).map(write).buffer_unordered(AT_ONCE).boxed();
         let mut last = None;
-        while let Some(failure) = writes.next().await {
-            match &failure {
-                None => {}
+        while let Some(outcome) = writes.next().await {
+            let Some(failure) = outcome else { continue };
+            match failure.status() {
                 // The watch of the Leases is behind.
-                Some(Some(kube::Error::Api(it))) if matches!(it.code, 404 | 409) => {}
-                Some(Some(kube::Error::Api(it))) if it.code != 403 => last = failure,
-                Some(_) => return failure,
+                Some(404 | 409) => {}
+                // Without the permission, or without an answer, the other writes would fail too.
+                Some(403) | None => return Some(failure),
+                Some(_) => last = Some(failure),
             }
         }
         last
     }
 
+    /// `None` if the node's Lease has its work, or this replica cannot tell or may not write.
     fn change(&self, node: &str) -> Option<Change> {
-        let leads = self.contact.borrow().holds_lease();
-        let Planned { text: work, share } = self.plan.borrow().get(node).filter(|_| leads)?.clone();
-        let (leases, namespace) = (self.leases.borrow(), self.client.default_namespace());
-        let all = leases.objects.as_ref().filter(|_| leases.state().0)?;
-        let lease = all.get(&format!("{namespace}/{}{node}", self.prefix));
-        let differs = lease.and_then(|it| it.work) != Some(hash::check(&work, ""));
-        let has_other_share = lease.is_none_or(|it| it.share != share);
+        if !self.contact.borrow().holds_lease() {
+            return None;
+        }
+        let Planned { text: work, share } = self.plan.borrow().get(node)?.clone();
+        let leases = self.leases.borrow();
+        let (is_watched, _) = leases.state();
+        if !is_watched {
+            return None;
+        }
+        let namespace = self.client.default_namespace();
+        let lease = leases.objects.as_ref()?.get(&format!("{namespace}/{}{node}", self.prefix));
+        let differs = lease.and_then(|lease| lease.work) != Some(hash::check(&work, ""));
+        let has_other_share = lease.is_none_or(|lease| lease.share != share);
         differs.then_some(Change { work, has_lease: lease.is_some(), has_other_share })
     }
 
-    /// The error is `None` if the API server does not answer.
-    async fn write(&self, node: &Machine, change: Change) -> Result<(), Option<kube::Error>> {
+    async fn write(&self, node: &Machine, change: Change) -> Result<(), WriteError> {
         let api = Api::<Lease>::default_namespaced(self.client.clone());
         let name = format!("{}{}", self.prefix, node.name);
         let annotations = [(work::ANNOTATION.to_owned(), change.work.to_string())].into();
@@ -177,7 +203,23 @@ impl Writer<'_> {
             };
             api.create(&PostParams::default(), &Lease { metadata, spec: None }).await
         };
-        timeout(TIMEOUT, Box::pin(writing)).await.map_err(|_| None)?.map(drop).map_err(Some)
+        let answer = timeout(TIMEOUT, Box::pin(writing)).await.map_err(|_| WriteError::Timeout)?;
+        answer.map(drop).map_err(WriteError::Failed)
+    }
+}
+
+impl WriteError {
+    /// The status with which the API server has answered, if it has.
+    fn status(&self) -> Option<u16> {
+        let Self::Failed(kube::Error::Api(status)) = self else { return None };
+        Some(status.code)
+    }
+
+    fn message(&self) -> Option<String> {
+        match self {
+            Self::Timeout => None,
+            Self::Failed(error) => Some(error.to_string()),
+        }
     }
 }
 

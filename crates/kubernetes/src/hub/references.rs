@@ -32,11 +32,12 @@ static OF_HOST: LazyLock<Regex> = LazyLock::new(|| {
     regex("(?i-u)(?:host|hostname|addr|address|server|service|url|uri|endpoint|broker|upstream)s?$")
 });
 
+/// A place where a pod may name a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Reference {
-    /// `None` for an argument.
+    /// The name of the variable; `None` for an argument.
     pub(super) variable: Option<ArcStr>,
-    /// See [`service_key`].
+    /// The [`service_key`] of the Service, which need not exist.
     pub(super) service: u64,
 }
 
@@ -48,6 +49,7 @@ pub(super) fn service_key(namespace: &str, name: &str) -> u64 {
     hash::check(namespace, name)
 }
 
+/// The first reference to each Service.
 pub(super) fn of<'a>(
     containers: impl Iterator<Item = &'a Container>,
     namespace: &str,
@@ -55,13 +57,15 @@ pub(super) fn of<'a>(
     let mut all = Vec::<Reference>::new();
     for container in containers {
         let env = container.env.iter().flatten();
-        let env = env.filter_map(|it| Some((Some(it.name.as_str()), it.value.as_deref()?)));
+        let env = env.filter_map(|variable| {
+            Some((Some(variable.name.as_str()), variable.value.as_deref()?))
+        });
         let words = [&container.command, &container.args].into_iter().flatten().flatten();
-        let values = env.chain(words.map(|it| (None, it.as_str())));
-        for (variable, value) in values.filter(|it| it.1.len() <= MAX_VALUE) {
+        let values = env.chain(words.map(|word| (None, word.as_str())));
+        for (variable, value) in values.filter(|(_, value)| value.len() <= MAX_VALUE) {
             for service in services(variable, value, namespace) {
-                if all.len() < MAX_REFERENCES && all.iter().all(|it| it.service != service) {
-                    let variable = variable.map(|it| bounded(it, MAX_NAME));
+                if all.len() < MAX_REFERENCES && all.iter().all(|known| known.service != service) {
+                    let variable = variable.map(|name| bounded(name, MAX_NAME));
                     all.push(Reference { variable, service });
                 }
             }
@@ -70,16 +74,17 @@ pub(super) fn of<'a>(
     all
 }
 
+/// The keys of the Services that the hosts in a value may mean.
 fn services(variable: Option<&str>, value: &str, namespace: &str) -> Vec<u64> {
     let value = CREDENTIALS.replace_all(value, "//");
     let words = value.split([',', ';', ' ', '\n', '"', '\'']);
     let hosts = words.filter_map(|word| {
         let found = ADDRESS.captures(word)?;
         let host = found.name("host")?.as_str();
-        let name = found.name("key").map(|it| it.as_str()).or(variable);
+        let name = found.name("key").map(|key| key.as_str()).or(variable);
         let is_host = found.name("scheme").or(found.name("port")).is_some()
             || host.contains('.')
-            || name.is_some_and(|it| OF_HOST.is_match(it));
+            || name.is_some_and(|name| OF_HOST.is_match(name));
         is_host.then_some(host)
     });
     hosts.flat_map(|host| meanings(host, namespace)).flatten().collect()
@@ -87,7 +92,8 @@ fn services(variable: Option<&str>, value: &str, namespace: &str) -> Vec<u64> {
 
 /// The Services that a pod's resolver may find for a host. One of a headless Service's pods comes before its name.
 fn meanings(host: &str, own: &str) -> [Option<u64>; 2] {
-    let labels = host.split('.').filter(|it| !it.is_empty()).take_while(|it| *it != "svc");
+    let labels =
+        host.split('.').filter(|label| !label.is_empty()).take_while(|label| *label != "svc");
     let key = |namespace, name| Some(service_key(namespace, name));
     match labels.collect::<Vec<_>>()[..] {
         [name] => [key(own, name), None],

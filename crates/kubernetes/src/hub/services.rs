@@ -17,7 +17,9 @@ use crate::{
 
 /// The labels of a pod, or a selector, as hashes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Labels(Box<[u64]>);
+pub(super) struct Labels {
+    hashes: Box<[u64]>,
+}
 
 /// What is kept of a Service that has a selector.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,28 +35,33 @@ pub(super) struct Service {
     pub(super) profile: PartialProfile,
     /// Whether it selects by a role that some pod must always have.
     pub(super) selects_primary: bool,
+    /// Whether it leads to the cluster's DNS.
     pub(super) is_dns: bool,
 }
 
 impl Labels {
     pub(super) fn of(labels: Option<&BTreeMap<String, String>>) -> Self {
-        Self(labels.into_iter().flatten().map(|(key, value)| hash::check(key, value)).collect())
+        let pairs = labels.into_iter().flatten();
+        Self { hashes: pairs.map(|(key, value)| hash::check(key, value)).collect() }
     }
 }
 
 impl Service {
     pub(super) fn of(service: &core::Service, config: &Config) -> Option<Self> {
-        let namespace = service.metadata.namespace.as_deref().filter(|it| config.selects(it))?;
-        let selector = Labels::of(service.spec.as_ref()?.selector.as_ref());
-        let name = service.metadata.name.as_deref().filter(|_| !selector.0.is_empty())?;
+        let namespace =
+            service.metadata.namespace.as_deref().filter(|namespace| config.selects(namespace))?;
+        let name = service.metadata.name.as_deref()?;
+        let spec = service.spec.as_ref()?;
+        let selector = spec.selector.as_ref().filter(|selector| !selector.is_empty())?;
         let annotations = Annotations::read(Kind::Service, service.annotations());
         // With a label selector, it may have pods that the hub does not see.
         let is_watched = config.label_selector.is_empty()
             && service.metadata.deletion_timestamp.is_none()
-            && service.spec.as_ref()?.type_.as_deref() != Some("ExternalName")
+            && spec.type_.as_deref() != Some("ExternalName")
             && annotations.probe != Some(false);
-        let mut values = service.spec.as_ref()?.selector.as_ref()?.values();
-        let selects_primary = values.any(|it| ["primary", "master", "leader"].contains(&&**it));
+        let selects_primary = selector
+            .values()
+            .any(|value| ["primary", "master", "leader"].contains(&value.as_str()));
         let label = service.labels().get("k8s-app").map(String::as_str);
         let is_dns = matches!(
             (namespace, name, label),
@@ -62,18 +69,13 @@ impl Service {
                 | ("kube-system", _, Some("kube-dns"))
                 | ("openshift-dns", "dns-default", _)
         );
-        let (namespace, name) = (namespace.into(), name.into());
-        let (opts_in, profile) = (
-            annotations.probe == Some(true),
-            PartialProfile::of(&service.metadata, &annotations, config),
-        );
         Some(Self {
-            namespace,
-            name,
-            selector,
+            namespace: namespace.into(),
+            name: name.into(),
+            selector: Labels::of(Some(selector)),
             is_watched,
-            opts_in,
-            profile,
+            opts_in: annotations.probe == Some(true),
+            profile: PartialProfile::of(&service.metadata, &annotations, config),
             selects_primary,
             is_dns,
         })
@@ -83,12 +85,12 @@ impl Service {
         service_key(&self.namespace, &self.name)
     }
 
-    /// That of its selector.
+    /// A digest of its selector.
     pub(super) fn digest(&self) -> u64 {
-        self.selector.0.iter().copied().fold(0, u64::wrapping_add)
+        self.selector.hashes.iter().copied().fold(0, u64::wrapping_add)
     }
 
     pub(super) fn selects(&self, labels: &Labels) -> bool {
-        self.selector.0.iter().all(|it| labels.0.contains(it))
+        self.selector.hashes.iter().all(|label| labels.hashes.contains(label))
     }
 }

@@ -70,7 +70,7 @@ pub struct Store {
     hub: String,
     name: String,
     last: ConfigMap,
-    /// As any clone has last seen it, since those that follow annotations look more often.
+    /// The metadata as any clone has last seen it, since the clones that follow annotations look more often.
     metadata: Arc<Mutex<ObjectMeta>>,
 }
 
@@ -90,8 +90,11 @@ impl State {
         loop {
             let mut packed = io::BufWriter::new(GzEncoder::new(Vec::new(), Compression::default()));
             serde_json::to_writer(&mut packed, &self).expect("it is JSON");
-            let packed =
-                packed.into_inner().ok().and_then(|it| it.finish().ok()).unwrap_or_default();
+            let packed = packed
+                .into_inner()
+                .ok()
+                .and_then(|encoder| encoder.finish().ok())
+                .unwrap_or_default();
             match savings.next() {
                 Some(save) if packed.len() > most => save(&mut self),
                 Some(_) | None => return packed,
@@ -133,11 +136,10 @@ impl State {
 
 impl Store {
     pub fn new(client: Client, hub: &str) -> Self {
-        let (api, name) = (Api::default_namespaced(client), format!("{hub}-state"));
         Self {
-            api,
+            api: Api::default_namespaced(client),
             hub: hub.to_owned(),
-            name,
+            name: format!("{hub}-state"),
             last: ConfigMap::default(),
             metadata: Arc::default(),
         }
@@ -146,10 +148,11 @@ impl Store {
     /// `None` if no hub has written it yet. One that cannot be used reads as empty, so that all outages page again.
     pub async fn read(&mut self) -> Result<Option<State>, Error> {
         let is_known = self.refresh().await?;
-        let packed = self.last.binary_data.as_ref().and_then(|it| it.get(KEY)).cloned();
+        let packed = self.last.binary_data.as_ref().and_then(|data| data.get(KEY)).cloned();
         let Some(ByteString(packed)) = packed else { return Ok(None) };
         let state = blocking(move || State::unpack(&packed)).await;
-        if let (false, Err(error)) = (is_known, &state) {
+        // A standby reads the same state again and again, and logs this only once.
+        if !is_known && let Err(error) = &state {
             error!(name = self.name, %error, "Cannot use the state of the last hub");
         }
         Ok(Some(state.unwrap_or_default()))
@@ -168,7 +171,9 @@ impl Store {
             }
             found => found?,
         };
-        Ok(std::mem::replace(&mut self.last, found).binary_data == self.last.binary_data)
+        let is_known = found.binary_data == self.last.binary_data;
+        self.last = found;
+        Ok(is_known)
     }
 
     /// Replaces what was last read or written, and nothing newer.
@@ -183,11 +188,14 @@ impl Store {
                     self.last = stored;
                     return Ok(());
                 }
-                // Only the metadata may have changed. Or a write has succeeded unseen: the caller knows whether it leads.
+                // Only the metadata may have changed. Or a write has succeeded unseen: the caller knows whether it
+                // leads.
                 Err(Error::Overtaken) => {
-                    if !self.refresh().await? || std::mem::replace(&mut is_retry, true) {
+                    let is_known = self.refresh().await?;
+                    if !is_known || is_retry {
                         return Err(Error::Overtaken);
                     }
+                    is_retry = true;
                 }
                 Err(error) => return Err(error),
             }
@@ -209,12 +217,14 @@ impl Store {
     ) -> Result<T, Error> {
         match timeout(TIMEOUT, Box::pin(request)).await {
             Ok(Err(kube::Error::Api(status))) if status.code == 409 => Err(Error::Overtaken),
-            Ok(answer) => Ok(answer.inspect(|it| self.metadata.lock().clone_from(it.meta()))?),
+            Ok(answer) => {
+                Ok(answer.inspect(|object| self.metadata.lock().clone_from(object.meta()))?)
+            }
             Err(_) => Err(Error::Timeout),
         }
     }
 
-    /// Does not fetch the state. One that is absent is empty.
+    /// Reads an annotation without fetching the state. One that is absent is empty.
     pub(super) async fn read_annotation(&self, name: &str) -> Result<String, Error> {
         let found = self.request(self.api.get_metadata(&self.name)).await?;
         Ok(found.annotations().get(name).cloned().unwrap_or_default())

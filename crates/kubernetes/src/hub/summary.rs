@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use rollcall_judge::{
     incident::Millis,
     workload::{
-        Controller, Kind, Run, STEADY,
+        Controller, Kind, ReplicaFailure, Run, STEADY,
         node::{Mark, Node, Status},
     },
 };
@@ -69,7 +69,7 @@ impl Key {
         format!("{}.{}", self.name, self.namespace)
     }
 
-    /// That of its instance.
+    /// The id of its instance.
     pub(super) fn id(&self) -> String {
         format!("{}.{}.{}", self.name, self.namespace, self.kind.to_ascii_lowercase())
     }
@@ -87,11 +87,12 @@ pub(super) struct Owner {
     pub(super) probe: Option<bool>,
     /// Whether it asks to be watched itself.
     pub(super) opts_in: bool,
-    /// Its own, or else its template's.
+    /// Its own profile, or else its template's.
     pub(super) profile: PartialProfile,
     pub(super) depends_on: Option<String>,
-    /// Those of its template.
+    /// The labels of its template.
     pub(super) labels: Labels,
+    /// The family of its pods, if each revision has a controller of its own.
     pub(super) family: Option<u64>,
     /// Whether Flagger keeps it to serve in place of the workload whose name lacks its `-primary`.
     pub(super) is_primary: bool,
@@ -107,17 +108,18 @@ impl Owner {
         template: &PodTemplateSpec,
         config: &Config,
     ) -> Option<Self> {
-        let namespace = meta.namespace.as_deref().filter(|it| config.selects(it))?;
+        let namespace = meta.namespace.as_deref().filter(|namespace| config.selects(namespace))?;
         let read = |meta: Option<&ObjectMeta>| {
-            let all = meta.and_then(|it| it.annotations.as_ref());
-            all.map(|it| Annotations::read(annotations::Kind::Pod, it)).unwrap_or_default()
+            let all = meta.and_then(|meta| meta.annotations.as_ref());
+            all.map(|all| Annotations::read(annotations::Kind::Pod, all)).unwrap_or_default()
         };
-        let (own, of_pods) = (read(Some(meta)), read(template.metadata.as_ref()));
+        let own = read(Some(meta));
+        let of_pods = read(template.metadata.as_ref());
         let key = Key::new(namespace, meta.name.as_deref()?, kind);
-        let labels = template.metadata.as_ref().and_then(|it| it.labels.as_ref());
-        let probe = own.probe.filter(|is_on| !is_on).or(of_pods.probe);
+        let labels = template.metadata.as_ref().and_then(|meta| meta.labels.as_ref());
+        let probe = if own.probe == Some(false) { own.probe } else { of_pods.probe };
         let of_template =
-            template.metadata.as_ref().map(|it| PartialProfile::of(it, &of_pods, config));
+            template.metadata.as_ref().map(|meta| PartialProfile::of(meta, &of_pods, config));
         Some(Self {
             workload: key.clone(),
             key,
@@ -128,7 +130,7 @@ impl Owner {
             depends_on: of_pods.depends_on(namespace).or(own.depends_on(namespace)),
             labels: Labels::of(labels),
             family: labels.and_then(family),
-            is_primary: meta.owner_references.iter().flatten().any(|it| it.kind == "Canary"),
+            is_primary: meta.owner_references.iter().flatten().any(|owner| owner.kind == "Canary"),
             replaces_at_once: false,
             controller: Controller {
                 active: of_pods.active_replicas.or(own.active_replicas),
@@ -146,49 +148,56 @@ impl Owner {
         self
     }
 
-    pub(super) fn of_deployment(it: &Deployment, config: &Config) -> Option<Self> {
-        let spec = it.spec.as_ref()?;
-        let mut owner = Self::new("Deployment", &it.metadata, &spec.template, config)?;
+    pub(super) fn of_deployment(deployment: &Deployment, config: &Config) -> Option<Self> {
+        let spec = deployment.spec.as_ref()?;
+        let mut owner = Self::new("Deployment", &deployment.metadata, &spec.template, config)?;
         owner.replaces_at_once =
-            spec.strategy.as_ref().and_then(|it| it.type_.as_deref()) != Some("Recreate");
-        for condition in it.status.iter().flat_map(|it| it.conditions.iter().flatten()) {
+            spec.strategy.as_ref().and_then(|strategy| strategy.type_.as_deref())
+                != Some("Recreate");
+        let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_ref());
+        for condition in conditions.into_iter().flatten() {
             let controller = &mut owner.controller;
-            controller.is_past_deadline |=
-                condition.reason.as_deref() == Some("ProgressDeadlineExceeded");
+            if condition.reason.as_deref() == Some("ProgressDeadlineExceeded") {
+                controller.is_past_deadline = true;
+            }
             if condition.type_ == "ReplicaFailure" && condition.status == "True" {
                 let since = millis(condition.last_transition_time.as_ref()).unwrap_or_default();
-                let message =
-                    bounded(condition.message.as_deref().unwrap_or_default(), MAX_MESSAGE);
-                controller.replica_failure = Some((since, message));
+                let reason = bounded(condition.message.as_deref().unwrap_or_default(), MAX_MESSAGE);
+                controller.replica_failure = Some(ReplicaFailure { since, reason });
             }
         }
         Some(owner.wanting(spec.replicas.unwrap_or(1), config))
     }
 
-    pub(super) fn of_stateful_set(it: &StatefulSet, config: &Config) -> Option<Self> {
-        let spec = it.spec.as_ref()?;
-        let owner = Self::new("StatefulSet", &it.metadata, &spec.template, config)?;
+    pub(super) fn of_stateful_set(set: &StatefulSet, config: &Config) -> Option<Self> {
+        let spec = set.spec.as_ref()?;
+        let owner = Self::new("StatefulSet", &set.metadata, &spec.template, config)?;
         Some(owner.wanting(spec.replicas.unwrap_or(1), config))
     }
 
-    pub(super) fn of_daemon_set(it: &DaemonSet, config: &Config) -> Option<Self> {
-        let mut owner = Self::new("DaemonSet", &it.metadata, &it.spec.as_ref()?.template, config)?;
+    pub(super) fn of_daemon_set(set: &DaemonSet, config: &Config) -> Option<Self> {
+        let mut owner =
+            Self::new("DaemonSet", &set.metadata, &set.spec.as_ref()?.template, config)?;
         owner.controller.kind = Kind::PerNode;
-        Some(owner.wanting(it.status.as_ref().map_or(0, |it| it.desired_number_scheduled), config))
+        let wanted = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
+        Some(owner.wanting(wanted, config))
     }
 
-    pub(super) fn of_job(it: &Job, config: &Config) -> Option<Self> {
-        let mut owner = Self::new("Job", &it.metadata, &it.spec.as_ref()?.template, config)?;
+    pub(super) fn of_job(job: &Job, config: &Config) -> Option<Self> {
+        let mut owner = Self::new("Job", &job.metadata, &job.spec.as_ref()?.template, config)?;
         owner.controller.kind = Kind::Job;
-        let mut owners = it.metadata.owner_references.iter().flatten();
-        if let Some(schedule) = owners.find(|it| it.kind == "CronJob") {
+        let mut owners = job.metadata.owner_references.iter().flatten();
+        if let Some(schedule) = owners.find(|owner| owner.kind == "CronJob") {
             owner.workload = Key::new(&owner.key.namespace, &schedule.name, "CronJob");
-            // That one of its Jobs is being deleted says nothing about it.
-            (owner.controller.kind, owner.controller.is_deleted) = (Kind::CronJob, false);
+            owner.controller.kind = Kind::CronJob;
+            // That one of its Jobs is being deleted says nothing about the CronJob.
+            owner.controller.is_deleted = false;
         }
-        let mut conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
-        let end = conditions
-            .find(|it| it.status == "True" && ["Complete", "Failed"].contains(&&*it.type_));
+        let mut conditions =
+            job.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let end = conditions.find(|condition| {
+            condition.status == "True" && ["Complete", "Failed"].contains(&&*condition.type_)
+        });
         owner.controller.run = end.map(|end| {
             let why = end.message.as_ref().or(end.reason.as_ref()).unwrap_or(&end.type_);
             Run {
@@ -197,14 +206,16 @@ impl Owner {
                 failure: (end.type_ == "Failed").then(|| bounded(why, MAX_MESSAGE)),
             }
         });
-        let deleted = millis(it.metadata.deletion_timestamp.as_ref());
-        owner.controller.is_deleted &= !deleted.is_some_and(|at| owner.has_just_finished(at));
+        let deleted = millis(job.metadata.deletion_timestamp.as_ref());
+        if deleted.is_some_and(|at| owner.has_just_finished(at)) {
+            owner.controller.is_deleted = false;
+        }
         Some(owner)
     }
 
     /// If a Job is deleted this soon, Kubernetes has cleaned it up, and nobody has dealt with its failure.
     pub(super) fn has_just_finished(&self, now: Millis) -> bool {
-        self.controller.run.as_ref().is_some_and(|it| now - it.ended < STEADY)
+        self.controller.run.as_ref().is_some_and(|run| now - run.ended < STEADY)
     }
 }
 
@@ -216,11 +227,12 @@ pub(super) struct Machine {
     pub(super) node: Node,
 }
 
-pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine> {
-    let created = millis(it.metadata.creation_timestamp.as_ref()).unwrap_or_default();
-    let conditions = it.status.iter().flat_map(|it| it.conditions.iter().flatten());
-    let ready = conditions.clone().find(|it| it.type_ == "Ready");
-    let since = ready.and_then(|it| millis(it.last_transition_time.as_ref())).unwrap_or(created);
+pub(super) fn node(node: &core::Node, removal_taints: &[String]) -> Option<Machine> {
+    let created = millis(node.metadata.creation_timestamp.as_ref()).unwrap_or_default();
+    let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let ready = conditions.clone().find(|condition| condition.type_ == "Ready");
+    let since =
+        ready.and_then(|ready| millis(ready.last_transition_time.as_ref())).unwrap_or(created);
     let status = match ready {
         Some(ready) if ready.status == "True" => Status::Ready,
         Some(ready) if ready.reason.as_deref() == Some("NodeStatusNeverUpdated") => Status::New,
@@ -230,26 +242,30 @@ pub(super) fn node(it: &core::Node, removal_taints: &[String]) -> Option<Machine
         }
         Some(_) | None => Status::New,
     };
-    let taints = it.spec.iter().flat_map(|it| it.taints.iter().flatten()).map(|it| &it.key);
-    let mut notices = taints.chain(conditions.filter(|it| it.status == "True").map(|it| &it.type_));
-    let is_cordoned = it.spec.as_ref().is_some_and(|it| it.unschedulable == Some(true));
-    let mark = if notices.any(|it| REMOVAL_NOTICES.contains(&&**it) || removal_taints.contains(it))
-    {
+    let taints =
+        node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).map(|taint| &taint.key);
+    let holding = conditions.filter(|condition| condition.status == "True");
+    let mut notices = taints.chain(holding.map(|condition| &condition.type_));
+    let is_cordoned = node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
+    let is_announced = notices.any(|notice| {
+        REMOVAL_NOTICES.contains(&notice.as_str()) || removal_taints.contains(notice)
+    });
+    let mark = if is_announced {
         Mark::RemovalTaint
-    } else if is_cordoned || it.metadata.deletion_timestamp.is_some() {
+    } else if is_cordoned || node.metadata.deletion_timestamp.is_some() {
         Mark::Cordon
     } else {
         Mark::None
     };
     Some(Machine {
-        name: bounded(it.metadata.name.as_deref()?, MAX_NAME),
-        uid: it.metadata.uid.as_deref().unwrap_or_default().into(),
+        name: bounded(node.metadata.name.as_deref()?, MAX_NAME),
+        uid: node.metadata.uid.as_deref().unwrap_or_default().into(),
         node: Node { status, since, mark },
     })
 }
 
 pub(super) fn millis(time: Option<&Time>) -> Option<Millis> {
-    time.map(|it| it.0.as_millisecond())
+    time.map(|Time(time)| time.as_millisecond())
 }
 
 pub(super) fn millis_of(time: Duration) -> Millis {

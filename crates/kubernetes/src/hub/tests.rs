@@ -30,10 +30,10 @@ use rollcall_model::clock::Timestamp;
 use rollcall_source::kubernetes::Pods;
 
 use super::{
+    objects::Objects,
     pods::Owned,
     state::State,
     summary::{Machine, Owner, bounded},
-    verdicts::Objects,
     *,
 };
 use crate::tests::object;
@@ -45,8 +45,8 @@ fn ago(seconds: i64) -> String {
     Timestamp::from_millis(NOW - seconds * 1000).to_string()
 }
 
-const fn setting(now: Millis) -> Setting {
-    Setting { grace: 300_000, sees_all: true, quotes: true, outage_ended: None, now }
+const fn context(now: Millis) -> Context {
+    Context { grace: 300_000, sees_all: true, quotes: true, outage_ended: None, now }
 }
 
 fn owned_by(kind: &str, name: &str) -> Value {
@@ -90,8 +90,8 @@ fn judged(config: &Config, pods: &[core::Pod], owners: Vec<Option<Owner>>) -> Ve
         ..Objects::default()
     };
     let sees_all = config.label_selector.is_empty();
-    let setting = Setting { sees_all, ..setting(NOW) };
-    let reports = Verdicts::default().judge(&objects, setting);
+    let context = Context { sees_all, ..context(NOW) };
+    let reports = Verdicts::default().judge(&objects, context);
     let line = |it: &rollcall_monitor::hub::Report| {
         format!("{} {}: {}", it.subject.id, it.verdict.condition.as_str(), it.output())
     };
@@ -318,8 +318,8 @@ fn a_workload_that_is_down_outlives_its_last_pod_only_if_its_owner_is_unknown() 
         let mut verdicts = Verdicts::default();
         let mut after = |seconds: Millis, pods| {
             let now = NOW + seconds * 1000;
-            let setting = setting(now);
-            let reports = verdicts.judge(&Objects { pods, ..Objects::default() }, setting);
+            let context = context(now);
+            let reports = verdicts.judge(&Objects { pods, ..Objects::default() }, context);
             reports.get("web.shop").map(|it| it[0].verdict.condition)
         };
         assert_eq!(after(0, pods), Some(Condition::Down));
@@ -353,9 +353,9 @@ fn a_successor_knows_the_open_verdicts_and_does_not_take_them_for_old_news() {
     let old = json!([{ "type": "Ready", "status": "False", "lastTransitionTime": ago(7200) }]);
     let pod = Owned::of(&pod(&json!({ "status": { "conditions": old } })), &config).unwrap();
     let objects = Objects { pods: vec![pod.into()], ..Objects::default() };
-    let setting = setting(NOW);
+    let context = context(NOW);
     let condition = |verdicts: &mut Verdicts| {
-        verdicts.judge(&objects, setting)["web.shop"][0].verdict.condition
+        verdicts.judge(&objects, context)["web.shop"][0].verdict.condition
     };
     for (mut leader, told) in
         [(Verdicts::at_installation(), Condition::Degraded), (Verdicts::default(), Condition::Down)]

@@ -18,81 +18,35 @@ use rollcall_judge::{
     incident::Millis,
     quote::without_quotes,
     workload::{
-        self, Condition, Controller, Kind, Memory, Tally, Verdict,
+        self, Condition, Controller, Kind, Tally, Tracker, Verdict,
         node::{self, Nodes},
-        warning::Warning,
     },
 };
-use rollcall_monitor::{
-    hub::{Report, Reports, Subject},
-    profiles::LabelKeys,
-};
+use rollcall_monitor::hub::{Report, Reports, Subject};
 
 use super::{
     configured,
-    networks::{self, Networks},
-    node_leases::NodeLease,
-    planner::Division,
+    networks::Networks,
+    objects::{Context, Objects, are_same},
     pods::Owned,
     selections::Selections,
-    services::Service,
-    summary::{Key, Machine, Owner},
-    targets::{self, Probed},
+    summary::{Key, Machine},
+    targets,
     ties::Surroundings,
     workloads::{Workloads, is_listed, kind_of},
 };
-use crate::{agents::Agent, namespaces::Namespaces, service::Shared};
-
-/// How long kubelets and agents get to reach an API server that has come back.
-const RECONNECT: Millis = 60_000;
 
 /// A moment at which every wait is over.
 const FAR_FUTURE: Millis = Millis::MAX / 4;
 
-/// All objects at one moment.
-#[derive(Debug, Default)]
-pub(super) struct Objects {
-    pub(super) pods: Vec<Arc<Owned>>,
-    pub(super) owners: Vec<Arc<Owner>>,
-    pub(super) nodes: Vec<Arc<Machine>>,
-    pub(super) namespaces: Namespaces,
-    /// The labels that reports may give a configured service.
-    pub(super) label_keys: LabelKeys,
-    pub(super) services: Vec<Arc<Service>>,
-    pub(super) are_services_unknown: bool,
-    pub(super) shared: Vec<Arc<Shared>>,
-    /// Those of them that are probed, once the work has been divided.
-    pub(super) targets: Vec<Probed>,
-    pub(super) division: Division,
-    /// The configured instances that fail, by id, once the reports have been read.
-    pub(super) configured: BTreeMap<ArcStr, configured::Failing>,
-    pub(super) network: networks::Failures,
-    pub(super) warnings: BTreeMap<Key, Warning>,
-    pub(super) agents: Vec<Arc<Agent>>,
-    pub(super) leases: Vec<Arc<NodeLease>>,
-}
-
-/// What the objects are judged with.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Setting {
-    pub(super) grace: Millis,
-    /// Whether the pods are all there are, so that a controller without any is short of them.
-    pub(super) sees_all: bool,
-    /// Whether reports may quote other people.
-    pub(super) quotes: bool,
-    /// When the API server last came back.
-    pub(super) outage_ended: Option<Millis>,
-    pub(super) now: Millis,
-}
-
 /// The last verdicts. They are a part of the state that a successor reads.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Verdicts {
-    /// By the id of the instance.
-    workloads: BTreeMap<ArcStr, Memory>,
+    /// The tracker of each workload, by the id of its instance.
+    workloads: BTreeMap<ArcStr, Tracker>,
     nodes: Nodes,
     #[serde(default)]
-    targets: targets::Memories,
+    targets: targets::Trackers,
     #[serde(default)]
     selections: Selections,
     #[serde(default)]
@@ -107,9 +61,10 @@ pub struct Verdicts {
     is_installation: bool,
     #[serde(skip)]
     judged: BTreeMap<Key, Judged>,
-    /// The [`Setting::outage_ended`] of the last verdicts.
+    /// The [`Context::outage_ended`] of the last verdicts.
     #[serde(skip)]
     outage_ended: Option<Millis>,
+    /// Whether all verdicts are settled.
     #[serde(skip)]
     is_settled: bool,
 }
@@ -123,24 +78,19 @@ struct Judged {
     is_settled: bool,
 }
 
-impl Setting {
-    pub(super) fn is_after_outage(&self) -> bool {
-        self.outage_ended.is_some_and(|it| (self.now - it).abs() < RECONNECT)
-    }
-}
-
 impl Verdicts {
     pub fn at_installation() -> Self {
         Self { is_installation: true, ..Self::default() }
     }
 
-    /// Those that a successor has to know.
+    /// The verdicts that a successor has to know.
     pub fn open(&self) -> Self {
-        let workloads = self.workloads.iter().filter(|it| it.1.is_open());
-        let nodes = self.nodes.0.iter().filter(|it| it.1.condition != node::Condition::Ready);
+        let Nodes(nodes) = &self.nodes;
+        let workloads = self.workloads.iter().filter(|(_, tracker)| tracker.is_open());
+        let nodes = nodes.iter().filter(|(_, tracker)| tracker.condition != node::Condition::Ready);
         Self {
-            workloads: workloads.map(|(id, it)| (id.clone(), it.clone())).collect(),
-            nodes: Nodes(nodes.map(|(name, it)| (name.clone(), it.clone())).collect()),
+            workloads: workloads.map(|(id, tracker)| (id.clone(), tracker.clone())).collect(),
+            nodes: Nodes(nodes.map(|(name, tracker)| (name.clone(), tracker.clone())).collect()),
             targets: self.targets.clone(),
             selections: self.selections.open(),
             configured: self.configured.open(),
@@ -149,143 +99,181 @@ impl Verdicts {
         }
     }
 
+    /// Keeps only the workloads for which a successor would page if it did not know them.
     pub(super) fn drop_tickets(&mut self) {
-        self.workloads.retain(|_, it| it.is_outage());
+        self.workloads.retain(|_, tracker| tracker.is_outage());
     }
 
     /// Takes over what another hub has told people.
     pub fn adopt(&mut self, told: Self) {
         self.is_installation = false;
-        self.is_settled &= told == Self::default();
+        if told != Self::default() {
+            self.is_settled = false;
+        }
+        let Nodes(told_nodes) = told.nodes;
         for judged in self.judged.values_mut() {
-            judged.is_settled &=
-                told.nodes.0.is_empty() && !told.workloads.contains_key(judged.subject.id.as_str());
+            // The verdict on a node may matter to any workload.
+            if !told_nodes.is_empty() || told.workloads.contains_key(judged.subject.id.as_str()) {
+                judged.is_settled = false;
+            }
         }
         self.selections.adopt(told.selections);
         self.configured.adopt(told.configured);
         self.networks.adopt(told.networks);
-        for (id, memory) in told.workloads {
-            self.workloads.entry(id).or_default().adopt(memory);
+        for (id, tracker) in told.workloads {
+            self.workloads.entry(id).or_default().adopt(tracker);
         }
-        for (name, memory) in told.nodes.0 {
-            self.nodes.0.entry(name).or_default().adopt(memory);
+        let Nodes(nodes) = &mut self.nodes;
+        for (name, tracker) in told_nodes {
+            nodes.entry(name).or_default().adopt(tracker);
         }
-        let down = told.targets.into_iter().filter(|it| it.1.verdict.condition == Condition::Down);
-        self.targets.extend(down);
+        for (id, tracker) in told.targets {
+            if tracker.verdict.condition == Condition::Down {
+                self.targets.insert(id, tracker);
+            }
+        }
     }
 
     /// Takes a time in which nothing was seen off all clocks.
     pub(super) fn skip(&mut self, time: Millis) {
-        if time != 0 {
-            self.workloads.values_mut().for_each(|it| it.skip(time));
-            self.unsettle();
+        if time == 0 {
+            return;
         }
+        for tracker in self.workloads.values_mut() {
+            tracker.skip(time);
+        }
+        self.unsettle();
     }
 
     /// Has everything judged again.
     pub(super) fn unsettle(&mut self) {
         self.is_settled = false;
-        self.judged.values_mut().for_each(|it| it.is_settled = false);
+        for judged in self.judged.values_mut() {
+            judged.is_settled = false;
+        }
     }
 
     pub(super) const fn is_settled(&self) -> bool {
         self.is_settled
     }
 
-    pub(super) fn judge(&mut self, objects: &Objects, setting: Setting) -> Reports {
-        let (now, awaited) = (setting.now, mem::take(&mut self.awaited));
-        self.is_settled = !setting.is_after_outage();
-        if mem::replace(&mut self.outage_ended, setting.outage_ended) != setting.outage_ended {
+    /// Makes the next verdicts, and returns a report on each.
+    pub(super) fn judge(&mut self, objects: &Objects, context: Context) -> Reports {
+        let now = context.now;
+        let awaited = mem::take(&mut self.awaited);
+        // Each step below takes this back if one of its waits is running.
+        self.is_settled = !context.is_after_outage();
+        if self.outage_ended != context.outage_ended {
+            self.outage_ended = context.outage_ended;
             self.unsettle();
         }
-        let mut all = self.judge_nodes(objects, setting);
-        let workloads = Workloads::sort(objects, &awaited, setting.sees_all);
-        let changed = self.judge_workloads(&workloads, setting);
+        let mut reports = self.judge_nodes(objects, context);
+        let workloads = Workloads::sort(objects, &awaited, context.sees_all);
+        let changed = self.judge_workloads(&workloads, context);
         self.selections.judge(objects, &workloads, &changed, now);
-        self.networks.judge(objects, &self.nodes, setting);
-        all.extend(self.explain(&workloads, now));
-        let of_targets = targets::judge(
-            &mut self.targets,
-            (objects, &self.selections),
-            (&workloads, &self.workloads),
-            &all,
-            (setting, self.nodes.are_being_lost(now)),
-        );
-        all.extend(of_targets);
-        all.extend(self.configured.judge(objects, setting));
+        self.networks.judge(objects, &self.nodes, context);
+        reports.extend(self.explain(&workloads, now));
+        let inputs = targets::Inputs {
+            objects,
+            selections: &self.selections,
+            workloads: &workloads,
+            workload_trackers: &self.workloads,
+            are_nodes_being_lost: self.nodes.are_being_lost(now),
+            context,
+        };
+        let of_targets = targets::judge(&mut self.targets, &inputs, &reports);
+        reports.extend(of_targets);
+        reports.extend(self.configured.judge(objects, context));
         self.is_installation = false;
-        self.is_settled &= self.judged.values().all(|it| it.is_settled)
+        self.is_settled = self.is_settled
+            && self.judged.values().all(|judged| judged.is_settled)
             && self.awaited == awaited
             && self.targets.is_empty()
             && self.selections.is_settled()
             && self.configured.is_settled()
             && self.networks.is_settled();
-        for Report { verdict, .. } in all.iter_mut().filter(|_| !setting.quotes) {
-            verdict.evidence.cause = without_quotes(&verdict.evidence.cause);
+        for report in &mut reports {
+            if !context.quotes {
+                report.verdict.evidence.cause = without_quotes(&report.verdict.evidence.cause);
+            }
+            if report.subject.profile.never_pages {
+                make_ticket(report);
+            }
         }
-        all.iter_mut().filter(|it| it.subject.profile.never_pages).for_each(make_ticket);
-        by_service(all)
+        by_service(reports)
     }
 
-    fn judge_nodes(&mut self, objects: &Objects, setting: Setting) -> Vec<Report> {
-        let (last, mut reports) = (mem::take(&mut self.nodes), Vec::new());
-        let (is_after_outage, is_installation) = (setting.is_after_outage(), self.is_installation);
-        let at = |now| node::Setting { is_after_outage, is_installation, now };
+    fn judge_nodes(&mut self, objects: &Objects, context: Context) -> Vec<Report> {
+        let is_after_outage = context.is_after_outage();
+        let is_installation = self.is_installation;
+        let at = |now| node::Context { is_after_outage, is_installation, now };
+        let Nodes(trackers) = &mut self.nodes;
+        let last = mem::take(trackers);
+        let mut reports = Vec::new();
         for Machine { name, node, .. } in objects.nodes.iter().map(Arc::as_ref) {
-            let (id, kind) = (format!("{name}.node"), ArcStr::from("Node"));
-            let Some(subject) = Subject::new(&id, &id, [kind, ArcStr::new(), name.clone()]) else {
+            let id = format!("{name}.node");
+            let Some(subject) = Subject::new(&id, &id, "Node".into(), ArcStr::new(), name.clone())
+            else {
                 continue;
             };
-            let memory = node::Memory::judge(last.0.get(name).cloned(), node, at(setting.now));
-            self.is_settled &=
-                node::Memory::judge(Some(memory.clone()), node, at(FAR_FUTURE)) == memory;
-            let report = Report::new(Arc::new(subject), memory.verdict(name));
-            reports.push(Report { node: Some(memory.condition), ..report });
-            self.nodes.0.insert(name.clone(), memory);
+            let tracker = node::Tracker::judge(last.get(name).cloned(), node, at(context.now));
+            if node::Tracker::judge(Some(tracker.clone()), node, at(FAR_FUTURE)) != tracker {
+                self.is_settled = false;
+            }
+            let report = Report::new(Arc::new(subject), tracker.verdict(name));
+            reports.push(Report { node: Some(tracker.condition), ..report });
+            trackers.insert(name.clone(), tracker);
         }
-        if self.nodes != last {
+        // The state of a pod depends on the verdict on its node.
+        if *trackers != last {
             self.unsettle();
         }
         reports
     }
 
-    /// Returns those whose objects have changed, or are gone.
-    fn judge_workloads(&mut self, workloads: &Workloads<'_>, setting: Setting) -> BTreeSet<Key> {
-        let Setting { grace, outage_ended, now, .. } = setting;
-        let (nodes, is_installation) = (&self.nodes, self.is_installation);
-        let at = |now| workload::Setting { nodes, grace, is_installation, outage_ended, now };
+    /// Returns the workloads whose objects have changed, or are gone.
+    fn judge_workloads(&mut self, workloads: &Workloads<'_>, context: Context) -> BTreeSet<Key> {
+        let Context { grace, outage_ended, now, .. } = context;
+        let nodes = &self.nodes;
+        let is_installation = self.is_installation;
+        let at = |now| workload::Context { nodes, grace, is_installation, outage_ended, now };
         let gone = self.judged.extract_if(.., |key, _| !workloads.all.contains_key(key));
-        let (mut changed, mut ids): (BTreeSet<_>, _) =
-            (gone.map(|it| it.0).collect(), HashSet::new());
+        let mut changed: BTreeSet<_> = gone.map(|(key, _)| key).collect();
+        let mut ids = HashSet::new();
         for (&key, workload) in &workloads.all {
-            let (last, controller) = (self.judged.get(key), &workload.controller);
-            let subject = workloads.subject(key, workload, last.map(|it| &it.subject));
-            // Kinds may differ only in case.
-            let Some(subject) = subject.filter(|it| ids.insert(it.id.shared())) else {
+            let controller = &workload.controller;
+            let last = self.judged.get(key);
+            let subject = workloads.subject(key, workload, last.map(|last| &last.subject));
+            // Kinds may differ only in case, which gives two workloads one id. Only the first is judged.
+            let Some(subject) = subject.filter(|subject| ids.insert(subject.id.shared())) else {
                 self.judged.remove(key);
                 continue;
             };
-            let owned = || workload.pods.iter().copied();
-            let same = last.filter(|it| {
-                it.subject == subject && it.controller == *controller && are_same(&it.pods, owned())
+            let unchanged = last.filter(|last| {
+                last.subject == subject
+                    && last.controller == *controller
+                    && are_same(&last.pods, workload.pods.iter().copied())
             });
-            match same {
-                Some(same) if same.is_settled => continue,
-                Some(_) => {}
-                None => drop(changed.insert(key.clone())),
+            if unchanged.is_some_and(|last| last.is_settled) {
+                continue;
             }
-            let pods: Vec<_> = owned().map(|it| &it.pod).collect();
-            let memory = Memory::judge(
-                self.workloads.remove(subject.id.as_str()),
-                controller,
-                &pods,
-                at(now),
-            );
-            let is_settled = !memory.awaits_needs(now)
-                && Memory::judge(Some(memory.clone()), controller, &pods, at(FAR_FUTURE)) == memory;
-            self.workloads.insert(subject.id.shared(), memory);
-            let (controller, pods) = (controller.clone(), owned().cloned().collect());
-            self.judged.insert(key.clone(), Judged { subject, controller, pods, is_settled });
+            if unchanged.is_none() {
+                changed.insert(key.clone());
+            }
+            let pods: Vec<_> = workload.pods.iter().map(|owned| &owned.pod).collect();
+            let last_tracker = self.workloads.remove(subject.id.as_str());
+            let tracker = Tracker::judge(last_tracker, controller, &pods, at(now));
+            let is_settled = !tracker.awaits_needs(now)
+                && Tracker::judge(Some(tracker.clone()), controller, &pods, at(FAR_FUTURE))
+                    == tracker;
+            self.workloads.insert(subject.id.shared(), tracker);
+            let judged = Judged {
+                subject,
+                controller: controller.clone(),
+                pods: workload.pods.iter().copied().cloned().collect(),
+                is_settled,
+            };
+            self.judged.insert(key.clone(), judged);
         }
         self.workloads.retain(|id, _| ids.contains(id));
         changed
@@ -293,60 +281,65 @@ impl Verdicts {
 
     /// The reports on all workloads and networks. The cause of one may name the outage of another.
     fn explain(&mut self, workloads: &Workloads<'_>, now: Millis) -> Vec<Report> {
-        let Self { workloads: verdicts, targets, selections, networks, judged, .. } = &*self;
-        let named = OnceCell::new();
-        let around = Surroundings { workloads, verdicts, targets, selections, networks, named };
-        let new = judged.iter().filter(|(_, it)| {
-            !it.is_settled
-                && verdicts.get(it.subject.id.as_str()).is_some_and(|it| it.awaits_needs(now))
-        });
-        let mut ties: BTreeMap<_, _> =
-            new.map(|(key, _)| (key.clone(), around.ties_of(key))).collect();
-        let dns = around.dns_outage().map(|it| it.0);
-        let mut reports: Vec<_> = networks.reports(dns.as_deref()).collect();
-        let each = self.judged.iter().filter_map(|(key, Judged { subject, .. })| {
-            let ties = ties.remove(key).unwrap_or_default();
-            let verdict = self.workloads.get_mut(subject.id.as_str())?.explained(ties);
+        let surroundings = Surroundings {
+            workloads,
+            trackers: &self.workloads,
+            targets: &self.targets,
+            selections: &self.selections,
+            networks: &self.networks,
+            named: OnceCell::new(),
+        };
+        // Finding ties reads all trackers, so it has to end before the first is changed.
+        let mut ties = BTreeMap::new();
+        for (key, Judged { subject, is_settled, .. }) in &self.judged {
+            if !is_settled
+                && let Some(tracker) = self.workloads.get(subject.id.as_str())
+                && tracker.awaits_needs(now)
+            {
+                ties.insert(key, surroundings.ties_of(key));
+            }
+        }
+        let dns = surroundings.dns_outage().map(|outage| outage.service);
+        let mut reports: Vec<_> = self.networks.reports(dns.as_deref()).collect();
+        for (key, Judged { subject, .. }) in &self.judged {
+            let Some(tracker) = self.workloads.get_mut(subject.id.as_str()) else { continue };
+            let verdict = tracker.explained(ties.remove(key).unwrap_or_default());
+            // Only its pods show that such a workload exists, and losing the last one is no recovery.
             if verdict.condition != Condition::Fine
                 && kind_of(key) == Kind::Replicas
                 && !is_listed(key)
             {
                 self.awaited.insert(key.clone());
             }
-            Some(Report::new(Arc::clone(subject), verdict))
-        });
-        reports.extend(each);
+            reports.push(Report::new(Arc::clone(subject), verdict));
+        }
         reports
     }
 }
 
-/// Quick for the summaries that a cache has kept.
-pub(super) fn are_same<'a, T: PartialEq + 'a>(
-    last: &[Arc<T>],
-    now: impl IntoIterator<Item = &'a Arc<T>, IntoIter: ExactSizeIterator>,
-) -> bool {
-    let now = now.into_iter();
-    last.len() == now.len() && last.iter().zip(now).all(|(a, b)| Arc::ptr_eq(a, b) || a == b)
-}
-
-/// Makes a report at most degraded. The memory keeps the whole verdict, so a change of severity takes effect at once.
+/// Makes a report at most degraded. The tracker keeps the whole verdict, so a change of severity takes effect at once.
 fn make_ticket(Report { verdict, follows, .. }: &mut Report) {
     // The outage that explains it has a ticket or a page of its own.
-    if !mem::take(follows).is_empty() {
+    if !follows.is_empty() {
+        follows.clear();
         let pods = Tally { wanted: 1, starting: 1, ..Tally::default() };
         *verdict = Verdict { pods, ..Verdict::default() };
     }
     verdict.condition = verdict.condition.min(Condition::Degraded);
-    (verdict.is_exempt, verdict.is_interrupted) = (true, false);
+    verdict.is_exempt = true;
+    verdict.is_interrupted = false;
 }
 
+/// Groups reports by service. The worst of each comes first, and of equals one that is meant to have pods.
 fn by_service(all: Vec<Report>) -> Reports {
     let mut reports = Reports::new();
     for report in all {
         reports.entry(report.subject.service.shared()).or_default().push(report);
     }
     for of_service in reports.values_mut() {
-        of_service.sort_by_key(|it| (Reverse(it.verdict.condition), it.verdict.is_scaled_to_zero));
+        of_service.sort_by_key(|Report { verdict, .. }| {
+            (Reverse(verdict.condition), verdict.is_scaled_to_zero)
+        });
     }
     reports
 }

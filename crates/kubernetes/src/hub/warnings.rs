@@ -1,9 +1,9 @@
 //! Fetches the Warning Events that verdicts ask for. The hub watches none, since a large cluster has too many.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use futures_util::{TryFutureExt as _, future::join_all};
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Api, Client, api::ListParams};
 use tokio::time::timeout;
 use tracing::info;
@@ -27,8 +27,10 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 8;
 const MAX_EVENTS: u32 = 200;
 
+/// The inquiries of the last verdicts, and their answers.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
+    /// The inquiry into each workload that has one.
     entries: BTreeMap<Key, Entry>,
     /// When a request last failed, unless one has succeeded since.
     failed: Option<Millis>,
@@ -38,41 +40,56 @@ pub(super) struct Warnings {
 struct Entry {
     inquiry: Inquiry,
     is_down: bool,
-    /// When it was first answered, and when last.
-    answered: Option<(Millis, Millis)>,
+    answered: Option<Answered>,
     warning: Option<Warning>,
+}
+
+/// When the Events for an inquiry were first listed, and when last.
+#[derive(Debug, Clone, Copy)]
+struct Answered {
+    first: Millis,
+    last: Millis,
+}
+
+/// A Warning Event that answers an inquiry.
+struct Clue<'a> {
+    at: Millis,
+    finding: Finding,
+    message: &'a str,
 }
 
 impl Warnings {
     pub(super) fn all(&self) -> BTreeMap<Key, Warning> {
         let each = self.entries.iter();
-        each.filter_map(|(key, it)| Some((key.clone(), it.warning.clone()?))).collect()
+        each.filter_map(|(key, entry)| Some((key.clone(), entry.warning.clone()?))).collect()
     }
 
     /// Takes the inquiries of new verdicts. Returns whether they have been given a warning that is no longer theirs.
     pub(super) fn follow(&mut self, reports: &Reports) -> bool {
-        let mut last = std::mem::take(&mut self.entries);
+        let mut last = mem::take(&mut self.entries);
         for Report { subject, verdict, .. } in reports.values().flatten() {
             let Some(inquiry) = verdict.evidence.inquiry.clone() else { continue };
-            // A Deployment has that in its status.
+            // An inquiry without a pod asks why none can be created. A Deployment has that in its status.
             if inquiry.pod.is_none() && !["StatefulSet", "DaemonSet"].contains(&&*subject.kind) {
                 continue;
             }
             let key = Key::new(&subject.namespace, &subject.name, &subject.kind);
-            let is_on_topic = last.get(&key).is_some_and(|it| it.inquiry.topic == inquiry.topic);
-            let known = is_on_topic.then(|| last.remove(&key)).flatten();
+            // A warning on the same topic stays until a new inquiry has had its own answer.
+            let is_on_topic =
+                last.get(&key).is_some_and(|known| known.inquiry.topic == inquiry.topic);
+            let known = if is_on_topic { last.remove(&key) } else { None };
             let entry = Entry {
                 is_down: verdict.condition == Condition::Down,
                 answered: known
                     .as_ref()
-                    .filter(|it| it.inquiry == inquiry)
-                    .and_then(|it| it.answered),
-                warning: known.and_then(|it| it.warning),
+                    .filter(|known| known.inquiry == inquiry)
+                    .and_then(|known| known.answered),
+                warning: known.and_then(|known| known.warning),
                 inquiry,
             };
             self.entries.insert(key, entry);
         }
-        last.values().any(|it| it.warning.is_some())
+        last.values().any(|entry| entry.warning.is_some())
     }
 
     /// Makes the requests that are due, those for outages first. Returns whether a warning has changed.
@@ -84,8 +101,9 @@ impl Warnings {
         if self.failed.is_some_and(|at| (now - at).abs() < MINUTE) {
             return false;
         }
-        let mut due: Vec<_> = self.entries.iter_mut().filter(|it| it.1.is_due(now)).collect();
-        due.sort_by_key(|(_, it)| (it.answered.is_some(), !it.is_down));
+        let mut due: Vec<_> =
+            self.entries.iter_mut().filter(|(_, entry)| entry.is_due(now)).collect();
+        due.sort_by_key(|(_, entry)| (entry.answered.is_some(), !entry.is_down));
         let requests = due.into_iter().take(AT_ONCE).map(|(key, entry)| {
             let listing = list(key.clone(), entry.inquiry.clone());
             listing.map_ok(move |events| entry.answer(&events, now))
@@ -93,10 +111,11 @@ impl Warnings {
         let results = join_all(requests.collect::<Vec<_>>()).await;
         if results.iter().any(Result::is_ok) {
             self.failed = None;
-        } else if let Some(Err(error)) = results.first()
-            && self.failed.replace(now).is_none()
-        {
-            info!(%error, "Cannot list Events, so some causes say less; will retry");
+        } else if let Some(Err(error)) = results.first() {
+            if self.failed.is_none() {
+                info!(%error, "Cannot list Events, so some causes say less; will retry");
+            }
+            self.failed = Some(now);
         }
         results.contains(&Ok(true))
     }
@@ -105,23 +124,26 @@ impl Warnings {
 impl Entry {
     /// The pause doubles with each request.
     fn is_due(&self, now: Millis) -> bool {
-        self.answered.is_none_or(|(first, last)| (now - last).abs() >= STEADY.max(last - first))
+        self.answered
+            .is_none_or(|Answered { first, last }| (now - last).abs() >= STEADY.max(last - first))
     }
 
-    /// Returns whether its warning has changed.
+    /// Takes in the Events that have been listed. Returns whether its warning has changed.
     fn answer(&mut self, events: &[Event], now: Millis) -> bool {
-        let first = self.answered.map(|it| it.0);
-        self.answered = Some((first.unwrap_or(now), now));
-        // Events expire after an hour.
+        let first = self.answered.map(|answered| answered.first);
+        self.answered = Some(Answered { first: first.unwrap_or(now), last: now });
+        // Events expire after an hour, which does not end what they have said.
         if events.is_empty() && first.is_some() {
             return false;
         }
-        let found = newest(events, &self.inquiry).map(|(finding, text)| {
-            let known = self.warning.as_ref().filter(|it| it.finding == finding);
-            let noticed = known.map_or(now, |it| it.noticed);
-            Warning { finding, message: messages::of_event(finding, text), noticed }
+        let found = newest(events, &self.inquiry).map(|Clue { finding, message, .. }| {
+            let known = self.warning.as_ref().filter(|known| known.finding == finding);
+            let noticed = known.map_or(now, |known| known.noticed);
+            Warning { finding, message: messages::of_event(finding, message), noticed }
         });
-        std::mem::replace(&mut self.warning, found) != self.warning
+        let has_changed = found != self.warning;
+        self.warning = found;
+        has_changed
     }
 }
 
@@ -136,32 +158,31 @@ pub(super) async fn list(
     let params = ListParams::default().fields(&fields).limit(MAX_EVENTS);
     let api = Api::namespaced(client.clone(), &key.namespace);
     let answer =
-        timeout(TIMEOUT, Box::pin(api.list(&params))).await.map_err(|it| it.to_string())?;
-    answer.map(|it| it.items).map_err(|it| it.to_string())
+        timeout(TIMEOUT, Box::pin(api.list(&params))).await.map_err(|error| error.to_string())?;
+    answer.map(|list| list.items).map_err(|error| error.to_string())
 }
 
-/// The finding and the message of the newest Warning Event that answers an inquiry.
-fn newest<'a>(events: &'a [Event], inquiry: &Inquiry) -> Option<(Finding, &'a str)> {
+/// The newest Warning Event that answers an inquiry.
+fn newest<'a>(events: &'a [Event], inquiry: &Inquiry) -> Option<Clue<'a>> {
     let is_of_container = |event: &&Event| {
         let path = event.involved_object.field_path.as_deref().unwrap_or_default();
         inquiry.container.as_ref().is_none_or(|name| path.ends_with(&format!("{{{name}}}")))
     };
-    let own = events.iter().filter(is_of_container).filter(|it| time_of(it) >= inquiry.since);
-    let warnings = own.clone().filter(|it| it.type_.as_deref() == Some("Warning"));
-    let answers = warnings.filter_map(|event| {
+    let own = events.iter().filter(is_of_container).filter(|event| time_of(event) >= inquiry.since);
+    let warnings = own.clone().filter(|event| event.type_.as_deref() == Some("Warning"));
+    let clues = warnings.filter_map(|event| {
         let message = event.message.as_deref()?;
         let finding = finding(inquiry.topic, event.reason.as_deref()?, message)?;
-        Some((time_of(event), finding, message))
+        Some(Clue { at: time_of(event), finding, message })
     });
-    let answers: Vec<_> = answers.collect();
     // After a while kubelet adds that it has waited in vain, which does not say for what.
-    let (at, finding, message) = *answers
-        .iter()
-        .max_by_key(|(at, _, message)| (!message.starts_with("Unable to attach or mount"), *at))?;
+    let clue = clues
+        .max_by_key(|clue| (!clue.message.starts_with("Unable to attach or mount"), clue.at))?;
     // kubelet pulls images only once the rest is set up.
-    let mut pulls = own.filter(|it| matches!(it.reason.as_deref(), Some("Pulling" | "Pulled")));
-    let is_past = inquiry.topic == Topic::Setup && pulls.any(|it| time_of(it) >= at);
-    (!is_past).then_some((finding, message))
+    let mut pulls =
+        own.filter(|event| matches!(event.reason.as_deref(), Some("Pulling" | "Pulled")));
+    let is_past = inquiry.topic == Topic::Setup && pulls.any(|pull| time_of(pull) >= clue.at);
+    (!is_past).then_some(clue)
 }
 
 fn finding(topic: Topic, reason: &str, message: &str) -> Option<Finding> {
@@ -183,7 +204,7 @@ fn finding(topic: Topic, reason: &str, message: &str) -> Option<Finding> {
 }
 
 fn time_of(event: &Event) -> Millis {
-    let series = event.series.as_ref().and_then(|it| it.last_observed_time.as_ref());
-    let precise = series.or(event.event_time.as_ref()).map(|it| it.0.as_millisecond());
+    let series = event.series.as_ref().and_then(|series| series.last_observed_time.as_ref());
+    let precise = series.or(event.event_time.as_ref()).map(|MicroTime(time)| time.as_millisecond());
     millis(event.last_timestamp.as_ref()).max(precise).unwrap_or_default()
 }

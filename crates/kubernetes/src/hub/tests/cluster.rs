@@ -282,13 +282,13 @@ impl Cluster {
     pub(super) fn wait(&mut self, seconds: u32) -> &mut Self {
         for _ in 0..seconds {
             self.now += 1000;
-            let setting = Setting {
+            let context = Context {
                 outage_ended: self.outage_ended,
                 quotes: self.quotes,
-                ..setting(self.now)
+                ..context(self.now)
             };
             let mut objects = self.objects();
-            let plan = self.planner.plan(&mut objects, setting);
+            let plan = self.planner.plan(&mut objects, context);
             if !self.is_writer_stuck {
                 self.written = plan;
             }
@@ -296,11 +296,11 @@ impl Cluster {
                 let nodes = target.probers.iter().map(ToString::to_string);
                 self.probers.insert(target.uid.to_string(), nodes.collect());
             }
-            self.flaws.extend(self.inbox.deliver(&mut objects, setting));
-            self.reports = self.verdicts.judge(&objects, setting);
+            self.flaws.extend(self.inbox.deliver(&mut objects, context));
+            self.reports = self.verdicts.judge(&objects, context);
             if self.warnings.follow(&self.reports) | self.fetch_events() {
                 objects.warnings = self.warnings.all();
-                self.reports = self.verdicts.judge(&objects, setting);
+                self.reports = self.verdicts.judge(&objects, context);
             }
         }
         self

@@ -154,7 +154,7 @@ fn a_job_counts_for_an_hour_if_it_is_deleted_as_soon_as_it_has_finished() {
     let mut after = |deleted: Option<_>, now| {
         kept.follow(deleted.into_iter(), now);
         let objects = Objects { owners: kept.all().collect(), ..Objects::default() };
-        verdicts.judge(&objects, setting(now)).get("backup.shop").map(|it| it[0].verdict.condition)
+        verdicts.judge(&objects, context(now)).get("backup.shop").map(|it| it[0].verdict.condition)
     };
     assert_eq!([after(job("Failed", 60), NOW), after(job("Complete", 2), NOW)], [None; 2]);
     assert_eq!(after(job("Failed", 1), NOW), Some(Condition::Degraded));

@@ -124,7 +124,7 @@ async fn it_judges_once_namespaces_are_read_or_are_refused_and_not_needed() {
         };
         let (caches, watches) = Caches::watch(&hub, watch::channel(Plan::new()).1);
         timeout(Duration::from_secs(5), watches).await.unwrap_err();
-        let (is_current, refusal) = caches.state();
+        let CacheState { is_current, refusal } = caches.state();
         assert_eq!((is_current, refusal.is_some()), expected, "{selector}");
     }
 }

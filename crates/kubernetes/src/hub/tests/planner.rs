@@ -66,7 +66,7 @@ impl Fleet {
 
     fn plan(&mut self, seconds_later: i64) -> Plan {
         self.now += seconds_later * 1000;
-        self.planner.plan(&mut self.objects, setting(self.now))
+        self.planner.plan(&mut self.objects, context(self.now))
     }
 
     fn works(&mut self, seconds_later: i64) -> BTreeMap<ArcStr, Work> {
@@ -226,7 +226,7 @@ fn a_target_for_which_no_lease_has_room_is_degraded() {
     assert!(fleet.objects.targets.iter().all(|it| !it.is_left_out));
     let text = fleet.plan(300).remove("0").unwrap().text;
     assert!((MAX_SIZE * 8 / 10..=MAX_SIZE).contains(&text.len()));
-    let reports = Verdicts::default().judge(&fleet.objects, setting(NOW));
+    let reports = Verdicts::default().judge(&fleet.objects, context(NOW));
     let verdicts = reports.values().flatten().map(|it| &it.verdict);
     let degraded: Vec<_> = verdicts.filter(|it| it.condition == Condition::Degraded).collect();
     assert_eq!(degraded.len(), 300 - Work::unpack(&text).unwrap().targets.len());

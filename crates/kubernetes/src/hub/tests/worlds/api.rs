@@ -231,7 +231,7 @@ impl Api {
     }
 
     fn judge(&mut self) {
-        let (has_changed, setting) = (std::mem::take(&mut self.has_changed), setting(self.now));
+        let (has_changed, context) = (std::mem::take(&mut self.has_changed), context(self.now));
         if has_changed {
             let summary = |pod: &Value| Owned::of(&parsed(pod.clone()), &Config::default());
             self.summaries = self.pods.values().map(|it| summary(&it.1).unwrap().into()).collect();
@@ -247,11 +247,11 @@ impl Api {
         };
         let [lazy, eager] = &mut self.hubs;
         let is_due = has_changed || !lazy.is_settled() || !self.inbox.is_settled();
-        self.inbox.deliver(&mut objects, setting);
+        self.inbox.deliver(&mut objects, context);
         if is_due {
-            self.reports = lazy.judge(&objects, setting);
+            self.reports = lazy.judge(&objects, context);
         }
         eager.unsettle();
-        assert_eq!(eager.judge(&objects, setting), self.reports, "{}", self.story());
+        assert_eq!(eager.judge(&objects, context), self.reports, "{}", self.story());
     }
 }
