@@ -14,7 +14,7 @@ from lab import WORK, api, expect, until
 from simulation import HUB_LISTEN, Cluster
 
 ACCOUNTS = AGENT, HUB = "rollcall", "rollcall-hub"
-# As in crates/judge/src/workload.rs: the seconds for which a pod must be ready to have served.
+# As in crates/judge/src/workload/timing.rs: the seconds for which a pod must be ready to have served.
 STEADY = 10
 
 # A starved target must not time out, and a starved agent must not tell the chat of stale checks.

@@ -25,7 +25,7 @@ use self::{
     downtime::Downtime,
     hold::Wait,
     record::Record,
-    timing::{CLOSING, RELAPSE, SETTLE, has_passed},
+    timing::{CLOSING, RELAPSE, has_passed},
 };
 
 /// So many pages, each opened while the last was closing, are a crash loop.
@@ -202,10 +202,9 @@ impl Tracker {
         self.hold() == Some(Hold::Verifying)
     }
 
-    /// Whether the page has been due for so long that [`Hold::Settling`] cannot hold it any more.
+    /// Whether the page has waited so long that [`Hold::Settling`] cannot hold it any more.
     pub(crate) fn is_past_settling(&self, now: Millis) -> bool {
-        let probing = self.wait().and_then(|wait| wait.probing);
-        probing.is_some_and(|probing| has_passed(probing.since, SETTLE, now))
+        self.wait().is_some_and(|wait| wait.is_past_settling(now))
     }
 
     /// When the verdict last ceased to page.

@@ -122,14 +122,10 @@ impl Announcer {
         };
         let mut notice_plan = NoticePlan::new(&told);
         let mut plan = Plan::new(told.into_iter(), clock::now().millis());
-        let mut notices = match &self.observed {
-            Some(observed) => observed.notices.subscribe(),
-            None => {
-                // A channel without a sender has no notices, and never wakes the loop.
-                let (_, closed) = watch::channel(None);
-                closed
-            }
-        };
+        // A channel without a sender has no notices, and never wakes the loop.
+        let (_, closed) = watch::channel(None);
+        let mut notices =
+            self.observed.as_ref().map_or(closed, |observed| observed.notices.subscribe());
         if let Some(standby) = &mut self.standby {
             standby.resume(delivery);
         }

@@ -112,10 +112,8 @@ impl Incident {
     fn is_settling(&self, tick: &Tick<'_>) -> bool {
         let Tick { sample, now, .. } = *tick;
         // Once one page opens, people are told anyway, and the others would only be left out of that message.
-        let ends_wait = |(name, member): (&ArcStr, &Member)| {
-            member.tracker.page().is_firing()
-                || member.tracker.is_past_settling(now)
-                || sample.agreement.is_open_elsewhere(name)
+        let ends_wait = |member: &Member| {
+            member.tracker.page().is_firing() || member.tracker.is_past_settling(now)
         };
         let may_change = |(name, member): (&ArcStr, &Member)| {
             tick.outlook.of(name, member).is_some_and(|prospect| prospect.is_extent_open())
@@ -124,7 +122,7 @@ impl Incident {
                     .is_some_and(|inputs| member.tracker.would_verify(&inputs, now))
         };
         self.services.keys().any(|name| sample.pages(name))
-            && !self.services.iter().any(ends_wait)
+            && !self.services.values().any(ends_wait)
             && self.services.iter().any(may_change)
     }
 

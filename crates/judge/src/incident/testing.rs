@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use rollcall_model::Reason;
 
 use super::{
-    History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
+    Agreement, History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
     dependencies::Problem,
     sample::{Attributes, Component, Failure, places},
 };
@@ -38,6 +38,7 @@ pub struct World {
     /// One of these, with its dependencies.
     pub declared: Option<(&'static str, &'static str)>,
     pub delay: Millis,
+    pub agreement: Agreement,
     pub now: Millis,
     pub probed: Option<Millis>,
     pub is_warming_up: bool,
@@ -185,6 +186,7 @@ impl World {
             sample.declare(&service.into(), list);
         }
         sample.delay = self.delay;
+        sample.agreement = self.agreement.clone();
         for errors in self.errors.chunks(1) {
             sample.add_errors(errors, false, self.now);
         }

@@ -83,7 +83,7 @@ pub(super) struct Wait {
 /// The progress of a page that waits for evidence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Probing {
-    /// When the page fell due. The limits of the holds for probes count from then, so they do not add up.
+    /// When the page fell due. The limits of the first holds count from then, so they do not add up.
     pub(super) since: Millis,
     /// Each failing instance has to fail a probe that starts at this moment or later.
     pub(super) verify_after: Millis,
@@ -132,10 +132,11 @@ impl Wait {
         // People have been told of a relapse's cause and extent with the page that is still closing.
         let is_first = !tracker.is_closing();
         let from_due = |length| Some(Limit { since: probing.since, length });
-        // The daemon that decides goes through the same holds first, so its time counts only from their end.
-        let agreeing_since = match tracker.wait() {
-            Some(Wait { reason: Hold::Agreeing, until: Some(until), .. }) => until - AGREE,
-            Some(_) | None => now,
+        // Only the answers to the earlier holds show what else to wait for, so these limits count from their own beginning.
+        let from_start = |hold, length| {
+            let until =
+                tracker.wait().filter(|last| last.reason == hold).and_then(|last| last.until);
+            Some(Limit { since: until.map_or(now, |until| until - length), length })
         };
         let rules = [
             Rule {
@@ -155,11 +156,15 @@ impl Wait {
                 applies: is_first && inputs.awaits_dependency,
                 limit: None,
             },
-            Rule { hold: Hold::Settling, applies: inputs.awaits_extent, limit: from_due(SETTLE) },
+            Rule {
+                hold: Hold::Settling,
+                applies: inputs.awaits_extent,
+                limit: from_start(Hold::Settling, SETTLE),
+            },
             Rule {
                 hold: Hold::Agreeing,
                 applies: is_first && inputs.awaits_agreement,
-                limit: Some(Limit { since: agreeing_since, length: AGREE }),
+                limit: from_start(Hold::Agreeing, AGREE),
             },
         ];
         let has_run_out = |limit: Limit| has_passed(limit.since, limit.length, now);
@@ -167,6 +172,14 @@ impl Wait {
             rules.into_iter().find(|rule| rule.applies && !rule.limit.is_some_and(has_run_out))?;
         let until = rule.limit.map(|limit| limit.since + limit.length);
         Some(Self { reason: rule.hold, until, probing: Some(probing) })
+    }
+
+    /// Whether the page has had its time to settle. It never goes back to that hold, or it might never open.
+    pub(super) fn is_past_settling(&self, now: Millis) -> bool {
+        match (self.reason, self.until) {
+            (Hold::Settling, Some(until)) => has_passed(until - SETTLE, SETTLE, now),
+            (reason, _) => reason == Hold::Agreeing,
+        }
     }
 }
 

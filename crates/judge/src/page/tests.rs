@@ -1,10 +1,10 @@
 //! When a page opens and closes, in outages that are played second by second.
 
 use super::{
-    timing::{LOOK_AROUND, PROBE, PROBE_IF_DOWN},
+    timing::{LOOK_AROUND, PROBE, PROBE_IF_DOWN, SETTLE},
     *,
 };
-use crate::incident::{sample::Failure, testing::World};
+use crate::incident::{Agreement, sample::Failure, testing::World};
 
 /// `web-1` fails, and no instance has been probed for five seconds.
 fn with_an_old_failure(instances: usize) -> World {
@@ -179,6 +179,73 @@ fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
 }
 
 #[test]
+fn the_first_page_waits_for_the_probes_of_dependents_but_no_longer_than_three_seconds() {
+    let mut world = World::shop();
+    world.probed = Some(world.now - 1);
+    let redis = |world: &World| world.state("redis").page;
+    let until = Some(world.now + 1000 + SETTLE);
+    assert_eq!(redis(world.fail("redis").wait(3)), Page::Held { reason: Hold::Settling, until });
+    assert!(!world.failure("redis").is_settled, "no ticket comes first");
+    assert_eq!(redis(world.clone().skip(-60_000)), Page::Open);
+    assert_eq!(redis(world.clone().wait(1)), Page::Open);
+
+    let mut world = World::shop();
+    world.probed = Some(world.now - 1);
+    world.fail("redis").wait(1).probed = None;
+    assert_eq!(redis(world.wait(1)), Page::Open, "they have passed");
+}
+
+#[test]
+fn the_first_pages_of_an_incident_open_together() {
+    let mut world = World::of(&["db-1 host=a", "web-1 host=a", "web-2 host=a"]);
+    world.probed = Some(world.now);
+    world.fail("web-1").wait(5).fail("db web-2").wait(1);
+    assert_eq!(hold(&world), Some(Hold::Verifying));
+    assert!(matches!(world.state("db").page, Page::Held { reason: Hold::Settling, .. }));
+    assert_eq!([page(world.wait(1)), world.state("db").page], [Page::Open; 2]);
+}
+
+#[test]
+fn a_daemon_that_does_not_lead_waits_three_seconds_for_the_group_unless_the_outage_is_lone() {
+    let follower = |groups: &[&str]| {
+        let groups = groups.iter().map(|service| ((*service).into(), Some("theirs".into())));
+        Agreement::Needed { groups: groups.collect(), leads: false }
+    };
+    let mut world = World::of(&["db-1", "web-1"]);
+    world.agreement = follower(&[]);
+    assert_eq!(world.fail("db").wait(1).state("db").page, Page::Open);
+    assert_eq!(hold(world.fail("web").wait(3)), Some(Hold::Agreeing));
+    assert_eq!(page(world.clone().wait(1)), Page::Open);
+
+    world.agreement = follower(&["web"]);
+    assert_eq!(world.wait(1).state("web").firing.group.as_deref(), Some("theirs"));
+}
+
+#[test]
+fn a_stored_tracker_goes_on_as_it_was_and_has_only_names_that_every_release_knows() {
+    let past = r#""downtime":{"since":1,"earlier":2,"ended":3,"page_ended":4,"pages":2,"is_confirmed":true}"#;
+    let verifying = r#""page":{"verifying":{"since":5,"after":6,"is_repeated":true}}"#;
+    let closing = Page::Closing { until: 4 + CLOSING };
+    for (phase, hold, expected) in [
+        (r#""page":"due""#, "", Page::Open),
+        (r#""page":"not_due""#, "", closing),
+        (r#""page":"not_due""#, r#","hold":["muted",null]"#, closing),
+        (r#""page":"delayed""#, r#","hold":["delayed",9]"#, closing),
+        (verifying, r#","hold":["looking_around",9]"#, closing),
+    ] {
+        let stored = format!("{{{phase},{past}{hold}}}");
+        let tracker: Tracker = serde_json::from_str(&stored).unwrap();
+        assert_eq!(tracker.page(), expected, "{stored}");
+        assert_eq!(serde_json::to_string(&tracker).unwrap(), stored);
+    }
+    for reason in [Hold::Settling, Hold::Agreeing] {
+        let state = State::Held(Wait { reason, until: None, probing: None });
+        let stored = serde_json::json!(Tracker { state, ..Tracker::default() });
+        assert_eq!(stored["hold"][0], "looking_around");
+    }
+}
+
+#[test]
 fn the_manual_has_the_waits() {
     let manual = include_str!("../../../../docs/reference/timings.md");
     for (wait, row) in [
@@ -186,7 +253,7 @@ fn the_manual_has_the_waits() {
         (PROBE, "Failing instances"),
         (PROBE_IF_DOWN, "The same"),
         (LOOK_AROUND, "Dependencies"),
-        (timing::SETTLE, "The first page"),
+        (SETTLE, "The first page"),
         (timing::AGREE, "After all other waits"),
         (timing::SCHEDULED_PROBE, "The first message about a ticket"),
         (timing::UPDATE, "An update"),

@@ -242,9 +242,9 @@ fn readiness(status: &PodStatus) -> Readiness {
 /// The readiness of a pod that is meant to end. Kubernetes does not call it ready while it works through its
 /// containers, so it counts as ready once one has run.
 fn first_run(status: &PodStatus) -> Readiness {
-    let mut states =
+    let mut runs =
         statuses(status).flat_map(|container| [&container.state, &container.last_state]).flatten();
-    let has_run = states.any(|state| state.running.is_some() || state.terminated.is_some());
+    let has_run = runs.any(|state| state.running.is_some() || state.terminated.is_some());
     let since = millis(status.start_time.as_ref()).unwrap_or_default();
     if has_run { Readiness::Ready { since } } else { Readiness::Never }
 }

@@ -115,6 +115,32 @@ fn workloads_that_name_each_other_or_follow_a_lost_node_are_one_incident() {
 }
 
 #[test]
+fn a_workload_that_has_lost_its_node_and_its_database_joins_only_one_of_the_outages() {
+    let mut rig = Rig::new(World::default());
+    rig.judge("n3.node", Down, 0, "n3 is silent");
+    rig.link("db", "db", false);
+    rig.link("api", "db", true);
+    rig.link("web", "db", true);
+    rig.world.verdicts.get_mut("web").unwrap().evidence.node = Some("n3".into());
+    let mut titles = rig.within(60);
+    titles.sort();
+    assert_eq!(
+        titles,
+        ["db is down: db crashes (affects api and web)", "n3.node is down: n3 is silent"]
+    );
+}
+
+#[test]
+fn a_workload_that_names_a_declared_dependent_joins_the_outage_of_its_root() {
+    let mut rig = Rig::new(World::default());
+    rig.world.declared = Some(("api", "db"));
+    rig.judge("db", Down, 0, "db crashes");
+    rig.link("api", "api", false);
+    rig.link("web", "api", true);
+    assert_eq!(rig.within(60), ["db is down: db crashes (affects web and api)"]);
+}
+
+#[test]
 fn a_much_later_outage_of_the_same_group_is_a_page_of_its_own() {
     let mut rig = Rig::new(World::default());
     rig.link("a.network", "the network", false);
