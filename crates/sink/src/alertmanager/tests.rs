@@ -234,6 +234,7 @@ async fn alerts_on_shared_checks_count_the_cluster_and_do_not_end_when_a_check_m
         set(0, Status::Critical);
         assert_eq!(rig.sent_within(2_000).await, "+a", "one of three, though all of its own");
         set(1, Status::Critical);
+        assert_eq!(rig.sent_within(3_000).await, "", "the third may be about to fail too");
         assert_eq!(rig.sent_within(2_000).await, "+*");
         rig.replace("a", &[]);
         assert_eq!(rig.sent_within(2_000).await, "");
@@ -412,6 +413,7 @@ async fn in_a_cluster_an_own_instance_counts_as_one_of_all() {
     rig.run(async {
         assert_eq!(rig.sent_within(2_000).await, "+a");
         catalog.set(1, Status::Critical);
+        assert_eq!(rig.sent_within(3_000).await, "", "the third may be about to fail too");
         sleep(Duration::from_secs(2)).await;
         assert_eq!(rig.sent.borrow()[0].daemon, None, "all daemons send the same page");
         assert_eq!(rig.sent_within(0).await, "+*");

@@ -17,7 +17,10 @@ mod told;
 
 use rollcall_judge::{
     incident::{History, Millis},
-    page::timing::{LOOK_AROUND, RECOVERY, RELAPSE, has_passed},
+    page::{
+        Tracker,
+        timing::{LOOK_AROUND, RECOVERY, RELAPSE, has_passed},
+    },
 };
 use rollcall_monitor::incidents::IncidentState;
 
@@ -35,7 +38,7 @@ use super::{
 pub(super) struct Plan {
     /// The incidents that the receiver takes to be open, by the key of their messages.
     told: BTreeMap<String, Told>,
-    /// Since when each ticket that is still untold has been worth a message, by the id of its incident.
+    /// Since when each ticket or relapse that is still untold has been worth a message, by the id of its incident.
     waiting: HashMap<String, Millis>,
     /// The ends that a relapse can still take back, by the incident's id.
     ended: HashMap<String, Arc<Message>>,
@@ -192,11 +195,12 @@ impl Plan {
             return None;
         }
         let id = &view.incident.id;
-        // Only a ticket waits here: a page has waited for its picture before it opened.
-        if severity == Severity::Warning
-            && !view.is_settled()
-            && !has_passed(since, LOOK_AROUND, view.now)
-        {
+        // A new page has waited for its picture before it opened, and never waits here. A relapse opens a closing page at once,
+        // since that rings nobody. But a chat has heard of its end, and is told anew, with a cause that may be another.
+        let is_relapse_in_chat =
+            !view.audience.is_pager && view.trackers().any(Tracker::is_recovery_in_doubt);
+        let may_wait = severity == Severity::Warning || is_relapse_in_chat;
+        if may_wait && !view.is_settled() && !has_passed(since, LOOK_AROUND, view.now) {
             self.waiting.insert(id.clone(), since);
             return None;
         }

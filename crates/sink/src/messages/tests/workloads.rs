@@ -137,7 +137,7 @@ fn a_workload_that_names_a_declared_dependent_joins_the_outage_of_its_root() {
     rig.judge("db", Down, 0, "db crashes");
     rig.link("api", "api", false);
     rig.link("web", "api", true);
-    assert_eq!(rig.within(60), ["db is down: db crashes (affects web and api)"]);
+    assert_eq!(rig.within(60), ["db is down: db crashes (affects api and web)"]);
 }
 
 #[test]
