@@ -205,10 +205,11 @@ impl Scrape {
         } else {
             (view.incidents.present(), view.services.sampled())
         };
-        let is_hub = self.hub.is_some();
-        let failures = Failures::new(targets, &present, view.reload.links.load_full(), is_hub);
+        let trigger =
+            if self.hub.is_some() { pages::Trigger::Verdicts } else { pages::Trigger::Pages };
+        let failures = Failures::new(targets, &present, view.reload.links.load_full(), trigger);
         let is_partial = view.incidents.is_partial || view.services.is_partial();
-        let pages = (!is_partial).then(|| pages::Series { present: Arc::clone(&present), is_hub });
+        let pages = (!is_partial).then(|| pages::Series { present: Arc::clone(&present), trigger });
         Self { failures, present, pages, services, jobs: view.jobs.timings(), ..self }
     }
 

@@ -72,7 +72,10 @@ impl ServiceState {
     /// Whether a ticket may begin at a receiver that has one for each service, as Alertmanager does. A message is about
     /// a whole incident instead, and names the dependents too.
     pub fn may_begin_ticket(&self) -> bool {
-        !self.is_covered && self.failure.as_ref().is_some_and(ServiceFailure::is_news)
+        let Some(failure) = &self.failure else { return false };
+        // Such a ticket is about one target, whose own result shows whether it is confirmed.
+        let excuses = Excuses { is_unconfirmed: false, ..failure.excuses };
+        !self.is_covered && !excuses.any() && failure.awaited.dependencies.is_empty()
     }
 
     /// Whether such a receiver is not to be given its page, although that may be open.

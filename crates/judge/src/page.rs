@@ -49,6 +49,11 @@ pub enum Page {
 }
 
 impl Page {
+    /// Whether it has all its evidence, and opens within seconds unless the service recovers.
+    pub const fn is_imminent(self) -> bool {
+        matches!(self, Self::Held { reason: Hold::Settling | Hold::Agreeing, .. })
+    }
+
     /// Whether a pager has it open.
     pub const fn is_firing(self) -> bool {
         matches!(self, Self::Open | Self::Closing { .. })

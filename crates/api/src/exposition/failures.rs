@@ -18,7 +18,7 @@ use rollcall_runtime::metrics::{
 };
 use rollcall_sink::links::Links;
 
-use super::target::Targets;
+use super::{pages::Trigger, target::Targets};
 
 /// Most failing targets, and most open incidents, that have a series.
 const MAX_TARGETS: usize = 1000;
@@ -47,7 +47,7 @@ pub(super) struct Failures {
     targets: Vec<Line>,
     incidents: Vec<Line>,
     services: Arc<ServiceStates>,
-    /// Whether the rules need to be told of crash loops. Those for a hub find them in the series of its verdicts.
+    /// Whether the rules need to be told of crash loops.
     has_intermittent: bool,
     links: Arc<Links>,
 }
@@ -57,7 +57,7 @@ impl Failures {
         targets: Option<&Targets>,
         present: &IncidentState,
         links: Arc<Links>,
-        is_hub: bool,
+        trigger: Trigger,
     ) -> Self {
         // Dashboards would count an outage twice, in the words of the hub and in those of its agents.
         let is_own = |incident: &&Incident| {
@@ -69,7 +69,7 @@ impl Failures {
             targets: targets.map(|all| failing(all, &present.services)).unwrap_or_default(),
             incidents: open(present.history.incidents().filter(is_own), &present.services),
             services: Arc::clone(&present.services),
-            has_intermittent: !is_hub,
+            has_intermittent: trigger == Trigger::Pages,
             links,
         }
     }

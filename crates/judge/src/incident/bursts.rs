@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::Millis;
 
 use super::{record::Incident, sample::Sample};
-use crate::page::timing::{BURST_TIME, PROBE, SCHEDULED_PROBE, has_passed};
+use crate::page::timing::{AGREE, BURST_TIME, PROBE, SCHEDULED_PROBE, SETTLE, has_passed};
 
 /// Most pages that ring within [`BURST_TIME`].
 const MAX_RINGS: usize = 3;
@@ -76,7 +76,9 @@ impl Rings {
         }
         self.times.retain(|rang_at| is_recent(*rang_at, now));
         let mut together: Vec<_> = self.find_catch_all(incidents, now).into_iter().collect();
-        let is_flood = due.len() > MAX_BURST
+        // Outages that have come together may take different times to settle, and are still one flood.
+        let imminent = incidents.iter().filter(|incident| incident.is_about_to_ring()).count();
+        let is_flood = due.len() + imminent > MAX_BURST
             || due.iter().any(|ringing| incidents[ringing.index].is_new_overflow(now));
         // The rings that are left go to the largest incidents, and then to the earliest.
         due.sort_by_key(|ringing| {
@@ -105,7 +107,10 @@ impl Rings {
 
         if is_flood && let Some(&catch_all) = together.first() {
             for index in (0..incidents.len()).filter(|index| *index != catch_all) {
-                if incidents[index].is_firing() && incidents[index].was_only_seen_first(now) {
+                let incident = &incidents[index];
+                if incident.is_about_to_ring()
+                    || (incident.is_firing() && incident.was_only_seen_first(now))
+                {
                     merge(incidents, index, catch_all);
                 }
             }
@@ -141,7 +146,7 @@ impl From<CatchAll> for (String, Millis) {
 
 /// Whether a ring still counts against [`MAX_RINGS`].
 const fn is_recent(rang_at: Millis, now: Millis) -> bool {
-    // A pager may have rung a little after its page opened.
+    // A receiver may have got a page a little after it opened.
     !has_passed(rang_at, BURST_TIME + 2 * PROBE, now)
 }
 
@@ -183,7 +188,14 @@ impl Incident {
     /// Whether it has just been opened for more unrelated outages than may have an incident each. It then stands for
     /// a flood, although it rings only once.
     fn is_new_overflow(&self, now: Millis) -> bool {
-        self.is_widespread && self.opened == now && !self.is_explained()
+        // Its pages may have been held for their extent and their group since.
+        self.is_widespread && now <= self.opened + SETTLE + AGREE && !self.is_explained()
+    }
+
+    /// Whether its first page opens within seconds.
+    fn is_about_to_ring(&self) -> bool {
+        !self.is_firing()
+            && self.services.values().any(|member| member.tracker.page().is_imminent())
     }
 
     /// Whether a place, or the loss of several nodes, explains it as a whole.

@@ -4,9 +4,10 @@
 //! 2. Each service is explained by at most one wave, the largest that is convincing. So a service that rests on two things
 //!    does not join two unrelated outages.
 //! 3. Waves that share a service are one common cause. That happens where a service provides one foundation and rests on
-//!    another, as a database does that has gone with its node.
+//!    another, as a database does that has gone with its node. A provider that follows a declared dependency counts here as
+//!    the root of that chain.
 //!
-//! The rule reads only the present sample, so the order in which the failures were seen does not matter. All of this is
+//! The rule keeps no state, and goes by when failures began, so the order in which they were seen does not matter. All of this is
 //! inferred: it puts services into one incident and explains them, and silences none.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

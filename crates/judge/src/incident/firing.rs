@@ -49,9 +49,14 @@ pub enum Agreement {
 }
 
 impl Agreement {
+    /// Whether another daemon has opened the page of a service.
+    pub(super) fn is_open_elsewhere(&self, service: &str) -> bool {
+        matches!(self, Self::Needed { groups, .. } if groups.contains_key(service))
+    }
+
     /// Whether it is for another daemon to decide on the group of a service's page, and none has.
     pub(super) fn is_pending(&self, service: &str) -> bool {
-        matches!(self, Self::Needed { leads: false, groups } if !groups.contains_key(service))
+        matches!(self, Self::Needed { leads: false, .. }) && !self.is_open_elsewhere(service)
     }
 
     /// The group for the page of a service that opens now. `own` is the one that this daemon would give it.

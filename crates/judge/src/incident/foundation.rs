@@ -114,7 +114,10 @@ impl Foundation {
     /// Whether there is evidence of its loss. A verdict names only what is lost, while a place may be cleared by probes
     /// that pass there.
     pub(super) fn is_lost(&self, sample: &Sample) -> bool {
-        self.place().is_none_or(|place| sample.surroundings.is_lost(place))
+        match self {
+            Self::Node(_) | Self::Nodes | Self::Service(_) => true,
+            Self::Place(place) => sample.surroundings.is_lost(place),
+        }
     }
 }
 

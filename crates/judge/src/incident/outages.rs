@@ -31,7 +31,8 @@ pub(super) struct Outage {
     /// The latest relapse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     relapse: Option<Relapse>,
-    /// The dependents that have done without the service, so that this outage does not explain their failures.
+    /// The dependents that have done without the service, so that this outage does not explain their failures. The
+    /// exception is one that follows it already, and does not page.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) unaffected: BTreeSet<ArcStr>,
 }
@@ -106,7 +107,8 @@ impl Outages {
         }
     }
 
-    /// Ends the outages of the services that serve again, if only in part, or have been removed.
+    /// Ends the outages of the services that have been removed, or that serve again and are no longer
+    /// [down](Sample::is_down).
     fn end_recovered(&mut self, sample: &Sample, now: Millis, is_warming_up: bool) {
         for (name, outage) in &mut self.by_service {
             let serves = sample.health_of(name).serving() > 0 && !sample.is_down(name);
@@ -188,8 +190,8 @@ fn last_telling_pass(sample: &Sample, dependent: &str, member: Option<&Member>) 
     if !has_paged && !sample.health_of(dependent).pages() {
         return sample.last_pass_of(dependent);
     }
-    // Most of its instances may have failed with a dependency, and the few that pass do not disprove that. Only a
-    // further failure is news, and then it counts how long the failing instances have gone on passing.
+    // While it pages, its passing instances are ignored: the others may have failed with a dependency all the same. If a
+    // further instance fails, the last success of the failing ones shows for how long they did without that.
     let failing = sample.failing.get(dependent)?;
     let failed_before = member.map_or(0, |member| member.failing);
     if failing.count > failed_before { failing.last_passed } else { None }

@@ -41,10 +41,10 @@ struct Rooted {
 
 impl Incident {
     /// Call it once the incident has its services and its common cause. It `is_lone` if there is no other recent incident.
-    /// Returns whether somebody is woken.
+    /// Returns the ring that it would cause, before `bursts` has had its say.
     pub(super) fn step_pages(&mut self, tick: &Tick<'_>, is_lone: bool) -> Option<Ring> {
         let awaits_extent = self.is_settling(tick);
-        // Beside other incidents, a burst may give a page a group. Without any reason for one, the daemons agree anyway.
+        // A page that is alone, in the only recent incident, gets no group at any daemon. So it need not wait for the one that leads.
         let may_be_grouped = !is_lone || self.has_company(tick.now);
         let mut has_rung_before = false;
         let mut has_new_root = false;
@@ -89,7 +89,8 @@ impl Incident {
             let is_down = member.is_down(health);
             let firing = member.firing.get_or_insert_with(|| {
                 let needs_group = is_shared || (root.is_none() && may_get_company(name, sample));
-                // A daemon that cannot hear the others learns only later that their instances were down too.
+                // A daemon that cannot hear the others learns only later that their instances were down too. This is set in
+                // advance, so that it is not told as news then.
                 let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
                 let group = sample.agreement.group(name, needs_group.then(|| group.clone()));
                 Firing { since: now, group, was_down, ..Firing::default() }
@@ -111,9 +112,12 @@ impl Incident {
     /// Whether its first pages are to wait for what else fails. They wait together, so that one message names them all.
     fn is_settling(&self, tick: &Tick<'_>) -> bool {
         let Tick { sample, now, .. } = *tick;
-        // Once one page opens, people are told anyway, and the others would only be left out of that message.
-        let ends_wait = |member: &Member| {
-            member.tracker.page().is_firing() || member.tracker.is_past_settling(now)
+        // Once one page opens, people are told anyway, and the others would only be left out of that message. If it has opened
+        // at another daemon, a recovery during a longer wait would leave this one's pager silent while Alertmanager rings.
+        let ends_wait = |(name, member): (&ArcStr, &Member)| {
+            member.tracker.page().is_firing()
+                || member.tracker.is_past_settling(now)
+                || sample.agreement.is_open_elsewhere(name)
         };
         let may_change = |(name, member): (&ArcStr, &Member)| {
             tick.outlook.of(name, member).is_some_and(|prospect| prospect.is_extent_open())
@@ -122,7 +126,7 @@ impl Incident {
                     .is_some_and(|inputs| member.tracker.would_verify(&inputs, now))
         };
         self.services.keys().any(|name| sample.pages(name))
-            && !self.services.values().any(ends_wait)
+            && !self.services.iter().any(ends_wait)
             && self.services.iter().any(may_change)
     }
 

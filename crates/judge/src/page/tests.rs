@@ -196,6 +196,15 @@ fn the_first_page_waits_for_the_probes_of_dependents_but_no_longer_than_three_se
 }
 
 #[test]
+fn a_page_that_another_daemon_has_opened_does_not_settle() {
+    let mut world = World::shop();
+    world.probed = Some(world.now - 1);
+    assert!(world.fail("redis").wait(1).state("redis").page.is_imminent());
+    world.agreement = Agreement::Needed { groups: [("redis".into(), None)].into(), leads: true };
+    assert_eq!(world.wait(1).state("redis").page, Page::Open);
+}
+
+#[test]
 fn the_first_pages_of_an_incident_open_together() {
     let mut world = World::of(&["db-1 host=a", "web-1 host=a", "web-2 host=a"]);
     world.probed = Some(world.now);
@@ -206,7 +215,7 @@ fn the_first_pages_of_an_incident_open_together() {
 }
 
 #[test]
-fn a_daemon_that_does_not_lead_waits_three_seconds_for_the_group_unless_the_outage_is_lone() {
+fn a_daemon_that_does_not_lead_waits_six_seconds_for_the_group_unless_the_outage_is_lone() {
     let follower = |groups: &[&str]| {
         let groups = groups.iter().map(|service| ((*service).into(), Some("theirs".into())));
         Agreement::Needed { groups: groups.collect(), leads: false }
@@ -214,7 +223,7 @@ fn a_daemon_that_does_not_lead_waits_three_seconds_for_the_group_unless_the_outa
     let mut world = World::of(&["db-1", "web-1"]);
     world.agreement = follower(&[]);
     assert_eq!(world.fail("db").wait(1).state("db").page, Page::Open);
-    assert_eq!(hold(world.fail("web").wait(3)), Some(Hold::Agreeing));
+    assert_eq!(hold(world.fail("web").wait(6)), Some(Hold::Agreeing));
     assert_eq!(page(world.clone().wait(1)), Page::Open);
 
     world.agreement = follower(&["web"]);

@@ -26,8 +26,9 @@ pub const LOOK_AROUND: Millis = 20_000;
 /// The longest wait for the probes that show how far an outage reaches. What fails later is told in an update.
 pub(crate) const SETTLE: Millis = 3000;
 
-/// The longest wait for the daemon that decides on the group of a page.
-pub(crate) const AGREE: Millis = 3000;
+/// The longest wait for the daemon that decides on the group of a page. That one may have to settle where this one need
+/// not, and then takes a moment to be heard.
+pub(crate) const AGREE: Millis = SETTLE + 3000;
 
 /// The shortest time between a message and one that says that the outage has grown.
 pub const UPDATE: Millis = 60_000;

@@ -708,6 +708,23 @@ async fn a_page_is_sent_again_when_its_cause_changes() {
     .await;
 }
 
+/// A daemon that has started without etcd takes the whole service as unconfirmed.
+#[tokio::test(start_paused = true)]
+async fn the_ticket_of_a_target_needs_only_its_own_result() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a"]).without_samples();
+    let excuses = Excuses { is_unconfirmed: true, ..Excuses::default() };
+    rig.run(async {
+        rig.observe("a", FAILS);
+        rig.publish(
+            ServiceFailure { excuses, ..ServiceFailure::default() },
+            ServiceState::default(),
+        );
+        assert_eq!(rig.sent_within(5).await, "+a");
+    })
+    .await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_incident_keeps_alerts_from_beginning_and_ends_none() {
     let (plain, held) =

@@ -200,7 +200,9 @@ impl Plan {
         let is_relapse_in_chat =
             !view.audience.is_pager && view.trackers().any(Tracker::is_recovery_in_doubt);
         let may_wait = severity == Severity::Warning || is_relapse_in_chat;
-        if may_wait && !view.is_settled() && !has_passed(since, LOOK_AROUND, view.now) {
+        // A ticket that has waited long enough would still only be followed by a page that is about to open.
+        let has_time = !has_passed(since, LOOK_AROUND, view.now) || view.is_about_to_page();
+        if may_wait && has_time && !view.is_settled() {
             self.waiting.insert(id.clone(), since);
             return None;
         }

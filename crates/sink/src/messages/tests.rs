@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use rollcall_judge::incident::{Acknowledgement, sample::Failure, testing::World};
+use rollcall_judge::incident::{Acknowledgement, Agreement, sample::Failure, testing::World};
 use rollcall_monitor::{
     election::{Candidacy, Elections},
     incidents::IncidentState,
@@ -458,6 +458,18 @@ fn a_failure_from_before_a_restart_waits_for_a_probe() {
     rig.is_silent_for(59);
     rig.world.is_warming_up = false;
     assert_eq!(rig.within(1), ["db is down"]);
+}
+
+#[test]
+fn no_ticket_comes_before_a_page_that_has_gone_through_all_its_holds() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.agreement = Agreement::Needed { groups: [].into(), leads: false };
+    rig.world.report("mail", "disk");
+    assert_eq!(rig.within(30).len(), 1);
+    rig.world.probed = Some(rig.world.now - 1);
+    rig.world.fail("web");
+    assert_eq!(rig.within(60), ["web is down: connection timed out"]);
+    assert_eq!(rig.last().severity, Severity::Critical);
 }
 
 #[test]

@@ -106,6 +106,13 @@ impl View<'_> {
         self.failing().all(|failing| failing.failure.is_settled)
     }
 
+    /// Whether the page of a service opens within seconds.
+    pub(super) fn is_about_to_page(&self) -> bool {
+        self.failing().any(|failing| {
+            self.states.get(failing.name).is_some_and(|state| state.page.is_imminent())
+        })
+    }
+
     /// Whether no service pages, and none may.
     pub(super) fn is_only_ticket(&self) -> bool {
         // A pager's page does not wait for the dependents of what has recovered.

@@ -11,7 +11,7 @@ pub(crate) const KEYS: [&str; 4] = ["host", "node", "zone", "version"];
 const MAX_VALUE: usize = 256;
 
 /// The host, node, zone and version of an instance, as far as it has them.
-pub(crate) type Attributes = [Option<ArcStr>; 4];
+pub(crate) type Attributes = [Option<ArcStr>; KEYS.len()];
 
 /// The places of an instance, in order: those that its attributes name, and those that its probes have `met`.
 pub fn places(attributes: &Attributes, mut met: Vec<Place>) -> Vec<Place> {

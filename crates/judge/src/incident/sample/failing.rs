@@ -123,7 +123,7 @@ pub(crate) struct Others {
     /// How many have passed a probe since the first failure. The rest may be about to fail.
     pub(crate) confirmed: usize,
     /// For each attribute, whether any of them has the value that all the failing instances have.
-    pub(crate) shares: [bool; 4],
+    pub(crate) shares: [bool; super::attributes::KEYS.len()],
     /// The attributes that all of them have.
     pub(crate) common: Attributes,
 }

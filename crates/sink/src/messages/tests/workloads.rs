@@ -187,6 +187,17 @@ fn the_first_message_waits_a_moment_for_the_pods_that_still_serve() {
 }
 
 #[test]
+fn a_flood_rings_once_although_some_of_its_workloads_settle_later() {
+    let mut rig = Rig::new(World::default());
+    for (nth, service) in ["a", "b", "c", "d", "e", "f", "g", "h"].into_iter().enumerate() {
+        rig.judge(service, Down, nth % 2, "it crashes");
+    }
+    rig.within(30);
+    assert_eq!(rig.all.len(), 1, "{:?}", rig.all);
+    assert!(matches!(rig.groups()[..], [Some(_)]), "{:?}", rig.groups());
+}
+
+#[test]
 fn a_workload_that_is_degraded_is_a_warning_even_if_no_pod_serves() {
     let mut rig = Rig::new(World::default());
     rig.judge("backup", Degraded, 0, "its Job has failed (twice)");
