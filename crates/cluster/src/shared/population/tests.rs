@@ -166,7 +166,8 @@ async fn each_failing_check_of_a_node_pages_also_if_the_node_is_external() {
         rig.list(node, &[]);
         rig.put(check((node, "disk"), Origin::Config, disk, 1));
     }
-    assert_eq!(rig.page_after(2, NODE_INSTANCE, false).await, (Page::Open, "disk".into()));
+    assert!(rig.page_after(2, NODE_INSTANCE, false).await.0.is_imminent(), "others may fail too");
+    assert_eq!(rig.page_after(3, NODE_INSTANCE, false).await, (Page::Open, "disk".into()));
     let meta = Some([(EXTERNAL_NODE.into(), "true".into())].into_iter().collect());
     rig.put(row::Node { name: "router".into(), meta, ..row::Node::default() });
     let ssh = check(("router", "ssh"), Origin::Catalog, Health::Critical, 0);
@@ -183,6 +184,7 @@ async fn instances_that_join_are_starting_unless_the_whole_cluster_is_new() {
         rig.page_after(1, WEB, true).await;
         rig.list("n1", &[("x", Health::Critical, 0)]);
         rig.list("n3", &[("x", Health::Critical, 0)]);
-        assert_eq!(rig.page_after(5, WEB, true).await.0, page);
+        assert_eq!(rig.page_after(5, WEB, true).await.0.is_imminent(), page == Page::Open);
+        assert_eq!(rig.page_after(3, WEB, true).await.0, page);
     }
 }
