@@ -13,7 +13,7 @@ use rollcall_model::Millis;
 
 use super::sample::Failing;
 use crate::{
-    page::timing::{LOOK_AROUND, has_passed},
+    page::timing::{SCHEDULED_PROBE, has_passed},
     service::{Health, State},
 };
 
@@ -70,9 +70,9 @@ impl Agreement {
 }
 
 impl Firing {
-    /// Takes in that a service has just gone down. In the first moments of an outage that is no news.
+    /// Takes in that a service has just gone down. That is no news until all that the outage has hit has had a probe.
     pub(super) fn note_down(&mut self, service: &ArcStr, now: Millis) {
-        if has_passed(self.since, LOOK_AROUND, now) && self.now_down.len() < MAX_NOW_DOWN {
+        if has_passed(self.since, SCHEDULED_PROBE, now) && self.now_down.len() < MAX_NOW_DOWN {
             self.now_down.insert(service.clone());
         }
     }

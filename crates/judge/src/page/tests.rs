@@ -205,6 +205,18 @@ fn a_page_that_another_daemon_has_opened_does_not_settle() {
 }
 
 #[test]
+fn an_outage_that_becomes_total_is_news_from_15_seconds_after_its_page() {
+    let mut world = World::of(&["web-1", "web-2", "web-3"]);
+    world.fail("web-1 web-2");
+    while page(world.wait(1)) != Page::Open {}
+    for (seconds, is_news) in [(13, false), (14, true)] {
+        let mut world = world.clone();
+        let firing = &world.wait(seconds).fail("web-3").wait(1).state("web").firing;
+        assert_eq!(firing.now_down.contains("web"), is_news);
+    }
+}
+
+#[test]
 fn the_first_pages_of_an_incident_open_together() {
     let mut world = World::of(&["db-1 host=a", "web-1 host=a", "web-2 host=a"]);
     world.probed = Some(world.now);
