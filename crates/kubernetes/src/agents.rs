@@ -138,6 +138,7 @@ impl Peer {
             action: Action::Http(HttpGet { path: "/-/healthy".to_owned(), ..HttpGet::default() }),
             port,
             timing: Timing { interval: Duration::from_secs(5), ..Timing::default() },
+            is_kubelets: false,
         };
         let checks = draft.at(&[Host::Ip(self.address)], Destination::Assigned, &Tuning::default());
         let checks = checks.ok()?.into_iter().map(|it| it.0).collect();

@@ -26,6 +26,8 @@ pub(super) struct Draft {
     pub(super) action: Action,
     pub(super) port: u16,
     pub(super) timing: Timing,
+    /// Whether it is a copy of one of kubelet's probes.
+    pub(super) is_kubelets: bool,
 }
 
 /// A check with all that its object says. A hub hands it to agents of other releases: a new field needs a default.
@@ -42,6 +44,8 @@ pub(super) struct Tuned {
     slo_objective: Option<f64>,
     #[serde(skip)]
     may_complete: bool,
+    #[serde(skip)]
+    is_kubelets: bool,
 }
 
 /// A check that can be probed, and what it has been made from.
@@ -106,6 +110,7 @@ impl Draft {
             successes: tuning.successes.unwrap_or(timing.successes),
             slo_objective: tuning.slo_objective,
             may_complete: tuning.may_complete,
+            is_kubelets: self.is_kubelets,
         }
     }
 }
@@ -141,7 +146,9 @@ impl Tuned {
             id: self.id.parse().map_err(|error| format!("invalid id: {error}"))?,
             name: None,
             notes: None,
-            probe: Arc::new(self.action.prepare(destination)?),
+            probe: Arc::new(
+                self.action.prepare(destination)?.copied_from_kubelet(self.is_kubelets),
+            ),
             schedule,
             thresholds: Thresholds::new(self.successes, self.failures, self.failures)
                 .map_err(|error| error.to_string())?
@@ -187,7 +194,7 @@ pub(super) fn annotated(
         let port = port_of(&defined.port).ok_or_else(|| format!("no port {:?}", defined.port));
         let made = port.and_then(|port| {
             let (id, action) = (defined.id, defined.action);
-            let draft = Draft { id, action, port, timing: Timing::default() };
+            let draft = Draft { id, action, port, timing: Timing::default(), is_kubelets: false };
             draft.at(hosts, destination, &annotations.tuning)
         });
         let is_taken = |(new, _): &Prepared| {

@@ -50,6 +50,7 @@ pub(super) fn checks(
             action: Action::Http(request),
             port: annotations.port.unwrap_or(if transport == Transport::Plain { 80 } else { 443 }),
             timing: Timing::default(),
+            is_kubelets: false,
         }
     };
     let mut drafts: Vec<(Draft, Vec<Host>)> = Vec::new();

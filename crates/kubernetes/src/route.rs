@@ -212,7 +212,10 @@ where
         let named =
             |it: &Backend| Some((it.namespace.clone().or(route.namespace())?, it.name.clone()));
         backends.insert(id.clone(), services.filter_map(named).collect());
-        drafts.push((Draft { id, action, port, timing: Timing::default() }, vec![host]));
+        drafts.push((
+            Draft { id, action, port, timing: Timing::default(), is_kubelets: false },
+            vec![host],
+        ));
     }
     let if_none = "no Gateway serves the route at an address or a host that is not a wildcard";
     service::defaults(drafts, if_none, annotations)

@@ -221,8 +221,13 @@ fn service_checks(
     }
     let drafts = ports.iter().filter_map(|port| {
         let id = port.name.clone().unwrap_or_else(|| port.port.to_string());
-        let draft =
-            Draft { id, action: guess(port), port: dialled(port)?, timing: Timing::default() };
+        let draft = Draft {
+            id,
+            action: guess(port),
+            port: dialled(port)?,
+            timing: Timing::default(),
+            is_kubelets: false,
+        };
         Some((draft, hosts.clone()))
     });
     defaults(drafts, "the Service has no TCP port", annotations)

@@ -75,6 +75,21 @@ impl Transport {
     }
 }
 
+impl Probe {
+    /// Says whether it is a copy of one of kubelet's probes.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn copied_from_kubelet(mut self, is_copy: bool) -> Self {
+        self.1.is_kubelets_own = is_copy;
+        self
+    }
+
+    #[doc(hidden)]
+    pub const fn is_kubelets_own(&self) -> bool {
+        self.1.is_kubelets_own
+    }
+}
+
 impl Action {
     /// Prepares the probe, or says why it cannot be sent.
     pub fn prepare(&self, destination: Destination) -> Result<Probe, String> {

@@ -22,6 +22,11 @@ impl Probe {
         self.1.latency = is_heeded.then(|| Box::new(bounds));
         self
     }
+
+    #[doc(hidden)]
+    pub fn warning_latency(&self) -> Option<Duration> {
+        self.1.latency.as_ref()?.warning
+    }
 }
 
 impl LatencyBounds {

@@ -141,6 +141,8 @@ struct CommonSettings {
     origin: Origin,
     /// Whether a Kubernetes object defines the check. No response is a mere warning then.
     like_kubelet: bool,
+    /// Whether kubelet sends the same probe, with the same timeout.
+    is_kubelets_own: bool,
     latency: Option<Box<LatencyBounds>>,
 }
 

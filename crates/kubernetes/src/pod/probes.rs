@@ -63,7 +63,7 @@ impl Inherited {
             successes: NonZeroU32::new(positive(probe.success_threshold, 1))?,
         };
         Some(Self {
-            draft: Draft { id: container.name.clone(), action, port, timing },
+            draft: Draft { id: container.name.clone(), action, port, timing, is_kubelets: true },
             role,
             initial_delay: seconds(probe.initial_delay_seconds, 0),
             host: host.filter(|host| !host.is_empty()),

@@ -439,3 +439,11 @@ fn a_pod_that_is_meant_to_serve_is_left_to_the_hub_while_reports_reach_that() {
     assert_eq!(left(Coverage::None, json!({})), (false, false));
     assert!(!left(Coverage::All, json!({ "spec": { "restartPolicy": "Never" } })).0);
 }
+
+#[test]
+fn only_the_copy_of_kubelets_probe_is_marked_as_its_own() {
+    let instance = plan_at(&annotated(&[("probe.tcp.db", "5432")]), 3600).instance.unwrap();
+    let checks = instance.registration.checks.iter();
+    let marks: Vec<_> = checks.map(|check| check.definition.probe.is_kubelets_own()).collect();
+    assert_eq!(marks, [true, false]);
+}
