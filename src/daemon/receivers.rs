@@ -104,9 +104,8 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
         let each = config.alertmanagers.iter().map(|url| alerting.destination(url));
         all.push(Receiver::Alertmanagers(each.collect::<Result<_, _>>()?, alerting.clone().into()));
     }
-    if !all.is_empty() || config.kubernetes.report_lease.is_some() {
-        all.push(Receiver::Survey);
-    }
+    // Without any receiver, Prometheus' rules still need the warnings that it finds.
+    all.push(Receiver::Survey);
     // An agent would hide the death of its hub.
     if let Some(switch) = alerting.dead_mans_switch.as_ref().filter(|_| !config.kubernetes.has_hub)
     {

@@ -23,6 +23,7 @@ mod pages;
 mod profiles;
 mod registry;
 mod target;
+mod warnings;
 
 use rollcall_agent::jobs::Timing;
 use rollcall_model::Status;
@@ -76,6 +77,9 @@ const SECTIONS: &[Section] = &[
         Status::Critical => Some(Value::Count(0)),
         Status::Unknown | Status::Maintenance => None,
     }),
+    Section::Target(&catalogue::TARGET_WARNING, |seen| {
+        (seen.current_status? == Status::Warning).then_some(Value::Count(1))
+    }),
     Section::Target(&catalogue::TARGET_LAST_DURATION, |seen| seen.last_duration().map(Value::Took)),
     Section::Target(&catalogue::TARGET_LAST_PROBE, |seen| seen.last_started().map(Value::At)),
     Section::Target(&catalogue::TARGET_LAST_CHANGE, |seen| seen.last_change().map(Value::At)),
@@ -119,6 +123,7 @@ pub struct Scrape {
     /// The checks that work for kubelet but have never been reached.
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
+    warnings: warnings::Series,
     present: Arc<IncidentState>,
     pages: Option<pages::Series>,
     hub: Option<hub::Series>,
@@ -181,6 +186,7 @@ impl Scrape {
             unreachable: with_grace.filter(|check| graces.is_unreachable(check)).collect(),
             targets: Targets::new(checks),
             failures: Failures::default(),
+            warnings: warnings::Series::default(),
             present: Arc::default(),
             pages: None,
             hub,
@@ -210,7 +216,8 @@ impl Scrape {
         let failures = Failures::new(targets, &present, view.reload.links.load_full(), trigger);
         let is_partial = view.incidents.is_partial || view.services.is_partial();
         let pages = (!is_partial).then(|| pages::Series { present: Arc::clone(&present), trigger });
-        Self { failures, present, pages, services, jobs: view.jobs.timings(), ..self }
+        let warnings = warnings::Series::new(&view.check_table, &view.incidents);
+        Self { failures, warnings, present, pages, services, jobs: view.jobs.timings(), ..self }
     }
 
     /// The next chunk; `None` at the end.
@@ -313,6 +320,7 @@ impl Scrape {
             writer.count(catalogue::TARGET_UNREACHABLE.name, &[&check.class.labels, &target], 1);
         }
         self.failures.write_services(writer);
+        self.warnings.write(writer);
         profiles::write_all(writer, &self.present);
         if let Some(pages) = &self.pages {
             pages.write(writer);

@@ -70,7 +70,7 @@ impl Cause {
     pub fn of(topic: &Topic) -> Option<Self> {
         match topic {
             Topic::NoResult(reason) => Self::named(reason),
-            Topic::Certificate(_) => None,
+            Topic::Certificate(_) | Topic::Warning(_) => None,
         }
     }
 

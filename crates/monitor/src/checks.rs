@@ -40,7 +40,7 @@ use rollcall_probe::{Endpoint, Probe, ProbeSpec};
 
 use crate::{
     blind_spots::BlindSpots, checks::checkpoint::log::Recent, latency::Latencies,
-    recording::Recorder, state::ClassState, uplink::Uplink,
+    notices::Warnings, recording::Recorder, state::ClassState, uplink::Uplink,
 };
 use arcstr::ArcStr;
 pub use changes::Changes;
@@ -246,6 +246,7 @@ pub struct CheckTable {
     follow_ups: Mutex<HashSet<CheckKey>>,
     uplink: Uplink,
     blind_spots: BlindSpots,
+    warnings: Mutex<Arc<Warnings>>,
     outbox: Outbox,
     latencies: Latencies,
     recorder: Recorder,
@@ -267,6 +268,7 @@ impl CheckTable {
             follow_ups: Mutex::default(),
             uplink: Uplink::default(),
             blind_spots: BlindSpots::default(),
+            warnings: Mutex::default(),
             outbox: Outbox::new(commands),
             latencies: Latencies::default(),
             recorder: Recorder::default(),
@@ -457,6 +459,17 @@ impl CheckTable {
     #[doc(hidden)]
     pub const fn blind_spots(&self) -> &BlindSpots {
         &self.blind_spots
+    }
+
+    /// What the last survey of these checks has found to be slow or to warn.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Arc<Warnings> {
+        Arc::clone(&self.warnings.lock())
+    }
+
+    #[doc(hidden)]
+    pub fn set_warnings(&self, warnings: Warnings) {
+        *self.warnings.lock() = Arc::new(warnings);
     }
 
     /// Puts an instance into maintenance with a reason, or ends its maintenance with `None`. This

@@ -1,7 +1,8 @@
 //! What people should hear of although it is no outage: certificates that are about to expire, checks that stay
-//! without a result, and the daemon's `blind_spots`.
+//! without a result, services that are slow or warn, and the daemon's `blind_spots`.
 //!
 //! All checks that see the same certificate share a notice, and so do those that lack a result for the same reason.
+//! Each service that is slow or warns has a notice of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,9 +12,13 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+mod stored;
+mod warnings;
+
 use rollcall_judge::incident::Millis;
 use rollcall_model::compact::Pairs;
 
+pub use self::warnings::{Symptom, Warnings};
 use super::blind_spots::Cause;
 
 /// Where an agent lists its notices for the hub, among the annotations of its node's Lease.
@@ -33,15 +38,33 @@ pub type Latest = Option<Arc<Notices>>;
 
 /// What a notice is about. It is stored in outboxes, etcd and Leases.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(from = "stored::Topic", into = "stored::Topic")]
 pub enum Topic {
     /// The one that expires then.
     Certificate(Millis),
     /// With the name of the `Reason` of their probes or of a blind spot's [`Cause`], or with none if there are no probes.
     NoResult(ArcStr),
+    /// This service is slow, or a check of it stays in `warning`.
+    Warning(ArcStr),
 }
 
 impl Topic {
+    /// The service, if it is a [`Self::Warning`].
+    pub const fn warned(&self) -> Option<&ArcStr> {
+        match self {
+            Self::Warning(service) => Some(service),
+            Self::Certificate(_) | Self::NoResult(_) => None,
+        }
+    }
+
+    /// What all notifications about a certificate share, whichever daemon sends them. The shipped rules make the same.
+    pub fn certificate_key(&self) -> Option<String> {
+        match self {
+            Self::Certificate(expiry) => Some(format!("certificate-{}", expiry / 1000)),
+            Self::NoResult(_) | Self::Warning(_) => None,
+        }
+    }
+
     pub fn is_cut_off(&self) -> bool {
         matches!(self, Self::NoResult(reason) if reason == CUT_OFF)
     }
@@ -62,9 +85,12 @@ pub struct Notice {
     pub agents: BTreeSet<ArcStr>,
     /// Whether it is that of an authority, and not the target's own.
     pub is_of_issuer: bool,
-    /// An address that presents it, or what a probe without a result has said.
+    /// An address that presents it, what a probe without a result has said, or a check that is slow or warns.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub example: String,
+    /// Present for a [`Topic::Warning`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub symptom: Option<Symptom>,
     /// Those of the services that a hub may not know, as an agent reports them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<ArcStr, Pairs>,
@@ -80,6 +106,8 @@ pub struct Notices {
     pub certified: BTreeSet<ArcStr>,
     /// The services with a check that has no present result.
     pub unheard: BTreeSet<ArcStr>,
+    /// The services whose warning is not due at this moment, but is not known to be over either.
+    pub unsettled: BTreeSet<ArcStr>,
     /// The blind spots that may go on, also if they are too young to be due.
     pub lasting: BTreeSet<Cause>,
     /// Whether checks are still unknown, so that it has nothing but blind spots.
@@ -97,6 +125,7 @@ impl Notice {
             agents: BTreeSet::new(),
             is_of_issuer: false,
             example,
+            symptom: None,
             labels: BTreeMap::new(),
         }
     }
@@ -106,6 +135,8 @@ impl Notices {
     pub fn add(&mut self, notice: &Notice) {
         let known = self.due.entry(notice.topic.clone()).or_insert_with(|| notice.clone());
         known.services.extend(notice.services.iter().cloned());
+        // A Lease has the service of a warning only in its topic.
+        known.services.extend(notice.topic.warned().cloned());
         known.labels.extend(notice.labels.clone());
         known.agents.extend(notice.agents.iter().cloned());
         known.is_urgent |= notice.is_urgent;
@@ -132,6 +163,11 @@ impl Notices {
                     || services.any(|it| self.unheard.contains(it) && !self.certified.contains(it))
             }
             Topic::NoResult(_) => services.any(|it| self.unheard.contains(it)),
+            Topic::Warning(service) => {
+                self.due.contains_key(topic)
+                    || self.unsettled.contains(service)
+                    || self.unheard.contains(service)
+            }
         }
     }
 }

@@ -37,6 +37,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod triggers;
+mod warnings;
 
 use rollcall_model::clock;
 use rollcall_monitor::{authority::Authority, events::Subscription, incidents::Incidents};

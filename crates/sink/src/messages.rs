@@ -175,6 +175,7 @@ impl Announcer {
             audience: &self.audience,
             leaders: self.standby.as_ref().and_then(Standby::leaders_notices).as_ref(),
             is_muted: &|service| self.incidents.mutes.cover(service),
+            withholds_warning: &|service| self.incidents.withholds_warning(service),
             is_shared: &|service| {
                 self.observed.as_ref().is_some_and(|observed| observed.is_shared(service))
             },

@@ -3,7 +3,7 @@
 //! That is the observed status, with two exceptions. A failure from before a restart, or a status from
 //! a shared check's former owner, is not news until a probe confirms it. And a check that stays unknown
 //! or stale, or that its target keeps throttling, has no event, so a `survey` of all checks finds it. The survey also
-//! finds the `notices`.
+//! finds the `notices`, and among them the `warnings`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,6 +11,7 @@ use tokio::{sync::watch, time::Instant};
 
 pub(super) mod notices;
 mod survey;
+mod warnings;
 
 use rollcall_model::{CheckKey, Outcome, Reason, ServiceName, Status};
 use rollcall_monitor::{
@@ -106,6 +107,12 @@ impl Observed {
         cluster.is_stale()
             || cluster.runs_elsewhere(&service)
             || !cluster.of_service(&service).is_empty()
+    }
+
+    /// Whether the cluster has a shared check of a service in `warning`.
+    fn warns_in_cluster(&self, service: &str) -> bool {
+        let (Some(cluster), Ok(service)) = (&self.cluster, service.parse()) else { return false };
+        cluster.of_service(&service).iter().any(|check| check.status == Status::Warning)
     }
 
     pub const fn is_in_cluster(&self) -> bool {

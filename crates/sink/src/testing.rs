@@ -83,10 +83,14 @@ impl World {
 
     /// Its check is still called `tcp`.
     pub(crate) fn register_with_http(&self, id: &str) {
-        let mut registration = discovered(SourceId("test"), id, "").registration;
         let (spec, _) = parse_short("http://127.0.0.1:1/").unwrap();
+        self.register_with_probe(id, Probe::new(&spec).unwrap());
+    }
+
+    pub(crate) fn register_with_probe(&self, id: &str, probe: Probe) {
+        let mut registration = discovered(SourceId("test"), id, "").registration;
         let definition = Arc::get_mut(&mut registration.checks[0].definition).unwrap();
-        definition.probe = Arc::new(Probe::new(&spec).unwrap());
+        definition.probe = Arc::new(probe);
         self.observed.check_table.put(registration, Source::Config);
         self.observed.check_table.touch();
     }
@@ -119,11 +123,15 @@ impl World {
     }
 
     pub fn observe(&self, id: &str, outcome: Outcome) {
+        let mut observation = Observation::new(clock::now(), Duration::ZERO, outcome);
+        observation.detail = (outcome == FAILS).then(|| "refused".into());
+        self.record(id, observation);
+    }
+
+    pub(crate) fn record(&self, id: &str, observation: Observation) {
         let check = self.check(id);
         let stats = check.slot.read();
         let mut machine = Machine::restore(stats.verdict, stats.streak, Maintenance::Off);
-        let mut observation = Observation::new(clock::now(), Duration::ZERO, outcome);
-        observation.detail = (outcome == FAILS).then(|| "refused".into());
         self.monitor.observe(&check, &mut machine, observation);
     }
 }

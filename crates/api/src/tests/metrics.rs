@@ -673,3 +673,22 @@ async fn what_a_source_has_found_carries_its_namespace_in_every_series() {
     );
     assert!(lines(&text, "rollcall_probe_failures_total")[0].ends_with(" 0"));
 }
+
+#[tokio::test]
+async fn a_warning_has_its_target_and_its_words_and_is_not_due_under_a_window() {
+    use rollcall_monitor::{mutes::Selector, notices::Symptom};
+    let rig = Rig::new(ALL).await;
+    rig.pass("web-1");
+    rig.observe("web-2", Outcome::Warning(Reason::TimeoutResponse), Answer::Http(200));
+    let symptom = Symptom { is_slow: true, evidence: "2 s".to_owned() };
+    rig.view.check_table.set_warnings([("web".into(), Some(symptom))].into());
+    let text = rig.get("/metrics").await.body;
+    let targets = lines(&text, catalogue::TARGET_WARNING.name);
+    assert!(matches!(targets[..], [only] if only.ends_with("\"web-2\"} 1")), "{targets:?}");
+    let series = "rollcall_service_warning{service_name=\"web\",target_namespace=\"\",\
+                  symptom=\"web is slow: 2 s\"}";
+    assert_eq!(lines(&text, catalogue::SERVICE_WARNING.name), [format!("{series} 1")]);
+    rig.view.incidents.mutes.set(vec![Selector::default()]);
+    let text = rig.get("/metrics").await.body;
+    assert_eq!(lines(&text, catalogue::SERVICE_WARNING.name), [format!("{series} 0")]);
+}

@@ -19,7 +19,7 @@ use tracing::warn;
 use rollcall_model::compact::Pairs;
 use rollcall_monitor::{
     checks::{CheckTable, discovered},
-    notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Topic},
+    notices::{ANNOTATION, Latest, MAX_SIZE, Notice, Notices, Symptom, Topic},
     profiles::{LabelKeys, Profile},
 };
 
@@ -129,14 +129,17 @@ async fn exchange(
 }
 
 /// As many as fit, beginning with the certificates that expire first.
-fn text(listed: &Listed) -> String {
+pub(super) fn text(listed: &Listed) -> String {
     let (mut shown, mut size) = (Vec::new(), "[]".len());
     for (notice, _) in listed.values() {
-        let services = notice.services.iter().take(MAX_SERVICES).cloned().collect();
+        // A hub of an earlier release would say that the service of a warning has no result. The topic names it too.
+        let named = if notice.topic.warned().is_some() { 0 } else { MAX_SERVICES };
+        let services = notice.services.iter().take(named).cloned().collect();
         // Many operators may read Leases, so they get an address, but no output of a probe.
         let is_address = matches!(notice.topic, Topic::Certificate(_));
         let example = if is_address { notice.example.clone() } else { String::new() };
-        let short = json!(Notice { services, example, ..notice.clone() });
+        let symptom = notice.symptom.as_ref().map(Symptom::without_output);
+        let short = json!(Notice { services, example, symptom, ..notice.clone() });
         size += short.to_string().len() + ",".len();
         if size > MAX_SIZE {
             break;

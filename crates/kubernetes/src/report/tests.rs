@@ -428,3 +428,17 @@ fn a_report_that_is_too_large_loses_descriptions_before_failures() {
     let profile = &kept[0].configured.as_ref().unwrap().profile;
     assert_eq!((kept.len(), profile.labels.len(), &profile.description), (500, 1, &None));
 }
+
+#[test]
+fn a_warning_reaches_a_hub_without_its_output_and_concerns_no_service_at_an_earlier_one() {
+    use rollcall_monitor::notices::{Notice, Notices, Symptom};
+    let symptom = Symptom { is_slow: false, evidence: "secret".to_owned() };
+    let notice = Notice::of_warning("web".into(), symptom, "secret".to_owned());
+    let text = notices::text(&[(notice.topic.clone(), (notice, None))].into());
+    let stored: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(stored[0]["topic"], json!({ "no_result": "warning/web" }));
+    assert_eq!(stored[0]["services"], json!([]));
+    let at_hub: Notices = serde_json::from_str::<Vec<Notice>>(&text).unwrap().iter().collect();
+    let expected = Notice::of_warning("web".into(), Symptom::default(), String::new());
+    assert_eq!(at_hub.due.into_values().collect::<Vec<_>>(), [expected]);
+}

@@ -14,7 +14,7 @@ fn notices_with(blind_spots: &BlindSpots) -> Vec<String> {
     blind_spots.add_to(&mut notices);
     let shown = |it: &Notice| match &it.topic {
         Topic::NoResult(reason) => format!("{reason} {:?}", it.services).replace('"', ""),
-        Topic::Certificate(_) => unreachable!("none was found"),
+        Topic::Certificate(_) | Topic::Warning(_) => unreachable!("none was found"),
     };
     notices.due.values().map(shown).collect()
 }

@@ -192,6 +192,8 @@ families! {
         "1 while a service has failed for less than its `notify_after`; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_INTERMITTENT = "rollcall_service_intermittent" Gauge Check ["service_name"]
         "1 while a service pages for [intermittent errors](verdicts.md#intermittent-errors) or a crash loop, which a scrape of its targets may miss; otherwise absent.";
+    SERVICE_WARNING = "rollcall_service_warning" Gauge Check ["service_name", "target_namespace", "symptom"]
+        "1 while a service is due a ticket for being [slow or in warning](receivers.md#services-that-are-slow-or-warn), with the words for it. 0 while such a ticket may go on, but not begin; otherwise absent.";
     NOTIFICATIONS_SENT = "rollcall_notifications_sent_total" Counter Process ["alertmanager"]
         "Alerts delivered to an Alertmanager, and changes or messages delivered to a webhook.";
     NOTIFICATIONS_ERRORS = "rollcall_notifications_errors_total" Counter Process ["alertmanager"]
@@ -215,6 +217,8 @@ families! {
 families! {
     /// The families that have series only while something fails, in the order of the documentation.
     FAILURES:
+    TARGET_WARNING = "rollcall_target_warning" Gauge Target ["check", "service_name", "protocol", "target"]
+        "1 while the observed status is warning; otherwise absent.";
     TARGET_FAILING = "rollcall_target_failing_timestamp_seconds" Gauge Target ["check", "service_name", "protocol", "target", "reason"]
         "Since when a target is critical, in seconds since the Unix epoch. The reason is that of its last probe, and empty if that did not fail; a check that is not probed, such as a heartbeat, has its protocol instead. At most 1,000 series, shared evenly among the services.";
     INCIDENT_START = "rollcall_incident_start_timestamp_seconds" Gauge Check ["incident", "services", "cause", "severity"]

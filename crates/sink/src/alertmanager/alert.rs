@@ -18,6 +18,7 @@ use crate::delivery::Notification;
 pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 pub(super) const TARGET_DOWN: &str = "RollcallTargetDown";
 pub(super) const CHECK_UNKNOWN: &str = "RollcallCheckUnknown";
+pub(super) const SERVICE_WARNING: &str = "RollcallServiceWarning";
 pub(super) const CERTIFICATE: &str = "RollcallCertificateExpiry";
 pub(super) const WORKLOAD_DEGRADED: &str = "RollcallWorkloadDegraded";
 pub(super) const NODE_LOST: &str = "RollcallNodeLost";
@@ -27,7 +28,7 @@ pub(super) const SEVERITIES: [&str; 2] = ["critical", "warning"];
 /// The label that tells apart the alerts of daemons that each have targets of their own.
 pub(super) const DAEMON: &str = "daemon";
 
-/// The label that the pages of services with a common cause share.
+/// The label that the pages of services with a common cause share, and the alerts about one certificate.
 pub(super) const INCIDENT: &str = "incident";
 
 /// The label of an alert that only says that an outage has grown.

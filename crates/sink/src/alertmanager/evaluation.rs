@@ -32,6 +32,7 @@ use super::{
     ledger::Ledger,
     rules::Service,
     triggers::{Due, Recovered, Reviewed, Triggers},
+    warnings::Outlook,
 };
 
 /// After an evaluation, the next waits this many times its CPU time. That bounds the share of a CPU
@@ -182,6 +183,13 @@ impl Alerter {
             || (self.observed.is_self_contained() && incidents.is_sampled);
         if !is_known {
             findings.is_awaited = true;
+        }
+        // The agents of an authority send their warnings themselves.
+        if self.observed.authority.is_none() {
+            let notices = self.observed.notices.borrow().clone();
+            let is_withheld = self.incidents.withholds_warning(name.as_str());
+            let outlook = Outlook { notices: notices.as_deref(), is_withheld };
+            self.rules.judge_warning(service, outlook, now, &mut findings);
         }
         let context = Context { name, service, ledger, rules: &self.rules };
         context.apply(&mut findings, !recovered.is_empty());

@@ -37,7 +37,7 @@ pub struct Rules {
     /// This daemon's part of the service `_node`.
     pub(super) node: Part,
     /// A service that has an alert of its own.
-    exempt: &'static str,
+    pub(super) exempt: &'static str,
 }
 
 /// The daemon that the rules run in.
@@ -239,7 +239,9 @@ impl Rules {
             }
             return;
         };
-        let alert = self.template.certificate(check, now);
+        // The routes make one notification of the alerts that share it.
+        let incident = notice.topic.certificate_key().map(Into::into);
+        let alert = Alert { incident, ..self.template.certificate(check, now) };
         let alarm = Alarm::of_certificate(notice.is_urgent, profiles::never_pages(&check.meta));
         if alarm == Alarm::Page {
             let [labels, _] = self.certificate_labels(check);

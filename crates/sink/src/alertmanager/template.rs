@@ -10,13 +10,14 @@ use rollcall_monitor::{
     authority::Ruling,
     blind_spots::Statement,
     checks::{Check, NODE_INSTANCE, discovered},
+    notices::Notice,
     profiles::LabelKeys,
 };
 
 use super::{
     alert::{
         Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST,
-        NOW_DOWN, OF_PROBE, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
+        NOW_DOWN, OF_PROBE, SERVICE_WARNING, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
     },
     blind_spots,
 };
@@ -152,6 +153,24 @@ impl Template {
         let service = &check.service;
         let description = format!("Renew the certificate of target {target} of service {service}.");
         self.alert(CERTIFICATE, check, description, now)
+    }
+
+    /// The labels of the warning about the service of a check. They do not say which check it is, since that changes.
+    pub(super) fn warning_labels(&self, check: &Check) -> Labels {
+        let mut labels = self.labels(SERVICE_WARNING, check);
+        Arc::make_mut(&mut labels).retain(|name, _| !matches!(name.as_str(), "check" | "protocol"));
+        labels
+    }
+
+    /// The alert about the service of a check, which is slow or warns.
+    pub(super) fn service_warning(&self, check: &Check, notice: &Notice, now: Timestamp) -> Alert {
+        let service = check.service.as_str();
+        let sentence = notice.symptom.clone().unwrap_or_default().sentence(service);
+        let kind = Kind { name: SERVICE_WARNING, severity: "warning" };
+        let mut alert = self.of_daemon(kind, "A service is slow or warns", &sentence, now);
+        let link = self.links.service(service);
+        alert.annotations.extend(link.clone().map(|link| ("link".to_owned(), link)));
+        Alert { labels: self.warning_labels(check), link, ..alert }
     }
 
     /// The page or the ticket of a service of which this daemon probes no check.

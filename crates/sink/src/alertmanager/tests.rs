@@ -31,6 +31,7 @@ use crate::{
 mod evidence;
 mod rig;
 mod verdict;
+mod warnings;
 mod workloads;
 
 const ALONE: Place<'static> = Place {
@@ -651,6 +652,9 @@ fn a_valid_certificate_warns_and_then_pages_but_its_check_is_not_down() {
         firing(145),
         ["RollcallCertificateExpiry critical", "RollcallCertificateExpiry warning"]
     );
+    let key = format!("certificate-{}", expiry.millis() / 1000);
+    let findings = evaluate(&rig.alerter.rules, &rig.instances(), &[], start.after(145 * HOUR));
+    assert!(findings.firing.iter().all(|alert| alert.incident.as_deref() == Some(key.as_str())));
 
     // Its alert goes on when the check moves to another daemon, until the catalog shows the renewal.
     let (check, mut ledger) = (rig.world.check("a"), Ledger::default());

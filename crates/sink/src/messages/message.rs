@@ -67,6 +67,8 @@ pub(super) enum Kind {
     Incident,
     Certificate,
     NoResult,
+    /// Only templates see it. Such a message is stored as [`Self::NoResult`], which earlier releases can read.
+    Warning,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,6 +181,9 @@ pub(super) struct Bookkeeping {
     /// What its notice is about; `None` for an incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) topic: Option<Topic>,
+    /// The services that are still slow or warn, if it is about such.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) warned: Vec<ArcStr>,
     /// Whether it has gone to an address that the receiver no longer has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_untold: bool,
@@ -233,6 +238,11 @@ impl About {
 impl Message {
     pub(super) const fn topic(&self) -> Option<&Topic> {
         self.bookkeeping.topic.as_ref()
+    }
+
+    /// Whether it is about services that are slow or warn.
+    pub(super) const fn is_of_warnings(&self) -> bool {
+        matches!(self.topic(), Some(Topic::Warning(_)))
     }
 
     pub(super) const fn is_acknowledgement(&self) -> bool {
@@ -320,7 +330,7 @@ impl Message {
                 )
             }
             (Kind::Incident, _) => format!("Began {began} · incident {incident} · seen by {node}"),
-            (Kind::Certificate | Kind::NoResult, _) => format!("Seen by {node}"),
+            (Kind::Certificate | Kind::NoResult | Kind::Warning, _) => format!("Seen by {node}"),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Decides without I/O which messages about notices a receiver is due. `compose` words them.
 //!
-//! A notice is told when it begins, when it becomes urgent, and when there is evidence of its end.
+//! A notice is told when it begins, when it becomes urgent, and when there is evidence of its end. Several `warnings`
+//! share a message, so they have a plan of their own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,6 +11,7 @@ use std::{
 use arcstr::ArcStr;
 
 mod compose;
+mod warnings;
 
 use rollcall_judge::{
     alarm::Alarm,
@@ -23,6 +25,7 @@ use rollcall_monitor::{
     profiles::Profiles,
 };
 
+use self::warnings::WarningPlan;
 use super::{
     audience::Audience,
     message::{Event, Kind, Message, Severity},
@@ -54,6 +57,7 @@ pub(super) struct NoticePlan {
     waiting: BTreeMap<Topic, Millis>,
     /// When the end of each notice was told, for as long as it can relapse.
     ended: BTreeMap<Topic, Millis>,
+    warnings: WarningPlan,
 }
 
 /// A notice that has been told, and whose end has not.
@@ -73,6 +77,8 @@ pub(super) struct Outlook<'a> {
     /// What the leader of the cluster has told, if that is another daemon.
     pub(super) leaders: Option<&'a BTreeSet<Topic>>,
     pub(super) is_muted: &'a dyn Fn(&str) -> bool,
+    /// Whether the warning of a service neither begins nor ends.
+    pub(super) withholds_warning: &'a dyn Fn(&str) -> bool,
     /// Whether other daemons probe checks of a service.
     pub(super) is_shared: &'a dyn Fn(&str) -> bool,
     pub(super) now: Millis,
@@ -81,21 +87,24 @@ pub(super) struct Outlook<'a> {
 impl NoticePlan {
     /// Continues after these messages.
     pub(super) fn new(told: &[Arc<Message>]) -> Self {
-        let open = told.iter().filter_map(|message| {
+        let (of_warnings, others): (Vec<_>, Vec<_>) =
+            told.iter().partition(|message| message.is_of_warnings());
+        let open = others.into_iter().filter_map(|message| {
             let topic = message.topic()?.clone();
             Some((topic, OpenNotice::after(message)))
         });
-        Self { told: open.collect(), ..Self::default() }
+        Self { told: open.collect(), warnings: WarningPlan::new(of_warnings), ..Self::default() }
     }
 
     /// The topics that this daemon has told of and still sees. Of a check that has moved, its new owner has to tell.
     pub(super) fn topics(&self, notices: &Notices) -> BTreeSet<Topic> {
-        self.told.keys().filter(|topic| notices.due.contains_key(topic)).cloned().collect()
+        let told = self.told.keys().cloned().chain(self.warnings.topics());
+        told.filter(|topic| notices.due.contains_key(topic)).collect()
     }
 
     /// Whether no message can fall due by time alone.
     pub(super) fn is_idle(&self) -> bool {
-        self.told.is_empty() && self.waiting.is_empty()
+        self.told.is_empty() && self.waiting.is_empty() && self.warnings.is_idle()
     }
 
     /// The messages that are due now. They count as told from here on.
@@ -103,8 +112,10 @@ impl NoticePlan {
         let now = outlook.now;
         let waiting = std::mem::take(&mut self.waiting);
         self.ended.retain(|_, at| !has_passed(*at, RELAPSE, now));
+        let (warnings, others): (Vec<_>, Vec<_>) =
+            outlook.due().partition(|notice| notice.topic.warned().is_some());
         let mut present: BTreeMap<_, _> =
-            outlook.due().map(|notice| (notice.topic.clone(), notice)).collect();
+            others.into_iter().map(|notice| (notice.topic.clone(), notice)).collect();
         let mut due = Vec::new();
         for (topic, open) in &mut self.told {
             let notice = present.remove(topic);
@@ -127,10 +138,11 @@ impl NoticePlan {
                 self.waiting.insert(topic, since);
             }
         }
-        let due: Vec<_> = due.into_iter().map(Arc::new).collect();
+        let mut due: Vec<_> = due.into_iter().map(Arc::new).collect();
         for message in &due {
             self.note(message, now);
         }
+        due.extend(self.warnings.next(warnings, outlook));
         due
     }
 

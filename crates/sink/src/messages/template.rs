@@ -5,7 +5,11 @@ use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, value::Serde}
 use serde::{Serialize, de::IgnoredAny};
 use tracing::error;
 
-use super::{format::PLAIN, message::Message, wording::inert};
+use super::{
+    format::PLAIN,
+    message::{Kind, Message},
+    wording::inert,
+};
 
 /// Most instructions of one rendering, so that no loop holds up the daemon.
 const FUEL: u64 = 100_000;
@@ -75,6 +79,9 @@ impl Variables {
         let key = message.receivers_key().to_owned();
         let text = message.text(PLAIN);
         let mut message = Message { key, lines: None, ..message.clone() };
+        if message.is_of_warnings() {
+            message.kind = Kind::Warning;
+        }
         // Whoever registers an instance chooses its names.
         let make_inert = |name: &mut ArcStr| *name = inert(name).into();
         for service in &mut message.services {

@@ -12,15 +12,13 @@ use rollcall_monitor::{
 use rollcall_runtime::{cpu::Stopwatch, housekeeping};
 
 use super::{
-    Observed, SURVEY_EVERY, Survey, Surveyed, is_throttled, lacks_result,
+    Observed, SURVEY_EVERY, Survey, Surveyed, lacks_result,
     notices::{self, Silence},
+    warnings::Watch,
 };
 
 /// How long a check may be unknown or stale before that is told.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
-
-/// How long a target may answer nothing but 429 before that is told.
-const MAX_THROTTLED: Duration = Duration::from_secs(300);
 
 /// A survey uses at most one part in this many of a CPU.
 const SHARE: u32 = 100;
@@ -32,9 +30,8 @@ type Gaps = HashMap<Gap, Instant>;
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Gap {
     check: CheckKey,
-    /// The number of results before it, since one may come and go stale between two surveys. `None` while the
-    /// target throttles, because each 429 adds to that number.
-    results: Option<u64>,
+    /// The number of results before it, since one may come and go stale between two surveys.
+    results: u64,
 }
 
 impl Observed {
@@ -48,6 +45,7 @@ impl Observed {
     /// Surveys all checks again and again. Never returns.
     pub(crate) async fn survey(&self) {
         let mut gaps = Gaps::new();
+        let mut warnings = Watch::new();
         loop {
             let mut survey = Survey::new();
             let gaps_before = std::mem::take(&mut gaps);
@@ -59,7 +57,9 @@ impl Observed {
             for part in self.check_table.walk() {
                 for check in part {
                     let stats = check.slot.read_numbers();
-                    let mut silence = self.silence(&check, &stats, &gaps_before, &mut gaps);
+                    let throttling = warnings.look_at(&check, &stats);
+                    let mut silence =
+                        self.silence(&check, &stats, &gaps_before, &mut gaps).or(throttling);
                     let is_overdue = silence == Some(Silence::Overdue);
                     // The services that the daemon is cut off from share one notice, and get none of their own.
                     if is_overdue && cut_off.contains(check.service.as_str()) {
@@ -75,6 +75,8 @@ impl Observed {
                 stopwatch = Stopwatch::start();
             }
             notices::add_cut(&mut found, cut_off);
+            warnings.conclude(&mut found, |service| self.warns_in_cluster(service));
+            self.check_table.set_warnings(found.warnings());
             // Readers take another pointer for a change.
             if **self.survey.borrow() != survey {
                 self.survey.send_replace(Arc::new(survey));
@@ -92,12 +94,8 @@ impl Observed {
         before: &Gaps,
         gaps: &mut Gaps,
     ) -> Option<Silence> {
-        let (limit, results) = match self.max_silence(check, stats) {
-            Some(limit) => (limit, Some(stats.probes - stats.inconclusive)),
-            None if is_throttled(check, stats) => (MAX_THROTTLED, None),
-            None => return None,
-        };
-        let gap = Gap { check: check.key(), results };
+        let limit = self.max_silence(check, stats)?;
+        let gap = Gap { check: check.key(), results: stats.probes - stats.inconclusive };
         let since = before.get(&gap).copied().unwrap_or_else(Instant::now);
         gaps.insert(gap, since);
         Some(if since.elapsed() >= limit { Silence::Overdue } else { Silence::Tolerated })

@@ -35,15 +35,61 @@ impl Outlook<'_> {
     pub(super) fn message(&self, notice: &Notice, event: Event) -> Message {
         let Self { audience, now, .. } = *self;
         let services: Vec<_> = notice.services.iter().cloned().collect();
-        let Draft { kind, key, title, lines } = match &notice.topic {
+        let mut draft = match &notice.topic {
             Topic::Certificate(expiry) => Draft::of_certificate(notice, *expiry, &services, now),
             Topic::NoResult(reason) => Draft::of_no_result(notice, reason, &services, audience),
+            Topic::Warning(_) => return self.of_warnings(notice, &[]),
         };
-        let mut lines: Vec<_> = lines.iter().map(|line| inert(line)).collect();
         // The title names only the first few.
         if services.len() > MAX_NAMED {
-            lines.push(inert(&format!("Also: {}", list(&services[MAX_NAMED..], MAX_SERVICES))));
+            draft.lines.push(format!("Also: {}", list(&services[MAX_NAMED..], MAX_SERVICES)));
         }
+        self.complete(draft, notice, &services, event)
+    }
+
+    /// The first message about services that have begun to be slow or to warn together.
+    pub(super) fn of_warnings(&self, first: &Notice, further: &[Notice]) -> Message {
+        let all: Vec<_> = std::iter::once(first).chain(further).collect();
+        let services: Vec<_> = all.iter().flat_map(|notice| &notice.services).cloned().collect();
+        let draft = Draft::of_warnings(&all, &services, self);
+        let mut message = self.complete(draft, first, &services, Event::Opened);
+        message.bookkeeping.warned = services;
+        message
+    }
+
+    /// The message that says that the warnings of the services `over` have ended. It is the last if none is `left`.
+    pub(super) fn end_of_warnings(
+        &self,
+        last: &Message,
+        over: &[ArcStr],
+        left: Vec<ArcStr>,
+    ) -> Message {
+        let still =
+            (!left.is_empty()).then(|| inert(&format!("Not yet resolved: {}", names(&left))));
+        let mut end = Message {
+            event: if left.is_empty() { Event::Ended } else { Event::Improved },
+            title: inert(&format!("Resolved: {}", no_more_warnings(&names(over)))),
+            cause: Vec::new(),
+            lines: Some(still.into_iter().collect()),
+            services: over.iter().take(MAX_SERVICES).map(Service::named).collect(),
+            more_services: over.len().saturating_sub(MAX_SERVICES),
+            ..last.clone()
+        };
+        end.bookkeeping.warned = left;
+        end.due_at(self.now)
+    }
+
+    /// The message for a draft about these `services`. The `notice` is that of the first.
+    fn complete(
+        &self,
+        draft: Draft,
+        notice: &Notice,
+        services: &[ArcStr],
+        event: Event,
+    ) -> Message {
+        let Self { audience, now, .. } = *self;
+        let Draft { kind, key, title, lines } = draft;
+        let lines: Vec<_> = lines.iter().map(|line| inert(line)).collect();
         let first = services.first().cloned().unwrap_or_default();
         let about =
             About::of(self.profiles.get(&first).map(Arc::as_ref), &self.labels(notice, &first));
@@ -66,7 +112,7 @@ impl Outlook<'_> {
             more_services: services.len().saturating_sub(MAX_SERVICES),
             began: whole_seconds(now),
             duration: lasted(0),
-            link: match &services[..] {
+            link: match services {
                 [only] => audience.links.service(only),
                 _ => audience.links.overview(),
             },
@@ -110,6 +156,7 @@ impl Outlook<'_> {
                 format!("the certificate of {who} has been renewed")
             }
             Topic::Certificate(_) => format!("no check sees the old certificate of {who} any more"),
+            Topic::Warning(_) => no_more_warnings(who),
             Topic::NoResult(_) => match Cause::of(topic) {
                 // The message about a cut has named the services that it hid, if any, and so does its end.
                 Some(cause) if cause != Cause::CutOff || services.is_empty() => {
@@ -132,10 +179,35 @@ impl Draft {
         Self {
             kind: Kind::Certificate,
             // Daemons that see the same certificate open the same incident of a pager.
-            key: format!("certificate-{}", expiry / 1000),
+            key: notice.topic.certificate_key().unwrap_or_default(),
             title: format!("{whose} of {} expires in {}", names(services), left(expiry - now)),
             lines,
         }
+    }
+
+    /// The draft about warnings, of which each of the `services` has one.
+    fn of_warnings(all: &[&Notice], services: &[ArcStr], outlook: &Outlook<'_>) -> Self {
+        let symptoms: Vec<_> =
+            all.iter().map(|notice| notice.symptom.clone().unwrap_or_default()).collect();
+        let sentences = symptoms.iter().zip(services).map(|(symptom, name)| symptom.sentence(name));
+        let (title, lines) = if let ([only], [symptom]) = (all, &symptoms[..]) {
+            let example = (!only.example.is_empty()).then(|| only.example.clone());
+            (symptom.sentence(&names(services)), example.into_iter().collect())
+        } else {
+            let predicate = match symptoms.iter().filter(|symptom| symptom.is_slow).count() {
+                0 => "warn",
+                slow if slow == all.len() => "are slow",
+                _ => "are slow or warn",
+            };
+            let rest = services.get(MAX_SERVICES..).filter(|rest| !rest.is_empty());
+            let also = rest.map(|rest| format!("Also: {}", list(rest, MAX_SERVICES)));
+            let lines = sentences.take(MAX_SERVICES).chain(also).collect();
+            (format!("{} {predicate}", names(services)), lines)
+        };
+        // The first service may have another ticket before this one has ended for all.
+        let beginning = format!("{} {}", names(services), outlook.now);
+        let key = format!("warning-{:010x}", hash::check(&outlook.audience.node, &beginning) >> 24);
+        Self { kind: Kind::NoResult, key, title, lines }
     }
 
     /// The draft about checks without a result, or about a blind spot.
@@ -166,6 +238,10 @@ impl Draft {
         let key = format!("no-result-{:010x}", hash::check(&audience.node, reason) >> 24);
         Self { kind: Kind::NoResult, key, title, lines }
     }
+}
+
+fn no_more_warnings(who: &str) -> String {
+    format!("no check of {who} is slow or warns any more")
 }
 
 /// The title for services that lack a result. One about a cut mostly arrives when that is over.

@@ -1,10 +1,10 @@
-//! The messages about certificates, and about checks without a result.
+//! The messages about certificates, checks without a result, and services that are slow or warn.
 
 use std::collections::BTreeSet;
 
 use rollcall_judge::incident::testing::DAY;
 use rollcall_monitor::{
-    notices::{Notice, Topic},
+    notices::{Notice, Symptom, Topic},
     profiles::{Profile, Profiles},
 };
 
@@ -32,9 +32,19 @@ impl Rig {
         match topic {
             Topic::Certificate(_) => self.notices.certified.extend(services.clone()),
             Topic::NoResult(_) => self.notices.unheard.extend(services.clone()),
+            Topic::Warning(_) => unreachable!("a warning has a symptom"),
         }
         let example = "a.example:443".to_owned();
         self.notices.add(&Notice { is_urgent, ..Notice::new(topic, services, example) });
+    }
+
+    fn slow_down(&mut self, service: &str) {
+        let symptom = Symptom { is_slow: true, evidence: "2 s".to_owned() };
+        self.notices.add(&Notice::of_warning(service.into(), symptom, String::new()));
+    }
+
+    fn speed_up(&mut self, service: &str) {
+        self.notices.due.remove(&Topic::Warning(service.into()));
     }
 
     fn expiring(services: &str) -> Self {
@@ -53,6 +63,7 @@ impl Rig {
                 audience: &self.audience,
                 leaders: self.leaders.as_ref(),
                 is_muted: &|_| self.is_muted,
+                withholds_warning: &|_| self.is_muted,
                 is_shared: &|_| self.is_shared,
                 now: 20_000 * DAY + self.seconds * 1000,
             }));
@@ -240,4 +251,86 @@ fn a_long_cut_is_told_although_short_ones_have_kept_its_notice_open() {
     assert_eq!(rig.within(200), [update]);
     rig.notices = Notices::default();
     assert_eq!(rig.within(70), ["Resolved: no check of web lacks a result any more"]);
+}
+
+#[test]
+fn fifty_services_that_turn_slow_together_are_one_message_and_one_end() {
+    let mut rig = Rig::default();
+    let services: Vec<_> = (10..60).map(|nth| format!("s{nth}")).collect();
+    for half in services.chunks(25) {
+        for service in half {
+            rig.slow_down(service);
+        }
+        rig.is_silent_for(5);
+    }
+    assert_eq!(rig.within(3600), ["s10, s11, s12 and 47 more are slow"]);
+    assert_eq!(rig.all[0].lines()[1], "s11 is slow: 2 s");
+    rig.notices.due.clear();
+    let end = "Resolved: no check of s10, s11, s12 and 47 more is slow or warns any more";
+    assert_eq!(rig.within(3600), [end]);
+}
+
+#[test]
+fn a_lasting_warning_delays_neither_the_ticket_nor_the_end_of_another_service() {
+    let mut rig = Rig::default();
+    rig.slow_down("disk");
+    rig.slow_down("web");
+    assert_eq!(rig.within(15), ["disk and web are slow"]);
+    rig.slow_down("login");
+    assert_eq!(rig.within(15), ["login is slow: 2 s"]);
+    let stored = serde_json::to_string(&rig.all).unwrap();
+    rig.plan = NoticePlan::new(&serde_json::from_str::<Vec<_>>(&stored).unwrap());
+    for service in ["web", "login", "disk"] {
+        rig.speed_up(service);
+        let end = format!("Resolved: no check of {service} is slow or warns any more");
+        assert_eq!(rig.within(65), [end]);
+    }
+    let events: Vec<_> = rig.all.iter().map(|it| (it.event, it.key == rig.all[0].key)).collect();
+    assert_eq!(events[2..], [(Event::Improved, true), (Event::Ended, false), (Event::Ended, true)]);
+    assert!(rig.plan.is_idle());
+}
+
+#[test]
+fn a_warning_is_not_told_to_a_pager_nor_under_a_window_nor_after_the_leader() {
+    let silences: [fn(&mut Rig); 3] = [
+        |rig| rig.audience.min_notice_severity = Severity::Critical,
+        |rig| rig.is_muted = true,
+        |rig| rig.leaders = Some([Topic::Warning("web".into())].into()),
+    ];
+    for silence in silences {
+        let mut rig = Rig::default();
+        silence(&mut rig);
+        rig.slow_down("web");
+        rig.is_silent_for(3600);
+    }
+}
+
+#[test]
+fn lack_of_news_ends_no_warning() {
+    let doubts: [fn(&mut Rig); 4] = [
+        |rig| _ = rig.notices.unsettled.insert("web".into()),
+        |rig| _ = rig.notices.unheard.insert("web".into()),
+        |rig| rig.notices.is_incomplete = true,
+        |rig| rig.is_muted = true,
+    ];
+    for doubt in doubts {
+        let mut rig = Rig::default();
+        rig.slow_down("web");
+        assert_eq!(rig.within(15), ["web is slow: 2 s"]);
+        rig.speed_up("web");
+        doubt(&mut rig);
+        rig.is_silent_for(3600);
+    }
+}
+
+#[test]
+fn a_warning_is_stored_in_terms_that_earlier_releases_know_and_templates_see_its_kind() {
+    let mut rig = Rig::default();
+    rig.slow_down("web");
+    rig.within(15);
+    let stored = serde_json::json!(rig.all[0]);
+    assert_eq!(stored["kind"], "no_result");
+    assert_eq!(stored["memory"]["topic"], serde_json::json!({ "no_result": "warning/web" }));
+    let template = Template::new("{{ kind }}".to_owned(), false).unwrap();
+    assert_eq!(template.render(&rig.all[0]), "warning");
 }
