@@ -73,6 +73,21 @@ route:
         - matchers:
             - severity="warning"
           receiver: ticket
+    # Sites that share a certificate have the same `incident`, and are one page and one ticket.
+    - matchers:
+        - alertname="RollcallCertificateExpiry"
+        - severity="critical"
+        - incident=~".+"
+      receiver: page
+      group_by: [alertname, incident]
+      routes: *teams
+    - matchers:
+        - alertname="RollcallCertificateExpiry"
+        - severity="warning"
+        - incident=~".+"
+      receiver: ticket
+      group_by: [alertname, incident]
+      routes: *teams
     - matchers:
         - severity="critical"
       receiver: page
@@ -85,6 +100,12 @@ route:
         - alertname="RollcallTargetDown"
       receiver: ticket
       group_wait: 82s
+      routes: *teams
+    # Services that turn slow together are one notification. Each that begins or ends later sends another.
+    - matchers:
+        - alertname="RollcallServiceWarning"
+      receiver: ticket
+      group_by: [alertname]
       routes: *teams
     - matchers:
         - severity="warning"
@@ -147,13 +168,20 @@ inhibit_rules:
       - check=~".+"
     equal: [service_name, check, daemon]
 
+  # A service that is slow has one ticket.
+  - source_matchers:
+      - alertname="RollcallServiceWarning"
+    target_matchers:
+      - alertname="RollcallProbeLatencyHigh"
+    equal: [job, service_name]
+
   # A rule has stepped in for a daemon that could not deliver. When the daemon gets through
   # after all, its alert is no news.
   - source_matchers:
-      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown"
+      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown|RollcallServiceWarning"
       - daemon=""
     target_matchers:
-      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown"
+      - alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallCheckUnknown|RollcallServiceWarning"
       - daemon=~".+"
     equal: [alertname, service_name, check, protocol, target]
 

@@ -224,6 +224,7 @@ tests:
               check: https
               service_name: web
               target: web-1
+              incident: certificate-1209000
               severity: warning
             exp_annotations:
               summary: The certificate of a target expires soon.
@@ -234,6 +235,7 @@ tests:
               check: https
               service_name: web
               target: web-2
+              incident: certificate-435600
               severity: warning
             exp_annotations:
               summary: The certificate of a target expires soon.
@@ -262,6 +264,7 @@ tests:
               check: https
               service_name: web
               target: web-1
+              incident: certificate-258900
               severity: critical
             exp_annotations:
               summary: The certificate of a target expires soon.
@@ -272,6 +275,7 @@ tests:
               check: https
               service_name: web
               target: web-2
+              incident: certificate-300
               severity: critical
             exp_annotations:
               summary: The certificate of a target expires soon.

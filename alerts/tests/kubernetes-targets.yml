@@ -216,7 +216,7 @@ tests:
             value: 1
           - labels: '{alertname="RollcallTargetFlapping", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallCertificateExpiry", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop"}'
+          - labels: '{alertname="RollcallCertificateExpiry", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", incident="certificate-9000", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop"}'
             value: 1
           - labels: '{alertname="RollcallProbesStalled", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop"}'
             value: 1

@@ -1043,6 +1043,37 @@ groups:
             {{ $labels.service_name }} stay unknown or stale, or answer only 429. Their failure would go unnoticed.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckUnknown.md'
 
+      # The daemon has waited already, and exports 0 while the ticket may go on but not begin. `for` leaves
+      # the direct alert time to arrive. The second term also outlasts a restart or a failed scrape.
+      - alert: RollcallServiceWarning
+        expr: |
+          label_replace(
+            group by (job, target_namespace, service_name) (
+              rollcall_service_warning{service_name!="rollcall-peers"} == 1
+              unless on (job, instance, service_name)
+              rollcall_alert_delivered{alert="RollcallServiceWarning"} == 1
+              unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              or
+              last_over_time(rollcall_service_warning[150s])
+              and on (job, service_name) ALERTS{alertname="RollcallServiceWarning", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallServiceWarning"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (rollcall_service_warning)
+          ) ^ 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A service is slow or warns.
+          description: >-
+            {{ with printf "topk(1, last_over_time(rollcall_service_warning{job=%q, service_name=%q, symptom!=''}[1h]))"
+            $labels.job $labels.service_name | query }}{{ first . | label "symptom" }}{{ else
+            }}{{ $labels.service_name }} is slow or warns{{ end }}.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallServiceWarning.md'
+
       # max: every daemon that probes the target counts the same changes. round: increase()
       # extrapolates five changes to a little more.
       - alert: RollcallTargetFlapping
@@ -1123,6 +1154,9 @@ groups:
       # the last tenth. Where the lifetime is not exported, the days alone count. A restarted
       # daemon exports it only after the next handshake, so the last one is used. The chain is the
       # verified path, whose issuers may expire before the target's own certificate.
+      #
+      # `incident` has the moment of the expiry, as in the direct alert, so that the routes can make one
+      # notification of all targets with the same certificate.
       - alert: RollcallCertificateExpiry
         expr: |
           label_replace(label_replace(
@@ -1150,6 +1184,7 @@ groups:
         for: 1h
         labels:
           severity: warning
+          incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
           summary: The certificate of a target expires soon.
           description: >-
@@ -1186,6 +1221,7 @@ groups:
         for: 10m
         labels:
           severity: critical
+          incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
           summary: The certificate of a target expires soon.
           description: >-
