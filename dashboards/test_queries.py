@@ -349,6 +349,30 @@ class Figures(Case):
         ]
         self.answers(given, query("overview", "Targets unknown"), [({}, 1)])
 
+    def test_a_target_in_warning_is_not_called_healthy(self) -> None:
+        check = {"service_name": "login", "check": "http"}
+        given = [
+            series("rollcall_targets", 1, state="passing", **check),
+            series("rollcall_targets", 1, state="warning", **check),
+            series("rollcall_target_healthy", 1, target="fast", **check),
+            series("rollcall_target_healthy", 1, target="slow", **check),
+            series("rollcall_target_warning", 1, target="slow", **check),
+        ]
+        slow: Row = ({"target": "slow"}, 0.25)
+        self.answers(given, query("overview", "Targets healthy"), [({}, 1)])
+        note = {"note": "No target is known to fail, but some are in warning"}
+        for name in ("overview", "check", "target"):
+            self.answers(given, query(name, "Failing targets"), [(note, 0)])
+        shown: dict[tuple[str, str], list[Row]] = {
+            ("overview", "Check health"): [(check, 0.25)],
+            ("check", "Targets"): [slow, ({"target": "fast"}, 1)],
+            ("target", "State"): [slow],
+        }
+        for place, rows in shown.items():
+            self.answers(given, query(*place), rows)
+            words = panel(*place)["fieldConfig"]["defaults"]["mappings"][0]["options"]
+            self.assertEqual(words["0.25"]["text"], "Warning")
+
     def test_a_probe_that_fails_has_a_cause(self) -> None:
         causes: dict[str, dict[str, float]] = {
             "its certificate has expired": {"ssl_earliest_cert_expiry": 1},
