@@ -20,7 +20,7 @@ pub mod timing;
 use rollcall_model::Millis;
 
 pub use self::hold::Hold;
-pub(crate) use self::hold::Inputs;
+pub(crate) use self::hold::{ErrorSpan, Inputs};
 use self::{
     downtime::Downtime,
     hold::Wait,
@@ -68,6 +68,9 @@ pub struct Tracker {
     downtime: Downtime,
     /// The end of the outage behind the last page. It is kept after that has closed.
     recovery: Option<Recovery>,
+    /// While the page is open for errors that seem to be over: their last failure. It takes many probes to be sure of
+    /// that, and the page closes no later for it.
+    faded: Option<Millis>,
     /// How often the page has opened without having closed in between.
     openings: u32,
     /// Whether a probe has failed while the page was closing.
@@ -111,6 +114,7 @@ impl Tracker {
         self.downtime.follow(inputs.is_current, now);
         // An instance whose result is pending may well fail too, and lack of news is no recovery.
         if self.state == State::Open && inputs.health.may_page() {
+            self.faded = inputs.errors.filter(|_| !inputs.is_current).map(|span| span.last_failed);
             return;
         }
         if !inputs.health.pages() {
@@ -120,6 +124,7 @@ impl Tracker {
             Some(wait) => self.stand_down(Some(wait), now),
             None => self.open(),
         }
+        self.downtime.seen = (self.hold() == Some(Hold::Delayed)).then_some(inputs.seen_failing);
     }
 
     /// Applies the sample in which the service has ceased to fail.
@@ -137,7 +142,8 @@ impl Tracker {
     /// Enters the state for a page that is not to be open, because it is held by `wait` or is not due.
     fn stand_down(&mut self, wait: Option<Wait>, now: Millis) {
         if self.state == State::Open {
-            self.recovery = Some(Recovery { began: now, last_error: None });
+            let began = self.faded.take().unwrap_or(now).min(now);
+            self.recovery = Some(Recovery { began, last_error: None });
         }
         self.state = match self.state {
             State::Open | State::Closing { .. } => State::Closing { relapse: wait },

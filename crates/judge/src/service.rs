@@ -85,7 +85,7 @@ pub struct Verdict {
     pub condition: Condition,
     /// Whether somebody is to be woken. A service that is down always pages.
     pub pages: bool,
-    /// The percentage of instances that should pass and do not, rounded down, or that of intermittent errors.
+    /// The percentage of instances that should pass and do not, rounded down, or that of the probes that fail.
     pub(crate) impaired: u8,
 }
 
@@ -101,8 +101,16 @@ impl Verdict {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
     states: [u32; State::COUNT],
-    /// The percentage of intermittent errors at those that serve; zero unless `error_rate` has found them.
-    errors: u8,
+    errors: Share,
+}
+
+/// The errors of a service, as `error_rate` has measured them. The default is that it has none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Share {
+    /// The percentage of its probes that fail, at all instances.
+    pub percent: u8,
+    /// How many instances err and serve at the moment. They count as failing.
+    pub serving: usize,
 }
 
 impl Counts {
@@ -125,13 +133,13 @@ impl Counts {
         self.states[state as usize] += 1;
     }
 
-    pub const fn with_errors(self, percent: u8) -> Self {
-        Self { errors: percent, ..self }
+    pub const fn with_errors(self, errors: Share) -> Self {
+        Self { errors, ..self }
     }
 
-    /// The percentage of intermittent errors, if it pages only for them.
-    pub fn errors(&self) -> Option<u8> {
-        (self.errors > 0 && !self.with_errors(0).pages()).then_some(self.errors)
+    /// The percentage of probes that fail, if instances err. That says more than how many are critical at the moment.
+    pub const fn errors(&self) -> Option<u8> {
+        if self.errors.percent > 0 { Some(self.errors.percent) } else { None }
     }
 
     pub fn serving(&self) -> usize {
@@ -156,7 +164,7 @@ impl Counts {
         self.serving() + self.failing() + self.without_result()
     }
 
-    /// Whether more instances fail than serve or may serve, or there are intermittent errors.
+    /// Whether more instances are critical or err than serve well or may serve.
     pub fn pages(&self) -> bool {
         self.pages_without(0)
     }
@@ -171,16 +179,15 @@ impl Counts {
 
     /// Whether it would page if so many of the failing instances served.
     pub(crate) fn pages_without(&self, recovered: usize) -> bool {
-        let is_outnumbered =
-            self.failing().saturating_sub(recovered) > self.may_serve() + recovered;
-        self.errors > 0 || is_outnumbered
+        let erring = self.errors.serving.min(self.may_serve());
+        self.failing().saturating_sub(recovered) + erring > self.may_serve() - erring + recovered
     }
 
     pub fn verdict(&self) -> Verdict {
         let bad = self.sum(&[State::Warning, State::Stale, State::Inconclusive, State::Critical]);
         let (serves, pages) = (self.serving() > 0, self.pages());
         let condition = match (serves, pages) {
-            (true, false) if bad == 0 => Condition::Up,
+            (true, false) if bad == 0 && self.errors().is_none() => Condition::Up,
             (true, _) => Condition::Degraded,
             (false, true) => Condition::Down,
             _ if self.in_service() == 0 && self.sum(&[State::Maintenance]) > 0 => {
@@ -190,7 +197,7 @@ impl Counts {
             (false, false) => Condition::Unknown,
         };
         let impaired = bad * 100 / (bad + self.sum(&[State::Passing])).max(1);
-        let impaired = u8::try_from(impaired).unwrap_or(100).max(self.errors);
+        let impaired = u8::try_from(impaired).unwrap_or(100).max(self.errors.percent);
         Verdict { condition, pages, impaired }
     }
 
@@ -251,11 +258,17 @@ mod tests {
     }
 
     #[test]
-    fn intermittent_errors_page_and_are_no_downtime() {
-        let erring = counts("passing passing passing").with_errors(30);
-        assert_eq!(erring.verdict(), Verdict { condition: Degraded, pages: true, impaired: 30 });
-        assert_eq!(erring.errors(), Some(30));
-        assert_eq!(counts("passing critical critical").with_errors(30).errors(), None);
+    fn an_instance_that_errs_counts_like_a_critical_one_and_is_no_downtime() {
+        for (states, serving, pages) in [
+            ("passing passing passing", 3, true),
+            ("passing passing passing", 2, true),
+            ("passing passing passing", 1, false),
+            ("passing passing critical", 1, true),
+            ("passing passing", 1, false),
+        ] {
+            let verdict = counts(states).with_errors(Share { percent: 40, serving }).verdict();
+            assert_eq!(verdict, Verdict { condition: Degraded, pages, impaired: 40 }, "{states}");
+        }
     }
 
     #[test]

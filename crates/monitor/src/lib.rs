@@ -144,7 +144,7 @@ impl Monitor {
             detail = observation.detail.as_deref(),
             "Probe finished"
         );
-        self.check_table.test_for_errors(check, machine, observation);
+        self.check_table.meter(check, machine, observation);
         let mut recording = self.check_table.recent().begin();
         let (verdict, was_wavering) = (machine.verdict(), machine.is_wavering());
         let change = machine.observe(&check.definition.thresholds, observation.outcome);

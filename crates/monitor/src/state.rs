@@ -30,6 +30,7 @@ pub use attempts::Kept;
 pub(crate) use class::Extras;
 pub use class::{ClassState, ClassTotals, DURATION_BUCKETS};
 pub use lifetimes::Lifetimes;
+pub(crate) use errors::Running;
 pub use sample::Sample;
 use time::Counted;
 pub use time::Times;

@@ -17,6 +17,7 @@ mod rate_limits;
 mod reminders;
 mod scenes;
 mod script;
+mod sick;
 mod teams;
 mod timelines;
 mod together;
@@ -108,11 +109,11 @@ fn first_ring(heard: &Heard, receiver: Receiver, since: Ms) -> Option<Ms> {
 }
 
 #[test]
-fn thirty_percent_of_errors_on_three_instances_page_within_five_minutes() {
+fn thirty_percent_of_errors_on_three_instances_page_within_three_minutes() {
     let all = seeds(10, 100);
     let late = find(all.clone(), |seed| {
-        let mut script = Script::only("assets", seed, 6 * MINUTE);
-        script.errors("assets", MINUTE..6 * MINUTE, 300);
+        let mut script = Script::only("assets", seed, 4 * MINUTE);
+        script.errors("assets", MINUTE..script.length, 300);
         let heard = play(&script);
         let rings =
             [Receiver::Pager, Receiver::Alertmanager].map(|it| first_ring(&heard, it, MINUTE));
@@ -149,12 +150,13 @@ fn one_failed_probe_costs_a_single_address_a_few_more_and_pages_nobody() {
 
 /// `ERROR_HOURS=720` makes it a month. `judge::error_rate` plays that to the test alone.
 #[test]
-fn hours_with_one_percent_of_errors_page_nobody() {
+fn hours_with_one_percent_of_errors_and_of_slow_answers_tell_nobody() {
     let hours: Ms = std::env::var("ERROR_HOURS").map_or(1, |it| it.parse().unwrap());
     let faults = find(seeds(2, 20), |seed| {
         let mut script = Script::only("assets", seed, hours * 60 * MINUTE);
-        script.noise = 10;
-        fault_of(&script)
+        (script.noise, script.slow_noise) = (10, 10);
+        let heard = play(&script);
+        (!heard.pages.is_empty() || !heard.chat.is_empty()).then(|| heard.log.join("\n"))
     });
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
 }

@@ -112,9 +112,14 @@ impl Catalog {
             && members.all(|alive| clock::now().since(alive.since()) < STARTUP)
     }
 
-    /// Puts the errors that this daemon has found on the board, or takes them off if there are none.
+    /// Puts this daemon's errors on the board, or takes them off if there are none. Those that are only suspected are
+    /// there while they are being measured, so that the others measure their part too.
     fn announce_errors(&self, own: &[Errors]) {
-        let found = own.iter().filter(|errors| errors.percent > 0).take(MAX_ERRORS);
+        let is_shared = |errors: &&Errors| {
+            errors.percent.max(errors.likely_percent) > 0
+                || (errors.wants_results && !errors.is_isolated)
+        };
+        let found = own.iter().filter(is_shared).take(MAX_ERRORS);
         // Without what changes with every failure, since each change is a write.
         let steady = found.map(|errors| Errors {
             last_failed: errors.last_failed - errors.last_failed % 10_000,

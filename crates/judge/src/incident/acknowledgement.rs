@@ -14,7 +14,7 @@ use super::{
     record::{Incident, Member},
     sample::Failing,
 };
-use crate::service::Health;
+use crate::{error_rate::NOTABLE, service::Health};
 
 /// Stands for a name that is not known.
 pub const ANONYMOUS: &str = "anonymous";
@@ -206,12 +206,9 @@ impl Member {
             self.worsened = now;
         }
 
-        if health.errors().is_some() {
-            self.was_intermittent = true;
-        }
-        // Errors may take down all instances for a moment, so only a failure that lasts is an outage.
-        if self.was_intermittent && health.serving() == 0 && failing.has_lasted(now) {
-            self.was_intermittent = false;
+        // Errors that are nearly an outage look like one now and then.
+        let had_errors = self.description.errors.is_some_and(|percent| percent + NOTABLE <= 100);
+        if had_errors && health.is_down() {
             self.worsened = self.worsened.max(failing.latest);
         }
     }
@@ -225,7 +222,7 @@ impl Member {
         }
         let has_further = failing.count > self.failing;
         let is_new = self.description.facts.is_empty();
-        let began = failing.errors.as_ref().map_or(failing.latest, |errors| errors.since);
+        let began = failing.tipped_at();
         ((has_further || is_new) && began > self.worsened).then_some(began)
     }
 }

@@ -15,7 +15,7 @@ use super::{
     sample::{Failing, Sample},
 };
 use crate::{
-    page::timing::{EXCHANGE, LOOK_AROUND, PROBE, SCHEDULED_PROBE, has_passed},
+    page::timing::{EXCHANGE, LOOK_AROUND, PROBE, SCHEDULED_PROBE, TOGETHER, has_passed},
     service::Health,
 };
 
@@ -108,8 +108,32 @@ impl<'a> Prospect<'a> {
     pub(super) fn is_cause_open(&self) -> bool {
         let surroundings = &self.outlook.sample.surroundings;
         !self.dependencies().is_empty()
+            || self.doubts_dependency()
             || self.awaits_trace()
             || self.open_places().iter().any(|open| !surroundings.is_lost(open.place))
+    }
+
+    /// Whether a dependency has just failed a probe, and may turn out to have errors. One pass does not clear it then. A
+    /// single failure there is no reason to wait, unless the service itself seems to have errors.
+    pub(super) fn doubts_dependency(&self) -> bool {
+        let Outlook { sample, now, .. } = *self.outlook;
+        let is_suspected = |service: &str| sample.suspected.contains_key(service);
+        let may_err = |dependency: &&ArcStr| {
+            (is_suspected(self.service) || is_suspected(dependency))
+                && sample.last_failure_of(dependency).is_some_and(|at| !has_passed(at, TOGETHER, now))
+                && !sample.pages(dependency)
+        };
+        self.is_unexplained() && sample.upstream_of(self.service).iter().any(may_err)
+    }
+
+    /// Whether probes are about to show if the service has errors, which would make its ticket a page or needless.
+    pub(super) fn is_being_measured(&self) -> bool {
+        self.outlook.sample.undecided.contains_key(self.service) && !self.health.pages()
+    }
+
+    /// One that has outlasted the outage of a dependency is known to fail by itself.
+    const fn is_unexplained(&self) -> bool {
+        self.member.dependency.is_none() && self.member.outlasted.is_none()
     }
 
     /// Whether further instances or services may be about to fail with it.
@@ -142,6 +166,7 @@ impl<'a> Prospect<'a> {
     fn awaits_passing(&self) -> bool {
         self.has_unprobed_instances()
             && self.health.pages()
+            && self.health.errors().is_none()
             && !has_passed(self.failing.latest, 2 * PROBE, self.outlook.now)
     }
 
@@ -152,8 +177,6 @@ impl<'a> Prospect<'a> {
 
     fn dependencies(&self) -> Vec<ArcStr> {
         let sample = self.outlook.sample;
-        // One that has outlasted the outage of a dependency is known to fail by itself.
-        let is_unexplained = self.member.dependency.is_none() && self.member.outlasted.is_none();
         let cleared_from = self.member.since + self.failing.dependency_lag;
         let may_be_down = |dependency: &&ArcStr| {
             let health = sample.health_of(dependency);
@@ -163,7 +186,7 @@ impl<'a> Prospect<'a> {
         let declared = sample
             .declared
             .get(self.service)
-            .filter(|_| is_unexplained && self.is_within(LOOK_AROUND));
+            .filter(|_| self.is_unexplained() && self.is_within(LOOK_AROUND));
         declared.into_iter().flatten().filter(may_be_down).cloned().collect()
     }
 

@@ -1,7 +1,7 @@
 //! Words how one service fails, and keeps that as the [`Description`] of its member.
 //!
 //! A description is that of the failure's worst moment, so a recovery does not rewrite it. It is also left alone for
-//! slight changes, since each change is saved. `cause` puts the descriptions of an incident's members together.
+//! slight changes, since each change is saved. Only errors are described as they are now, until they end. `cause` puts the descriptions of an incident's members together.
 
 use std::cmp::Reverse;
 
@@ -13,7 +13,12 @@ use super::{
     stated::StatedCause,
     why::Why,
 };
-use crate::{error_rate::Errors, page::Hold, reason::with_reason, service::Health};
+use crate::{
+    error_rate::{Errors, NOTABLE},
+    page::{Hold, timing::TOGETHER},
+    reason::with_reason,
+    service::Health,
+};
 
 /// The subject of a sentence about some of a number of things.
 struct Subject {
@@ -44,9 +49,8 @@ impl Member {
     pub(super) fn update(&mut self, service: &str, failing: &Failing, health: Health) {
         self.failing = failing.count;
         self.keep_errors(failing.errors.as_ref());
-        let pages_only_for_errors = health.errors().is_some();
-        if pages_only_for_errors && let Some(errors) = &failing.errors {
-            self.describe_errors(errors, health.in_service());
+        if let Some(errors) = &failing.errors {
+            self.describe_errors(errors, health);
         } else if let Some(cause) = &failing.stated_cause {
             self.describe_stated(service, cause, failing, health);
         } else {
@@ -74,7 +78,7 @@ impl Member {
         let is_recovering = failing.count < old.failing;
         let says_less = failing.count == old.failing && failing.is_undescribed;
         // Errors have paged, which is worse than a few critical instances that do not.
-        let is_milder_than_errors = old.errors.is_some() && !health.pages();
+        let is_milder_than_errors = old.errors.is_some() && !old.is_ticket && !health.pages();
         if is_recovering || says_less || is_milder_than_errors {
             return;
         }
@@ -114,7 +118,7 @@ impl Member {
         self.peak = self.peak.max(failing.count);
         let old = &self.description;
         // Only an outage keeps its worst moment. What is merely degraded may be so for weeks, for changing reasons.
-        let has_outage_on_record = old.failing > 0 && !old.is_stated_ticket;
+        let has_outage_on_record = old.failing > 0 && !old.is_ticket;
         let is_as_bad = health.pages() && failing.count >= old.failing;
         if has_outage_on_record && !is_as_bad {
             return;
@@ -127,7 +131,7 @@ impl Member {
             total: health.in_service(),
             instances: failing.instances.clone(),
             why: Some(Why::of_verdict(&cause.text)),
-            is_stated_ticket: !health.pages(),
+            is_ticket: !health.pages(),
             is_node,
             is_affected: failing.is_affected(),
             has_failed_fix: cause.has_failed_fix,
@@ -137,12 +141,21 @@ impl Member {
         };
     }
 
-    /// Describes intermittent errors at a service of `total` instances, whenever their percentage changes.
-    fn describe_errors(&mut self, errors: &Errors, total: usize) {
+    /// Describes errors, whenever their percentage changes.
+    fn describe_errors(&mut self, errors: &Errors, health: Health) {
         let Errors { service, percent, reason, detail, .. } = errors;
-        if self.description.errors == Some(*percent) {
+        let old = &self.description;
+        let is_unchanged = old.errors == Some(*percent) && old.is_ticket != health.pages();
+        let is_milder_than_page = old.health().pages() && !health.pages();
+        if is_unchanged || is_milder_than_page {
             return;
         }
+        // Instances that were critical when the errors had just begun only show their bad luck.
+        let is_real = old.errors.is_some() || errors.since - self.since > TOGETHER;
+        if is_real && self.worst.as_ref().is_none_or(|worst| worst.percent() < old.percent()) {
+            self.worst = Some(Box::new(old.clone()));
+        }
+        let total = health.in_service();
         let text = format!("about {percent} % of the requests to {service} fail with {reason}");
         self.peak = self.peak.max(errors.targets.min(total));
         self.description = Description {
@@ -150,9 +163,26 @@ impl Member {
             detail: detail.to_string(),
             why: Some(Why::of_errors(reason)),
             errors: Some(*percent),
+            is_ticket: !health.pages(),
             facts: vec![Fact { kind: Kind::Failure, text }],
             ..Description::default()
         };
+    }
+}
+
+impl Member {
+    /// Takes the description of its worst time, if that was much worse than the last.
+    pub(super) fn recall_worst(&mut self) {
+        let notable = self.description.percent() + NOTABLE;
+        if let Some(worst) = self.worst.take().filter(|worst| worst.percent() >= notable) {
+            self.description = *worst;
+        }
+    }
+}
+
+impl Description {
+    fn percent(&self) -> u8 {
+        self.health().failing_percent()
     }
 }
 

@@ -14,7 +14,7 @@ use rollcall_model::Millis;
 use super::sample::Failing;
 use crate::{
     page::timing::{SCHEDULED_PROBE, has_passed},
-    service::{Health, State},
+    service::State,
 };
 
 /// Most services in [`Firing::now_down`].
@@ -79,7 +79,7 @@ impl Firing {
 
     /// Names each check that fails at most of its targets. If there is none, the page keeps its checks, or else names
     /// the one that fails most.
-    pub(super) fn name_checks(&mut self, failing: &Failing, health: Health) {
+    pub(super) fn name_checks(&mut self, failing: &Failing) {
         let majority = failing.checks.iter().filter(|(_, targets)| targets.counts.pages());
         let mut names: BTreeSet<_> = majority.map(|(id, _)| id.clone()).collect();
         // Another name would be another alert for the same outage. So a check that is named stays, unless it has
@@ -93,7 +93,7 @@ impl Firing {
             }
         }
         if names.is_empty()
-            && let Some(worst) = worst_check(failing, health)
+            && let Some(worst) = worst_check(failing)
         {
             names.insert(worst.clone());
         }
@@ -105,10 +105,8 @@ impl Firing {
 
 /// The check with the intermittent errors for which a service pages, or else the one that fails at most targets. Of
 /// equals, that is the one which failed first.
-fn worst_check(failing: &Failing, health: Health) -> Option<&ArcStr> {
-    if health.errors().is_some()
-        && let Some(errors) = &failing.errors
-    {
+fn worst_check(failing: &Failing) -> Option<&ArcStr> {
+    if let Some(errors) = &failing.errors {
         return Some(&errors.check);
     }
     let critical = failing.checks.iter().filter(|(_, targets)| targets.counts.failing() > 0);

@@ -8,7 +8,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    mem,
     sync::Arc,
 };
 
@@ -35,7 +34,10 @@ use super::{
 };
 use crate::{
     error_rate::Errors,
-    page::timing::{ABSENCE, BURST_TIME, RELAPSE},
+    page::{
+        Page,
+        timing::{ABSENCE, BURST_TIME, RELAPSE},
+    },
 };
 
 /// All incidents, with what else has to outlast a restart. It is stored: a new field needs a default.
@@ -49,9 +51,6 @@ pub struct History {
     /// The new instances whose failures do not count yet, in the order of their keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     starting: Vec<StartingInstance>,
-    /// The dependencies and dependents that are suspected of intermittent errors, with since when.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    suspected: BTreeMap<ArcStr, Millis>,
     #[serde(default, skip_serializing_if = "Rings::is_empty")]
     rings: Rings,
 }
@@ -85,7 +84,6 @@ impl History {
         self.close_ended(now);
         self.forget_old(now);
         self.note_starting(&sample, is_warming_up);
-        self.note_suspected(&mut sample, now, is_warming_up);
         self.end_recovered(&sample, now, is_warming_up);
 
         let active_before = self.active.len();
@@ -123,10 +121,11 @@ impl History {
         !self.active.is_empty()
     }
 
-    /// The intermittent errors that have been found, and may still be going on.
+    /// The errors that have paged, and may still be going on.
     pub fn errors(&self, now: Millis) -> Vec<Errors> {
         let members = self.active.iter().flat_map(|incident| incident.services.values());
-        let found = members.filter_map(|member| member.errors.as_ref());
+        let paging = members.filter(|member| member.tracker.page() == Page::Open);
+        let found = paging.filter_map(|member| member.errors.as_ref());
         found.filter(|errors| now - errors.last_failed < ABSENCE).cloned().collect()
     }
 
@@ -169,29 +168,6 @@ impl History {
         let present = sample.starting.iter().map(|(key, newcomer)| (*key, newcomer.since));
         let by_key: BTreeMap<_, _> = kept.chain(present).collect();
         self.starting = by_key.into_iter().map(StartingInstance::from).collect();
-    }
-
-    /// Keeps the suspicions of errors that bear on dependencies. After a restart they are put back into the sample
-    /// until new probes can renew them, or a dependent would page for the errors of its dependency.
-    fn note_suspected(&mut self, sample: &mut Sample, now: Millis, is_warming_up: bool) {
-        if is_warming_up {
-            for (service, since) in mem::take(&mut self.suspected) {
-                let errors = Errors {
-                    service: service.clone(),
-                    since,
-                    last_failed: now,
-                    ..Errors::default()
-                };
-                sample.suspected.entry(service).or_insert(errors);
-            }
-        }
-        let related = sample
-            .declared
-            .iter()
-            .flat_map(|(dependent, dependencies)| dependencies.iter().chain([dependent]));
-        let suspected =
-            related.filter_map(|name| Some((name.clone(), sample.suspected.get(name)?.since)));
-        self.suspected = suspected.collect();
     }
 
     /// Ends the members whose services have recovered or have been removed.

@@ -1,8 +1,9 @@
-//! When each service was down, and which of its dependents did without it.
+//! When each service was out, and which of its dependents did without it. A service is out while its verdict pages, be
+//! that for dead instances or for errors.
 //!
 //! `grouping` blames the failure of a dependent on an [`Outage`] of its dependency. But a dependency that stays down,
 //! such as a dead cache, must not hide every later failure of its dependents. So a dependent that has served for
-//! [`TOGETHER`] while the dependency was down is noted as unaffected by that outage.
+//! [`TOGETHER`] while the dependency was out is noted as unaffected by that outage, until the outage gets much worse.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +13,32 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::Millis;
 
 use super::{membership::Memberships, record::Member, sample::Sample};
-use crate::page::timing::{ERRORS_TOGETHER, MAX_GRACE, TOGETHER};
+use crate::{
+    error_rate::NOTABLE,
+    page::timing::{MAX_GRACE, TOGETHER, together_at},
+    service::Health,
+};
 
-/// The outages of the services that are down, or have been within [`MAX_GRACE`].
+/// The outages of the services that are out, or have been within [`MAX_GRACE`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Outages {
     by_service: BTreeMap<ArcStr, Outage>,
 }
 
-/// A time in which a service was down. Relapses continue it, so a crash loop is one outage.
+/// A time in which a service was out. Relapses continue it, so a crash loop is one outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Outage {
-    /// When the service first went down.
+    /// When the service first went out.
     pub(super) since: Millis,
-    /// When it last recovered; `None` while it is down.
+    /// When it last recovered; `None` while it is out.
     pub(super) until: Option<Millis>,
+    /// The least percentage of its probes that have passed. Earlier releases knew only outages with none.
+    #[serde(default)]
+    least_passing: u8,
+    /// When that last fell notably. What dependents did before says nothing about the time since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    worsened: Option<Millis>,
     /// The latest relapse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     relapse: Option<Relapse>,
@@ -78,8 +89,13 @@ impl Outages {
         self.end_recovered(sample, now, is_warming_up);
         // Just after a start, dependents have not had the time to be probed, so their grace goes on.
         if !is_warming_up {
-            self.by_service
-                .retain(|_, outage| outage.until.is_none_or(|until| now < until + MAX_GRACE));
+            // A page that probes keep from closing shows that the service is still not well.
+            let has_page = |name: &ArcStr| {
+                memberships.get(name).is_some_and(|known| known.member.tracker.page().is_firing())
+            };
+            self.by_service.retain(|name, outage| {
+                outage.until.is_none_or(|until| now < until + MAX_GRACE) || has_page(name)
+            });
         }
 
         // This comes before `begin`, since a dependent that goes down in this very sample has served until now.
@@ -90,11 +106,11 @@ impl Outages {
                 continue;
             }
             let member = memberships.get(dependent).map(|membership| membership.member);
-            if let Some(served) = self.served(sample, dependent, member, now) {
+            if let Some(served) = self.served(sample, dependent, member) {
                 all_served.push(served);
             }
         }
-        self.begin(sample);
+        self.begin(sample, memberships, now);
         for served in all_served {
             self.note_unaffected(sample, served);
         }
@@ -107,30 +123,41 @@ impl Outages {
         }
     }
 
-    /// Ends the outages of the services that have been removed, or that serve again and are no longer
-    /// [down](Sample::is_down).
+    /// Ends the outages of the services that have been removed, or that serve again and no longer page.
     fn end_recovered(&mut self, sample: &Sample, now: Millis, is_warming_up: bool) {
         for (name, outage) in &mut self.by_service {
-            let serves = sample.health_of(name).serving() > 0 && !sample.is_down(name);
+            let health = sample.health_of(name);
+            let serves = health.serving() > 0 && !health.pages();
             if serves || sample.end_of(name, is_warming_up).is_some() {
                 outage.until.get_or_insert(now);
             }
         }
     }
 
-    /// Begins an outage, or a relapse of its recent one, for each service that has gone down.
-    fn begin(&mut self, sample: &Sample) {
+    /// Begins an outage, or a relapse of its recent one, for each service that has gone out.
+    fn begin(&mut self, sample: &Sample, memberships: &Memberships<'_>, now: Millis) {
+        let has_long_failed = |dependent: &ArcStr| {
+            let member = memberships.get(dependent).map(|membership| membership.member);
+            member.is_some_and(|member| member.ended.is_none() && member.since + TOGETHER < now)
+        };
         for (name, failing) in &sample.failing {
-            if !sample.is_down(name) {
+            let health = sample.health_of(name);
+            if !health.pages() {
                 continue;
             }
-            // A service goes down with the last of its instances.
-            let since = failing.latest;
-            let new = Outage { since, ..Outage::default() };
+            let since = failing.tipped_at();
+            let passing = passing_percent(health);
+            let new = Outage { since, least_passing: passing, ..Outage::default() };
             let outage = self.by_service.entry(name.clone()).or_insert(new);
             if let Some(recovered) = outage.until.take() {
                 let down_before = outage.down_between(outage.since, recovered);
-                outage.relapse = Some(Relapse { since, down_before });
+                outage.relapse = Some(Relapse { since: since.max(recovered), down_before });
+            }
+            let has_become_total = passing == 0 && outage.least_passing > 0;
+            if has_become_total || passing + NOTABLE <= outage.least_passing {
+                outage.least_passing = passing;
+                outage.worsened = Some(now);
+                outage.unaffected.retain(has_long_failed);
             }
         }
     }
@@ -138,9 +165,9 @@ impl Outages {
     /// Notes a dependent as unaffected by each outage of its dependencies through which it has served for long enough.
     fn note_unaffected(&mut self, sample: &Sample, served: Served<'_>) {
         for dependency in &sample.declared[served.dependent] {
-            if let Some(outage) = self.by_service.get_mut(dependency)
-                && outage.down_between(served.since, served.until) >= TOGETHER
-            {
+            let Some(outage) = self.by_service.get_mut(dependency) else { continue };
+            let since = served.since.max(outage.worsened.unwrap_or(Millis::MIN));
+            if outage.down_between(since, served.until) >= margin_of(sample, dependency) {
                 outage.unaffected.insert(served.dependent.clone());
             }
         }
@@ -153,11 +180,10 @@ impl Outages {
         sample: &Sample,
         dependent: &'a ArcStr,
         member: Option<&Member>,
-        now: Millis,
     ) -> Option<Served<'a>> {
         let last_passed = last_telling_pass(sample, dependent, member)?;
         // Between intermittent errors, a success shows nothing.
-        let until = match errors_since(sample, dependent, member, now) {
+        let until = match errors_since(sample, dependent) {
             Some(errors_began) => last_passed.min(errors_began),
             None => last_passed,
         };
@@ -183,6 +209,22 @@ impl Outage {
     }
 }
 
+/// How far the first failed probe of a service, or of one that it takes along, may be from the beginning of its outage.
+pub(super) fn margin_of(sample: &Sample, service: &str) -> Millis {
+    sample.health_of(service).errors().map_or(TOGETHER, together_at)
+}
+
+/// The percentage of a service's probes that pass, as far as its dependents can rely on that.
+fn passing_percent(health: Health) -> u8 {
+    match health {
+        // The pods that still serve may only not have been probed yet, and nobody can ask for that.
+        Health::Stated { .. } => 0,
+        // It takes a minute to know that errors have become an outage, and dependents fail before that.
+        Health::Counted(counts) if counts.serving() == 0 => 0,
+        Health::Counted(_) => 100 - health.failing_percent(),
+    }
+}
+
 /// The latest success of a dependent that may show it to do without its dependencies.
 fn last_telling_pass(sample: &Sample, dependent: &str, member: Option<&Member>) -> Option<Millis> {
     let has_paged =
@@ -197,19 +239,8 @@ fn last_telling_pass(sample: &Sample, dependent: &str, member: Option<&Member>) 
     if failing.count > failed_before { failing.last_passed } else { None }
 }
 
-/// Since when a dependent has intermittent errors. Errors that are only suspected count while they are new, or while
-/// they go on and the dependent follows a dependency.
-fn errors_since(
-    sample: &Sample,
-    dependent: &str,
-    member: Option<&Member>,
-    now: Millis,
-) -> Option<Millis> {
-    if let Some(found) = sample.errors_of(dependent) {
-        return Some(found.since);
-    }
-    let suspected = sample.suspected.get(dependent)?;
-    let is_new = now - suspected.since < ERRORS_TOGETHER;
-    let follows_dependency = member.is_some_and(|member| member.dependency.is_some());
-    (is_new || (follows_dependency && suspected.is_recent)).then_some(suspected.since)
+/// Since when a dependent has errors, or is suspected of some that go on.
+fn errors_since(sample: &Sample, dependent: &str) -> Option<Millis> {
+    let suspected = sample.suspected.get(dependent).filter(|errors| errors.is_recent);
+    sample.errors_of(dependent).or(suspected).map(|errors| errors.since)
 }

@@ -19,8 +19,11 @@ use super::{
     sample::Sample,
 };
 use crate::{
-    page::{Inputs, Page, timing::RELAPSE},
-    service::{Condition, Health},
+    page::{
+        ErrorSpan, Inputs, Page,
+        timing::{INTERVAL, RELAPSE},
+    },
+    service::Condition,
 };
 
 /// A sample, with what else holds at its moment.
@@ -51,12 +54,13 @@ impl Incident {
         for Rooted { name, root } in &self.roots_first(tick.sample) {
             let awaits_dependency =
                 root.as_ref().is_some_and(|root| self.has_yet_to_page(root, tick.sample));
+            let is_uncovered = !self.is_covered_by(root.as_ref(), tick.sample);
             let Some(member) = self.services.get_mut(name) else { continue };
             member.follow_closing(name, tick);
             let was_firing = member.tracker.page().is_firing();
             if let Some(inputs) = member.inputs(name, tick) {
                 let awaits_agreement = tick.sample.agreement.is_pending(name)
-                    && (may_be_grouped || (root.is_none() && may_get_company(name, tick.sample)));
+                    && (may_be_grouped || (is_uncovered && may_get_company(name, tick.sample)));
                 member.step(
                     name,
                     &Inputs { awaits_dependency, awaits_extent, awaits_agreement, ..inputs },
@@ -80,22 +84,22 @@ impl Incident {
         let is_shared = burst.is_some() || self.has_company(now);
         let group = burst.cloned().unwrap_or_else(|| self.group(now));
         for Rooted { name, root } in &self.roots_first(sample) {
+            let is_uncovered = !self.is_covered_by(root.as_ref(), sample);
             let (Some(member), Some(failing)) =
                 (self.paging_member(name), sample.failing.get(name))
             else {
                 continue;
             };
-            let health = sample.health_of(name);
-            let is_down = member.is_down(health);
+            let is_down = sample.health_of(name).is_down();
             let firing = member.firing.get_or_insert_with(|| {
-                let needs_group = is_shared || (root.is_none() && may_get_company(name, sample));
+                let needs_group = is_shared || (is_uncovered && may_get_company(name, sample));
                 // A daemon that cannot hear the others learns only later that their instances were down too. This is set in
                 // advance, so that it is not told as news then.
                 let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
                 let group = sample.agreement.group(name, needs_group.then(|| group.clone()));
                 Firing { since: now, group, was_down, ..Firing::default() }
             });
-            firing.name_checks(failing, health);
+            firing.name_checks(failing);
             if is_down && !mem::replace(&mut firing.was_down, true) {
                 // The page of the root stands for it, so that one has to tell as well.
                 for paging in root.iter().chain([name]) {
@@ -190,9 +194,8 @@ impl Incident {
 /// Whether other pages may yet join that of a service. It then needs a group from its start, since an alert cannot get
 /// a label later.
 fn may_get_company(service: &str, sample: &Sample) -> bool {
-    // A dependency may turn out to be the cause. In a cluster, that chance is not worth the wait for an agreement.
-    let may_follow =
-        sample.has_dependencies(service) && matches!(sample.agreement, Agreement::Needless);
+    // A dependency may turn out to be the cause.
+    let may_follow = sample.has_dependencies(service);
     let rests_on = &sample.failing[service].rests_on;
     may_follow || rests_on.iter().any(|reliance| reliance.foundation.spreads_slowly())
 }
@@ -208,6 +211,13 @@ impl Member {
             is_current: tick.sample.pages(name),
             tipped_at: has_further_failure.then(|| failing.latest.max(self.since)),
             oldest_evidence: failing.oldest_evidence,
+            // A catalog does not show when a probe has failed, which is at most an interval before it shows a recovery.
+            seen_failing: failing.last_seen(tick.now).unwrap_or(tick.now - INTERVAL),
+            errors: failing.errors.as_ref().map(|errors| ErrorSpan {
+                since: errors.since,
+                last_failed: errors.last_failed,
+            }),
+            is_measured: failing.is_measured,
             delay: self.delay,
             is_muted: failing.is_muted(),
             is_unconfirmed: tick.is_warming_up && failing.is_unconfirmed(),
@@ -261,10 +271,5 @@ impl Member {
         if !self.tracker.page().is_firing() {
             self.firing = None;
         }
-    }
-
-    /// Whether none of it serves, and not merely for a moment of its intermittent errors.
-    pub(super) fn is_down(&self, health: Health) -> bool {
-        health.verdict().condition == Condition::Down && !self.was_intermittent
     }
 }

@@ -54,6 +54,8 @@ pub struct ServiceState {
     pub has_suspected_errors: bool,
     /// A check whose further results will show whether it has intermittent errors, or still has them.
     pub undecided_check: Option<ArcStr>,
+    /// Whether further results will show that it has caused the errors of a dependent, or has not.
+    pub is_under_suspicion: bool,
     /// Present if it pages although a scrape may find it well: it has intermittent errors, or is in a crash loop.
     pub intermittent: Option<Outline>,
 }
@@ -65,7 +67,7 @@ pub struct ServiceFailure {
     /// The whole cause, with what targets have written about their components.
     pub cause: String,
     pub health: Health,
-    /// Whether none of it serves, and not merely for a moment of its intermittent errors.
+    /// See [`Health::is_down`].
     pub is_down: bool,
     /// The parts that fail, such as nodes, if they are those of a single instance.
     pub parts: Vec<ArcStr>,
@@ -97,6 +99,10 @@ impl ServiceStates {
         }
         for (service, check) in &tick.sample.undecided {
             all.entry(service).undecided_check = Some(check.clone());
+            // Its dependencies are measured at the same time, so that its page need not wait for that.
+            if tick.sample.suspected.contains_key(service) && tick.sample.errors_of(service).is_none() {
+                all.suspect_upstream_of(service, tick.sample);
+            }
         }
         for incident in incidents {
             all.add_pages(incident, tick.sample);
@@ -134,6 +140,13 @@ impl ServiceStates {
         self.0.entry(service.clone()).or_default()
     }
 
+    fn suspect_upstream_of(&mut self, service: &str, sample: &Sample) {
+        let upstream = sample.upstream_of(service).into_iter();
+        for dependency in upstream.filter(|dependency| !sample.pages(dependency)) {
+            self.entry(dependency).is_under_suspicion = true;
+        }
+    }
+
     /// A service that has left one incident for another is a member of both, so this adds to what it has.
     fn add_pages(&mut self, incident: &Incident, sample: &Sample) {
         let mut roots = Roots::new(incident, sample);
@@ -145,7 +158,7 @@ impl ServiceStates {
             // A page that was merged into that of a dependency ends with it, unless its service is still down.
             let closed_with_root = root
                 .and_then(|root| incident.closed_outage_of(root))
-                .filter(|_| !health.with_errors(0).pages());
+                .filter(|_| health.errors().is_some() || !health.pages());
             let is_cut_short = closed_with_root.is_some() && tracker.page().is_firing();
             let page = if is_cut_short { Page::Quiet } else { tracker.page() };
             if page > state.page {
@@ -153,8 +166,7 @@ impl ServiceStates {
             }
             // While it fails, only the incident in which it does so counts.
             if member.ended.is_none() || !sample.is_failing(name) {
-                state.is_covered =
-                    root.is_some_and(|root| !incident.gets_only_ticket(root, sample));
+                state.is_covered = incident.is_covered_by(root, sample);
             }
             state.is_in_maintenance = health.verdict().condition == Condition::Maintenance;
             state.recovered = state.recovered.max(tracker.recovered()).max(closed_with_root);
@@ -192,16 +204,20 @@ impl ServiceStates {
                 is_unconfirmed: is_warming_up && failing.is_unconfirmed(),
                 is_in_grace: follows.as_ref().is_some_and(|root| !sample.is_failing(root)),
             };
+            if member.tracker.hold() == Some(Hold::LookingAround) && prospect.doubts_dependency() {
+                self.suspect_upstream_of(name, sample);
+            }
             let awaited = prospect.awaited();
             let is_settled = !member.tracker.hold().is_some_and(Hold::is_brief)
                 && awaited.dependencies.is_empty()
-                && !prospect.is_extent_open();
+                && !prospect.is_extent_open()
+                && !prospect.is_being_measured();
             let health = sample.health_of(name);
             self.entry(name).failure = Some(ServiceFailure {
                 outline: Outline::new(incident, member, &facts),
                 cause: sentences(facts.iter().map(|fact| fact.text.as_str())),
                 health,
-                is_down: member.is_down(health),
+                is_down: health.is_down(),
                 parts: failing.parts.clone(),
                 follows,
                 excuses,
@@ -243,10 +259,12 @@ impl Incident {
         tracker.recovered().filter(|_| ended.is_some() && !tracker.page().is_firing())
     }
 
-    /// Whether a service fails without paging. Its ticket cannot stand for the page of a dependent.
-    fn gets_only_ticket(&self, service: &str, sample: &Sample) -> bool {
-        sample.is_failing(service)
-            && self.services.get(service).is_some_and(|member| member.tracker.page() == Page::Quiet)
+    /// Whether the page of a `root` stands for those of its dependents. A ticket cannot.
+    pub(super) fn is_covered_by(&self, root: Option<&ArcStr>, sample: &Sample) -> bool {
+        root.is_some_and(|root| {
+            let is_quiet = |member: &Member| member.tracker.page() == Page::Quiet;
+            !(sample.is_failing(root) && self.services.get(root).is_some_and(is_quiet))
+        })
     }
 }
 
@@ -254,9 +272,10 @@ impl Member {
     /// A ticket waits for one instance to fail for the whole delay, so that a rolling restart gives none. It also waits
     /// with a page that is delayed, which it would otherwise give away.
     fn is_delayed(&self, failing: &Failing, now: Millis) -> bool {
+        let since = failing.first.since;
+        let seen = failing.last_seen(now).unwrap_or(now).max(since);
         matches!(self.tracker.hold(), Some(Hold::Delayed | Hold::Dependency))
-            || (self.tracker.page() != Page::Open
-                && !has_passed(failing.first.since, self.delay, now))
+            || (self.tracker.page() != Page::Open && !has_passed(since, self.delay, seen))
     }
 }
 

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     error_rate::Errors,
     page::Tracker,
-    service::{Counts, Health},
+    service::{Counts, Health, Share},
 };
 
 /// Most entries of a timeline. The first and the latest are kept.
@@ -86,6 +86,9 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub common_cause: Option<CauseSummary>,
     pub description: Description,
+    /// The worst description that one of its errors has replaced. It may be put back at the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) worst: Option<Box<Description>>,
     /// The state of its page.
     #[serde(flatten)]
     pub tracker: Tracker,
@@ -98,9 +101,6 @@ pub struct Member {
     /// Some of its parts that have failed, such as ports or nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) parts: Vec<ArcStr>,
-    /// Whether it has paged for intermittent errors, and not been down for long since.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) was_intermittent: bool,
     /// How long it must fail before people are told.
     #[serde(default)]
     pub(super) delay: Millis,
@@ -151,9 +151,9 @@ pub struct Description {
     /// The percentage of intermittent errors, if these were the worst.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub errors: Option<u8>,
-    /// Whether its verdict was stated not to page, whatever the numbers say.
+    /// Whether its verdict did not page, whatever the numbers here say: it was stated, or only few instances erred.
     #[serde(rename = "is_minor", default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_stated_ticket: bool,
+    pub(super) is_ticket: bool,
     /// Whether the service is a lost node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_node: bool,
@@ -204,6 +204,7 @@ impl Member {
         self.outlasted = outlasted;
         self.earlier = None;
         self.common_cause = None;
+        self.worst = None;
         self.description.failing = 0;
         self.description.errors = None;
         self.description.why = None;
@@ -221,7 +222,6 @@ impl Member {
             self.worsened = former.worsened;
             self.peak = self.peak.max(former.peak);
             self.parts = former.parts;
-            self.was_intermittent = former.was_intermittent;
         }
     }
 }
@@ -241,9 +241,10 @@ impl From<CauseSummary> for (ArcStr, usize) {
 impl Description {
     /// How the service was doing at that moment.
     pub fn health(&self) -> Health {
+        let errors = self.errors.map(|percent| Share { percent, serving: self.total });
         let counts =
-            Counts::failing_of(self.failing, self.total).with_errors(self.errors.unwrap_or(0));
-        if self.is_stated_ticket { Health::Stated { pages: false, counts } } else { counts.into() }
+            Counts::failing_of(self.failing, self.total).with_errors(errors.unwrap_or_default());
+        if self.is_ticket { Health::Stated { pages: false, counts } } else { counts.into() }
     }
 
     /// Whether it comes from a stated verdict. Only the kind of its fact is stored of that.
@@ -351,6 +352,7 @@ impl Incident {
             member.ended = Some(now);
             member.failing = 0;
             member.errors = None;
+            member.recall_worst();
             member.tracker.end(now);
             self.note(Entry { at: now, service: service.clone(), step });
         }

@@ -3,7 +3,7 @@
 //! A sample holds nothing for each instance, so it is filled in two passes:
 //!
 //! 1. [`Sample::count`] takes every instance, and [`Sample::fail`] the [`Failure`] of each critical one. Then
-//!    [`Sample::add_errors`] takes what the tests for intermittent errors say.
+//!    [`Sample::add_errors`] takes what the meters of errors say.
 //! 2. If anything fails, [`Sample::compare`] takes the instances that pass, and [`Sample::count_check`] the checks.
 //!
 //! `failing` sums up the failures of one service. A verdict that is not counted from instances enters by `stated`.
@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use arcstr::ArcStr;
 
 mod attributes;
+mod errors;
 mod failing;
 mod failure;
 
@@ -20,6 +21,7 @@ use rollcall_model::{Answer, Millis, compact::Pairs};
 
 pub use self::{
     attributes::places,
+    errors::Metered,
     failure::{Component, Failure},
 };
 pub(super) use self::{
@@ -46,15 +48,15 @@ const MAX_UPSTREAM: usize = 32;
 #[derive(Debug, Default)]
 pub struct Sample {
     pub(super) services: HashMap<ArcStr, Service>,
-    /// The services that have a critical instance, intermittent errors, or a stated failure.
+    /// The services that have an instance that is critical or errs, or a stated failure.
     pub(super) failing: BTreeMap<ArcStr, Failing>,
     pub(super) declared: Declared,
     pub surroundings: Surroundings,
     pub agreement: Agreement,
     /// The services whose probes fail now and then, with the first of their errors. Such a service fails only once
-    /// its errors are *found*, which makes them its [`Failing::errors`] as well.
+    /// they count, which makes them its [`Failing::errors`] as well.
     pub(super) suspected: HashMap<ArcStr, Errors>,
-    /// For each service that serves, a check whose test for errors wants further results.
+    /// For each service, a check whose meter wants further results.
     pub(super) undecided: BTreeMap<ArcStr, ArcStr>,
     /// The new instances whose failures do not count yet, by their keys.
     pub starting: BTreeMap<u64, Newcomer>,
@@ -138,38 +140,6 @@ impl Sample {
         *known = Some(known.map_or(delay, |known| known.min(delay)));
     }
 
-    /// Adds what the tests for intermittent errors say of the checks of one service. Call it after all instances have
-    /// been counted. Returns the percentage of errors, if they are found.
-    pub fn add_errors(&mut self, checks: &[Errors], is_muted: bool, now: Millis) -> Option<u8> {
-        if let Some(service) = self.services.get_mut(&checks.first()?.service) {
-            service.last_failed = checks.iter().map(|errors| errors.last_failed).max();
-            if service.health.serving() > 0
-                && let Some(undecided) = checks.iter().find(|errors| errors.wants_results)
-            {
-                self.undecided.insert(undecided.service.clone(), undecided.check.clone());
-            }
-        }
-
-        let mut repeated = checks.iter().filter(|errors| !errors.is_isolated);
-        let first = repeated.clone().min_by_key(|errors| errors.since)?;
-        let name = &first.service;
-        let is_recent = repeated.any(|errors| errors.is_recent);
-        self.suspected.insert(name.clone(), Errors { is_recent, ..first.clone() });
-
-        let health = &mut self.services.get_mut(name)?.health;
-        // Errors themselves make instances critical for a moment, so only a lasting failure makes one dead.
-        let lasting = self.failing.get(name).filter(|failing| failing.has_lasted(now));
-        let living = health.in_service() - lasting.map_or(0, |failing| failing.count);
-        let found = Errors::of_service(checks, living)?;
-        if health.serving() == 0 {
-            return None;
-        }
-        let percent = found.percent;
-        *health = health.with_errors(percent);
-        self.failing.entry(name.clone()).or_default().add_errors(found, is_muted);
-        Some(percent)
-    }
-
     /// Adds a check of an instance, with when its state last changed. Call it after all instances have been counted.
     pub fn count_check(&mut self, service: &str, check: ArcStr, state: State, stamp: Millis) {
         let Some(failing) = self.failing.get_mut(service) else { return };
@@ -207,9 +177,9 @@ impl Sample {
     pub(super) fn pages(&self, service: &str) -> bool {
         let Some(failing) = self.failing.get(service) else { return false };
         let mut health = self.health_of(service);
-        // Errors take minutes to be found over, and must not begin a page meanwhile.
+        // Errors take many probes to be found over, and must not begin a page meanwhile.
         if failing.errors.as_ref().is_some_and(|errors| !errors.is_recent) {
-            health = health.with_errors(0);
+            health = health.without_errors();
         }
         health.pages_without(failing.recovering)
     }
@@ -229,8 +199,8 @@ impl Sample {
         self.services.get(service).and_then(|known| known.delay).unwrap_or(self.delay)
     }
 
-    /// The dependencies of a service and theirs, nearest first. Errors can be found at both ends of a chain minutes
-    /// before they are in its middle.
+    /// The dependencies of a service and theirs, nearest first. Errors can show at both ends of a chain before they
+    /// do in its middle.
     pub(super) fn upstream_of(&self, service: &str) -> Vec<&ArcStr> {
         let mut upstream: Vec<_> = self.declared.get(service).into_iter().flatten().collect();
         for index in 0..MAX_UPSTREAM {
@@ -242,7 +212,7 @@ impl Sample {
         upstream
     }
 
-    /// The intermittent errors of a service, if they are found and not merely suspected.
+    /// The errors of a service, if they count and are not merely suspected.
     pub(super) fn errors_of(&self, service: &str) -> Option<&Errors> {
         self.failing.get(service)?.errors.as_ref()
     }
@@ -253,11 +223,6 @@ impl Sample {
 
     pub(super) fn health_of(&self, service: &str) -> Health {
         self.services.get(service).map(|known| known.health).unwrap_or_default()
-    }
-
-    /// Whether a service is so far gone that this explains the failures of its dependents.
-    pub(super) fn is_down(&self, service: &str) -> bool {
-        self.health_of(service).fails_dependents()
     }
 
     pub(super) fn last_pass_of(&self, service: &str) -> Option<Millis> {

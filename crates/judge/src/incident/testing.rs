@@ -9,7 +9,7 @@ use rollcall_model::Reason;
 use super::{
     Agreement, History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
     dependencies::Problem,
-    sample::{Attributes, Component, Failure, places},
+    sample::{Attributes, Component, Failure, Metered, places},
 };
 use crate::{error_rate::Errors, service::State, workload::Verdict};
 
@@ -187,9 +187,18 @@ impl World {
         }
         sample.delay = self.delay;
         sample.agreement = self.agreement.clone();
-        for errors in self.errors.chunks(1) {
-            sample.add_errors(errors, false, self.now);
+        let mut metered = BTreeMap::<_, Metered>::new();
+        for errors in &self.errors {
+            // As a meter does, this takes an instance for dead once it has been critical for a minute.
+            let own = self.instances.values().filter(|instance| instance.service == errors.service);
+            let failures = own.clone().filter_map(|instance| instance.failure.as_ref());
+            let dead = failures.clone().filter(|it| self.now - it.since > 60_000).count();
+            let targets = errors.targets.min(own.count() - dead);
+            let critical = (failures.count() - dead).min(targets);
+            let errors = Errors { targets, critical, ..errors.clone() };
+            metered.entry(errors.service.clone()).or_default().checks.push(errors);
         }
+        sample.add_errors(metered.iter());
         for passing in self.instances.values().filter(|it| it.failure.is_none() && !it.is_unknown) {
             sample.surroundings.pass(&places(&passing.attributes, Vec::new()), probed);
             sample.compare(&passing.service, &passing.attributes, probed);

@@ -511,12 +511,43 @@ fn errors_follow_those_of_a_dependency_only_if_they_began_with_them() {
 }
 
 #[test]
-fn an_outage_that_lasts_is_news_although_errors_of_a_dependency_came_before() {
+fn errors_explain_a_dependent_that_is_dead_unless_it_has_long_done_without_their_service() {
     for is_cluster in [false, true] {
         let mut world = World { is_cluster, ..three_of_db_and_api() };
-        assert_eq!(world.err("db api").wait(9).fail("api-1 api-2").wait(30).shown(), ["api db"]);
-        assert_eq!(world.wait(40).failure("api").follows, None);
+        world.err("db");
+        assert_eq!(world.clone().wait(190).fail("api").wait(600).shown(), ["api db"]);
+        assert_eq!(world.clone().wait(210).fail("api").wait(1).shown(), ["db", "api"]);
+        assert_eq!(world.wait(600).fail("db api").wait(1).shown(), ["api db"], "it has got worse");
     }
+}
+
+#[test]
+fn most_instances_of_a_dependency_explain_a_dependent_that_failed_with_the_first() {
+    let mut world = three_of_db_and_api();
+    assert_eq!(world.fail("db-1").wait(1).fail("api").wait(200).shown(), ["db", "api"]);
+    assert_eq!(world.fail("db-2").wait(5).shown(), ["api db"]);
+    assert_eq!(world.state("api").firing.group, world.state("db").firing.group);
+}
+
+#[test]
+fn errors_that_are_only_likely_count_beside_critical_instances_or_a_dependent_that_pages() {
+    let mut world = three_of_db_and_api();
+    let errors = &mut world.err("db").errors[0];
+    (errors.percent, errors.likely_percent) = (0, 40);
+    assert_eq!(world.wait(5).shown(), [""; 0]);
+    assert_eq!(world.clone().fail("db-1 db-2").wait(1).failure("db").health.errors(), Some(40));
+    assert_eq!(world.clone().err("api").wait(1).failure("api").follows.as_deref(), Some("db"));
+    assert_eq!(world.wait(200).err("api").wait(1).shown(), ["api"], "they began too long before");
+}
+
+#[test]
+fn an_incident_ends_with_the_words_for_its_worst_errors() {
+    let mut world = three_of_db_and_api();
+    world.err("db").errors[0].percent = 80;
+    world.wait(100).errors[0].percent = 20;
+    assert_eq!(world.wait(100).cause(0), ["about 20 % of the requests to db fail with 500"]);
+    world.errors.clear();
+    assert_eq!(world.wait(1).cause(0), ["about 80 % of the requests to db fail with 500"]);
 }
 
 #[test]
@@ -524,7 +555,7 @@ fn errors_at_all_living_instances_page_and_are_not_continued_after_a_long_absenc
     let mut world = World::of(&["api-1", "api-2"]);
     world.err("api").errors[0].targets = 1;
     assert!(!world.fail("api-1").wait(30).failure("api").health.pages(), "it may be that one");
-    assert_eq!(world.wait(40).failure("api").health.errors(), Some(30));
+    assert_eq!(world.wait(40).failure("api").health.errors(), Some(70));
     let continued = [0, 600_000].map(|absence| world.history.errors(world.now + absence).len());
     assert_eq!(continued, [1, 0]);
 }

@@ -56,6 +56,12 @@ pub(crate) struct Inputs {
     pub(crate) tipped_at: Option<Millis>,
     /// Each failing instance has been seen to fail at this moment or later.
     pub(crate) oldest_evidence: Millis,
+    /// When the service was last seen to fail.
+    pub(crate) seen_failing: Millis,
+    /// Present if instances err.
+    pub(crate) errors: Option<ErrorSpan>,
+    /// Whether the verdict would page whichever instances were critical. A further probe of those then says nothing.
+    pub(crate) is_measured: bool,
     /// For how long the verdict must have paged.
     pub(crate) delay: Millis,
     pub(crate) is_muted: bool,
@@ -68,6 +74,13 @@ pub(crate) struct Inputs {
     pub(crate) awaits_extent: bool,
     /// Whether another daemon has yet to say which group the page gets.
     pub(crate) awaits_agreement: bool,
+}
+
+/// The first and the latest failure of a service's errors.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ErrorSpan {
+    pub(crate) since: Millis,
+    pub(crate) last_failed: Millis,
 }
 
 /// The hold on a page, with what the next sample needs to go on with it.
@@ -108,13 +121,17 @@ struct Limit {
 impl Wait {
     /// What holds the page of a service whose verdict pages; `None` if it is to open.
     pub(super) fn next(tracker: &Tracker, inputs: &Inputs, now: Millis) -> Option<Self> {
-        let delay_left = inputs.delay - tracker.downtime.total(now);
+        // Errors are found some time after they have begun, and taken to go on for some time after their last failure.
+        let lasted = inputs.errors.map_or(tracker.downtime.total(now), |span| {
+            (span.last_failed - span.since).abs().max(tracker.downtime.earlier)
+        });
+        let delay_left = inputs.delay - lasted;
         let (reason, until) = if inputs.is_muted {
             (Hold::Muted, None)
         } else if !inputs.is_current {
             (Hold::Recovering, None)
         } else if delay_left > 0 {
-            (Hold::Delayed, Some(now + delay_left))
+            (Hold::Delayed, inputs.errors.is_none().then_some(now + delay_left))
         } else {
             return Self::for_evidence(tracker, inputs, now);
         };
@@ -141,8 +158,7 @@ impl Wait {
         let rules = [
             Rule {
                 hold: Hold::Verifying,
-                // Single probes say nothing about intermittent errors, which have been found from many.
-                applies: !probing.is_verified(inputs) && inputs.health.errors().is_none(),
+                applies: !probing.is_verified(inputs) && !inputs.is_measured,
                 limit: from_due(if is_down { PROBE_IF_DOWN } else { PROBE }),
             },
             Rule { hold: Hold::Unconfirmed, applies: inputs.is_unconfirmed, limit: None },

@@ -42,11 +42,15 @@ enum Phase {
 #[serde(default)]
 struct Past {
     since: Option<Millis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seen: Option<Millis>,
     earlier: Millis,
     ended: Option<Millis>,
     page_ended: Option<Millis>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_error: Option<Millis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    faded: Option<Millis>,
     pages: u32,
     #[serde(rename = "is_confirmed")]
     is_firing: bool,
@@ -97,7 +101,7 @@ impl From<Reason> for Hold {
 
 impl From<Tracker> for Record {
     fn from(tracker: Tracker) -> Self {
-        let Tracker { state, downtime, recovery, openings, has_relapsed } = tracker;
+        let Tracker { state, downtime, recovery, faded, openings, has_relapsed } = tracker;
         let page = match tracker.wait() {
             Some(Wait { probing: Some(probing), .. }) => Phase::Verifying {
                 since: probing.since,
@@ -110,10 +114,12 @@ impl From<Tracker> for Record {
         };
         let downtime = Past {
             since: downtime.since,
+            seen: downtime.seen,
             earlier: downtime.earlier,
             ended: downtime.ended,
             page_ended: recovery.map(|recovery| recovery.began),
             last_error: recovery.and_then(|recovery| recovery.last_error),
+            faded,
             pages: openings,
             is_firing: tracker.page().is_firing(),
             has_relapsed,
@@ -132,8 +138,9 @@ impl From<Record> for Tracker {
             Some(wait) => State::Held(wait),
             None => State::Quiet,
         };
-        let downtime = Downtime { since: past.since, earlier: past.earlier, ended: past.ended };
-        Self { state, downtime, recovery, openings: past.pages, has_relapsed: past.has_relapsed }
+        let Past { since, seen, earlier, ended, faded, pages, has_relapsed, .. } = *past;
+        let downtime = Downtime { since, seen, earlier, ended };
+        Self { state, downtime, recovery, faded, openings: pages, has_relapsed }
     }
 }
 

@@ -93,6 +93,48 @@ fn the_crashes_of_a_loop_add_up_to_the_delay_and_distant_ones_do_not() {
 }
 
 #[test]
+fn the_wait_for_the_probe_that_sees_a_service_back_does_not_count_towards_the_delay() {
+    for is_cluster in [false, true] {
+        let mut world = World { is_cluster, delay: 30_000, ..World::of(&["web-1"]) };
+        for _ in 0..2 {
+            world.probed = None;
+            world.fail("web").wait(13).probed = Some(world.now);
+            for _ in 0..10 {
+                assert!(!page(world.wait(1)).is_firing());
+                // The probe that the end of the delay asks for would pass.
+                if hold(&world) != Some(Hold::Delayed) {
+                    break;
+                }
+            }
+            assert!(world.failure("web").excuses.is_delayed || is_cluster, "nor is it a ticket");
+            world.heal("web").wait(30);
+        }
+        world.probed = None;
+        assert_eq!(page(world.fail("web").wait(15)), Page::Open, "the third adds up");
+    }
+}
+
+#[test]
+fn a_delay_counts_from_the_first_error_to_the_last() {
+    let mut world = World::of(&["web-1", "web-2", "web-3"]);
+    world.delay = 30_000;
+    world.err("web").errors[0].since -= 25_000;
+    assert_eq!(hold(world.wait(20)), Some(Hold::Delayed));
+    world.errors[0].last_failed += 5000;
+    assert_eq!(page(world.wait(1)), Page::Open);
+}
+
+#[test]
+fn a_page_for_errors_closes_90_seconds_after_the_last() {
+    let mut world = World::of(&["web-1", "web-2", "web-3"]);
+    let until = world.now + CLOSING;
+    world.err("web").wait(30).errors[0].is_recent = false;
+    assert_eq!(page(world.wait(30)), Page::Open);
+    world.errors.clear();
+    assert_eq!(page(world.wait(1)), Page::Closing { until });
+}
+
+#[test]
 fn the_third_page_of_a_crash_loop_is_intermittent_until_it_has_served_for_90_seconds() {
     let mut world = World::of(&["web-1"]);
     let crash = |world: &mut World| {
@@ -282,7 +324,6 @@ fn the_manual_has_the_waits() {
         (CLOSING, "A page closes"),
         (RELAPSE, "A further failure"),
         (timing::TOGETHER, "Failures that begin"),
-        (timing::ERRORS_TOGETHER, "Intermittent errors"),
         (timing::GRACE, "A dependent may"),
         (timing::MAX_GRACE, "In a cluster or with"),
         (timing::BURST_TIME, "You are rung"),

@@ -17,6 +17,9 @@ pub(crate) const PROBE_IF_DOWN: Millis = 1000;
 /// How long the other daemons of a cluster have to say that they probe instances at the place of a failure.
 pub(crate) const EXCHANGE: Millis = 2000;
 
+/// The default interval of a check.
+pub(crate) const INTERVAL: Millis = 10_000;
+
 /// The longest wait for a scheduled probe: a default interval and its confirmation.
 pub const SCHEDULED_PROBE: Millis = 15_000;
 
@@ -45,8 +48,10 @@ pub const RELAPSE: Millis = 5 * 60_000;
 /// How far apart the failures of one outage may be noticed.
 pub const TOGETHER: Millis = 60_000;
 
-/// The same for intermittent errors, whose beginning is less certain.
-pub(crate) const ERRORS_TOGETHER: Millis = 5 * 60_000;
+/// The same for failures at this percentage of the probes. The fewer fail, the later the first one does.
+pub(crate) fn together_at(percent: u8) -> Millis {
+    (TOGETHER * 100 / Millis::from(percent.max(1))).min(RELAPSE)
+}
 
 /// For how long a dependency that is not known to fail may still explain the failed probes of a dependent.
 pub(crate) const GRACE: Millis = 30_000;

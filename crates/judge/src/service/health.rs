@@ -1,6 +1,6 @@
 //! The verdict on a service, wherever it comes from, with the numbers behind it.
 
-use super::{Condition, Counts, State, Verdict};
+use super::{Condition, Counts, Share, State, Verdict};
 
 /// How a service is doing. Everything that acts on a service asks this, and so need not know who has judged it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,10 +43,14 @@ impl Health {
         self.counts_mut().count(state);
     }
 
-    /// Sets the percentage of intermittent errors.
-    pub const fn with_errors(mut self, percent: u8) -> Self {
-        self.counts_mut().errors = percent;
+    pub const fn with_errors(mut self, errors: Share) -> Self {
+        self.counts_mut().errors = errors;
         self
+    }
+
+    /// The health by the statuses alone.
+    pub fn without_errors(self) -> Self {
+        self.with_errors(Share::default())
     }
 
     pub fn verdict(self) -> Verdict {
@@ -87,17 +91,19 @@ impl Health {
         }
     }
 
-    /// Whether it is so far gone that this explains the failures of its dependents.
-    pub(crate) fn fails_dependents(self) -> bool {
-        match self {
-            Self::Counted(counts) => counts.verdict().condition == Condition::Down,
-            // The pods that still serve may only not have been probed yet, and nobody can ask for that.
-            Self::Stated { pages, .. } => pages,
-        }
+    /// Whether none of it serves, and not merely for a moment of its errors.
+    pub fn is_down(self) -> bool {
+        self.verdict().condition == Condition::Down && self.errors().is_none()
     }
 
-    /// The percentage of intermittent errors, if it pages only for them.
-    pub fn errors(self) -> Option<u8> {
+    /// The percentage of its probes that fail, whether instances err or are dead.
+    pub fn failing_percent(self) -> u8 {
+        let of_instances = self.failing() * 100 / (self.failing() + self.serving()).max(1);
+        self.errors().unwrap_or_else(|| u8::try_from(of_instances).unwrap_or(100))
+    }
+
+    /// See [`Counts::errors`].
+    pub const fn errors(self) -> Option<u8> {
         self.counts().errors()
     }
 
@@ -132,7 +138,7 @@ mod tests {
         ] {
             let health = Health::Stated { pages, counts: Counts::failing_of(failing, 3) };
             assert_eq!((health.verdict().condition, health.verdict().pages), (condition, pages));
-            assert_eq!([health.pages(), health.may_page(), health.fails_dependents()], [pages; 3]);
+            assert_eq!([health.pages(), health.may_page()], [pages; 2]);
         }
     }
 }

@@ -15,10 +15,13 @@ use rollcall_judge::{
     incident::{Awaited, ServiceFailure, ServiceStates},
     page::{
         Page,
-        timing::{PROBE, RECOVERY, duration, has_passed},
+        timing::{PROBE, RECOVERY, TOGETHER, duration, has_passed},
     },
 };
-use rollcall_model::{Outcome, Status, clock};
+use rollcall_model::{
+    Outcome, Reason, Status,
+    clock::{self, Timestamp},
+};
 
 use super::{Incidents, TICK};
 use crate::checks::{Check, CheckTable};
@@ -29,6 +32,9 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// Follow-ups come at most so many times in an interval. At the default interval, that finds one bad
 /// back end of three within half a minute.
 const FOLLOW_UPS_PER_INTERVAL: u32 = 10;
+
+/// Most follow-ups of one service in a [`TICK`]. It gets no more for having more instances.
+const FOLLOW_UPS_PER_TICK: usize = 2;
 
 /// Most instances at the place of a failure that are probed at a time, and most services whose recovery or errors are.
 const MAX_NEIGHBOURS: usize = 100;
@@ -52,7 +58,7 @@ struct Recent {
     neighbours: ProbedAt,
     /// The services whose recovery is watched.
     recovered: ProbedAt,
-    /// The services whose test for intermittent errors wants further results.
+    /// The services that get follow-ups.
     undecided: ProbedAt,
 }
 
@@ -167,7 +173,7 @@ fn has_rested(check: &Check, period: Duration) -> bool {
     pause <= period || check.slot.last_started().is_none_or(is_nearest)
 }
 
-/// The checks to probe so that errors behind a single address are found in seconds instead of minutes.
+/// The checks to probe so that errors, and their end, are found in seconds instead of minutes.
 fn of_undecided(
     incidents: &Incidents,
     probed: &mut ProbedAt,
@@ -180,23 +186,46 @@ fn of_undecided(
     probed.retain(|_, at| at.elapsed() < TICK);
     let mut due = Vec::new();
     for (name, known) in incidents.present().services.all() {
-        if known.undecided_check.is_none()
-            || probed.len() >= MAX_NEIGHBOURS
-            || probed.contains_key(name)
-        {
+        let is_wanted = known.undecided_check.is_some() || known.is_under_suspicion;
+        if !is_wanted || probed.len() >= MAX_NEIGHBOURS || probed.contains_key(name) {
             continue;
         }
-        for check in passing_checks(check_table, name).filter(|check| check.wants_results()) {
-            probed.insert(name.clone(), Instant::now());
-            // After a failure or a request for a pause, the schedule knows better.
-            if check.slot.read_numbers().last_outcome == Some(Outcome::Success)
-                && has_rested(&check, TICK)
-            {
-                due.push(check);
-            }
-        }
+        probed.insert(name.clone(), Instant::now());
+        let is_meant = |check: &Check| {
+            known.is_under_suspicion
+                || known.undecided_check.as_deref() == Some(check.definition.id.as_str())
+        };
+        let mut checks = checks_with(check_table, name, &[Status::Passing, Status::Warning, Status::Critical]);
+        checks.retain(|check| {
+            is_meant(check) && allows_extra_probes(check) && is_ready(check) && has_rested(check, TICK)
+        });
+        checks.sort_by_cached_key(|check| check.slot.last_started());
+        due.extend(checks.into_iter().take(FOLLOW_UPS_PER_TICK));
     }
     due
+}
+
+/// Whether a check may get a follow-up. While a failure is being confirmed, or the target has asked for a pause, the
+/// schedule knows better. A target that has only just turned critical may have had bad luck.
+fn is_ready(check: &Check) -> bool {
+    let stats = check.slot.read_numbers();
+    let is_recent = |at: Timestamp| !has_passed(at.millis(), TOGETHER, clock::now().millis());
+    match stats.last_outcome {
+        Some(Outcome::Success) => true,
+        Some(Outcome::Failure(_)) => {
+            stats.status == Status::Critical && stats.changed.is_some_and(is_recent)
+        }
+        Some(Outcome::Warning(reason)) => reason == Reason::TimeoutResponse,
+        Some(Outcome::Inconclusive(_)) | None => false,
+    }
+}
+
+/// Whether a check allows extra probes, and is not about to run anyway. A rare one may be costly.
+fn allows_extra_probes(check: &Check) -> bool {
+    let schedule = &check.definition.schedule;
+    check.definition.is_frequent()
+        && schedule.pace.confirm_probes > 0
+        && schedule.interval > duration(PROBE)
 }
 
 /// The critical checks of a service, beginning with the one whose last probe is the oldest.
@@ -206,16 +235,10 @@ fn failing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item
     critical.into_iter().take(MAX_FAILING)
 }
 
-/// Some passing checks of a service that allow extra probes, and are not about to run anyway. A rare one may be costly.
+/// Some passing checks of a service that allow extra probes.
 fn passing_checks(check_table: &CheckTable, service: &str) -> impl Iterator<Item = Arc<Check>> {
     let all = checks_with(check_table, service, &[Status::Passing, Status::Warning]);
-    let allowed = all.into_iter().filter(|check| {
-        let schedule = &check.definition.schedule;
-        check.definition.is_frequent()
-            && schedule.pace.confirm_probes > 0
-            && schedule.interval > duration(PROBE)
-    });
-    allowed.take(MAX_HEALTHY)
+    all.into_iter().filter(|check| allows_extra_probes(check)).take(MAX_HEALTHY)
 }
 
 fn checks_with(check_table: &CheckTable, service: &str, statuses: &[Status]) -> Vec<Arc<Check>> {

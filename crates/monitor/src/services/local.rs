@@ -214,6 +214,7 @@ fn failure(check: &Check) -> Option<Failure> {
         since,
         stamp: since,
         last_passed,
+        is_heartbeat: check.definition.probe.pushed().is_some(),
         is_unconfirmed,
         is_left_to_hub: discovered::is_reported(&check.meta)
             || discovered::is_left_to_hub(&check.meta, check.definition.id.as_str()),

@@ -39,7 +39,7 @@ pub trait Population: Send + Sync {
         None
     }
 
-    /// What the tests for intermittent errors say. `earlier` ones go on if their checks are new.
+    /// What the meters of errors say. The `earlier` ones, which have paged, go on if their checks are new.
     fn errors(&self, _earlier: &[Errors]) -> Vec<Errors> {
         Vec::new()
     }

@@ -11,7 +11,7 @@ use std::{
 use rollcall_model::{Answer, Observation, Outcome, Phase, Reason, Serving, sync::Mutex};
 use rollcall_runtime::metrics::histogram::{Exemplar, Exponential};
 
-use super::{errors::ErrorTest, nanos, time::TimeCounter};
+use super::{errors::ErrorMeter, nanos, time::TimeCounter};
 use crate::latency::Pending;
 
 /// Upper bounds of the duration histogram in seconds; the last bucket, up to infinity, is implied.
@@ -57,7 +57,7 @@ pub struct ClassState {
     #[doc(hidden)]
     pub time: TimeCounter,
     pub(crate) latency: Pending,
-    pub(crate) errors: ErrorTest,
+    pub(crate) errors: ErrorMeter,
 }
 
 /// Who may want the results of a class besides its counters. One test per probe covers them all.

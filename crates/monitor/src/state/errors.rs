@@ -1,66 +1,94 @@
-//! The test of a class for intermittent errors. A probe that passes costs one load while none runs.
+//! The meter of a class's errors. A probe that passes costs one load while none runs.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{
+    MutexGuard,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
-use rollcall_judge::error_rate::{Errors, Step, Test};
-use rollcall_model::{Answer, Observation, Outcome, Reason, sync::Mutex};
+use rollcall_judge::error_rate::{Errors, Evidence, Meter, Probed, Step};
+use rollcall_model::{Answer, Observation, Reason, sync::Mutex};
 
 /// Most characters of a probe's output that are kept.
 const MAX_DETAIL: usize = 256;
 
 #[derive(Debug, Default)]
-pub(crate) struct ErrorTest {
+pub(crate) struct ErrorMeter {
     is_running: AtomicBool,
-    /// Whether [`Self::read`] has been called.
+    /// Whether [`Self::follow`] has been called.
     is_known: AtomicBool,
-    running: Mutex<Option<Box<(Test, Errors)>>>,
+    running: Mutex<Option<Box<Running>>>,
 }
 
-impl ErrorTest {
+/// A meter, with the times and the words of the failures that it has taken.
+#[derive(Debug, Default)]
+pub(crate) struct Running {
+    pub(crate) meter: Meter,
+    pub(crate) errors: Errors,
+}
+
+/// What a sample has to hear of at once when it changes.
+#[derive(PartialEq, Eq)]
+struct Stage {
+    evidence: Evidence,
+    wants_results: bool,
+    is_fading: bool,
+}
+
+impl Stage {
+    fn of(running: Option<&Running>) -> Self {
+        let meter = running.map(|running| &running.meter);
+        let evidence = meter.map_or(Evidence::Isolated, Meter::evidence);
+        Self {
+            evidence,
+            wants_results: meter.is_some_and(Meter::wants_results),
+            is_fading: evidence == Evidence::Found && meter.is_some_and(|meter| !meter.is_recent()),
+        }
+    }
+}
+
+impl ErrorMeter {
     pub(crate) fn is_running(&self) -> bool {
         self.is_running.load(Relaxed)
     }
 
-    /// Takes a conclusive result, after a `run` of failures of its target. Returns whether errors have been
-    /// found or are over, or the test has begun or ceased to want further results.
+    /// Whether errors are likely, or found.
+    pub(crate) fn is_likely(&self) -> bool {
+        Stage::of(self.running.lock().as_deref()).evidence >= Evidence::Likely
+    }
+
+    /// Takes a conclusive result. Returns whether it calls for a sample.
     pub(crate) fn observe(
         &self,
         observation: &Observation,
-        run: u32,
+        probed: &Probed<'_>,
         targets: impl FnOnce() -> u32,
     ) -> bool {
-        let (mut running, at) = (self.running.lock(), observation.started.millis());
-        let fails = matches!(observation.outcome, Outcome::Failure(_));
-        if fails && running.is_none() {
-            *running = Some((Test::default(), Errors { since: at, ..Errors::default() }).into());
+        let mut running = self.running.lock();
+        let before = Stage::of(running.as_deref());
+        if probed.begins_meter() {
+            running.get_or_insert_default();
         }
-        let Some((test, errors)) = running.as_deref_mut() else { return false };
-        let stage = |it: &Test| (it.percent().is_some(), it.wants_results());
-        let before = stage(test);
-        if fails || !test.knows_targets() {
-            test.set_targets(targets());
+        let Some(Running { meter, errors }) = running.as_deref_mut() else { return false };
+        if probed.fails || !meter.knows_targets() {
+            meter.set_targets(targets());
         }
-        match test.observe(fails, run) {
+        match meter.observe(probed) {
             Step::Nothing => {}
             Step::Error => describe(errors, observation),
             Step::Onset => {
-                errors.since = at;
+                errors.since = probed.at;
                 describe(errors, observation);
             }
             Step::End => *running = None,
         }
         self.is_running.store(running.is_some(), Relaxed);
-        before != running.as_ref().map(|it| stage(&it.0)).unwrap_or_default()
+        before != Stage::of(running.as_deref())
     }
 
-    pub(crate) fn wants_results(&self) -> bool {
-        self.running.lock().as_ref().is_some_and(|it| it.0.wants_results())
-    }
-
-    /// Changes the test, if one runs.
-    pub(crate) fn amend(&self, change: impl FnOnce(&mut Test)) {
-        if let Some((test, _)) = self.running.lock().as_deref_mut() {
-            change(test);
+    /// Changes the meter, if one runs.
+    pub(crate) fn amend(&self, change: impl FnOnce(&mut Running)) {
+        if let Some(running) = self.running.lock().as_deref_mut() {
+            change(running);
         }
     }
 
@@ -71,26 +99,22 @@ impl ErrorTest {
         self.is_running.store(false, Relaxed);
     }
 
-    /// The errors, if a test runs. A class that is new continues the `earlier` ones.
-    pub(crate) fn read(&self, earlier: impl FnOnce() -> Option<Errors>) -> Option<Errors> {
-        if !self.is_known.swap(true, Relaxed)
-            && let Some(errors) = earlier()
-        {
-            let mut running = self.running.lock();
-            *running = Some((Test::resumed(errors.percent), errors).into());
+    /// Takes in the errors for which the service has `paged`, if there are any. If the class `continues` their check, it
+    /// goes on with them if it is new, and otherwise takes its own suspicion as confirmed.
+    pub(crate) fn follow(&self, paged: Option<&Errors>, continues: impl FnOnce(&Errors) -> bool) {
+        let is_new = !self.is_known.swap(true, Relaxed);
+        let Some(paged) = paged.filter(|paged| continues(paged)) else { return };
+        if is_new {
+            let resumed = Running { meter: Meter::resumed(paged.percent), errors: paged.clone() };
+            *self.running.lock() = Some(Box::new(resumed));
             self.is_running.store(true, Relaxed);
+        } else {
+            self.amend(|running| running.meter.confirm());
         }
-        let running = self.is_running().then(|| self.running.lock())?;
-        let (test, errors) = running.as_deref()?;
-        let percent = test.percent().unwrap_or(0);
-        let (is_recent, is_isolated) = (test.is_recent(), !test.is_suspicious());
-        Some(Errors {
-            percent,
-            is_recent,
-            is_isolated,
-            wants_results: test.wants_results(),
-            ..errors.clone()
-        })
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<Box<Running>>> {
+        self.running.lock()
     }
 }
 

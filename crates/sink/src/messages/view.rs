@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
     incident::{Coverage, Incident, Member, Millis, ServiceFailure, ServiceStates, Step},
-    page::{Tracker, timing::has_passed},
+    page::{Page, Tracker, timing::has_passed},
+    service::Health,
 };
 use rollcall_model::hash;
 use rollcall_monitor::profiles::Profiles;
@@ -111,6 +112,13 @@ impl View<'_> {
         self.failing().any(|failing| {
             self.states.get(failing.name).is_some_and(|state| state.page.is_imminent())
         })
+    }
+
+    /// How a service is doing whose page is open, unless it has an excuse.
+    pub(super) fn paging_health(&self, service: &str) -> Option<Health> {
+        self.incident.services.get(service).filter(|member| member.ended.is_none())?;
+        let state = self.states.get(service).filter(|state| state.page == Page::Open)?;
+        state.failure.as_ref().filter(|failure| !failure.excuses.any()).map(|failure| failure.health)
     }
 
     /// Whether no service pages, and none may.

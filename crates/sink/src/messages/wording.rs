@@ -193,11 +193,11 @@ fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_
     let phrase = match leading {
         // A job is not down, nor is a server whose certificate is still valid.
         [Service { total: 1, why: Some(Why::Predicate(_)), .. }] => format!("{name} {}", fail(1)),
-        [only] if only.verdict.condition == Condition::Down => {
-            format!("{name} {} down", if is_past { "was" } else { "is" })
-        }
         [Service { error_percent: Some(percent), .. }] => {
             format!("about {percent} % of the requests to {name} {}", fail(2))
+        }
+        [only] if only.verdict.condition == Condition::Down => {
+            format!("{name} {} down", if is_past { "was" } else { "is" })
         }
         [Service { total: 1, .. }] => format!("{name} {}", fail(1)),
         [Service { failing, total, .. }] => {
@@ -212,10 +212,10 @@ fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_
 fn several(services: &[Service]) -> String {
     let count = services.len();
     let all = if count <= MAX_NAMED { names_of(services) } else { format!("{count} services") };
-    if services.iter().all(|service| service.verdict.condition == Condition::Down) {
-        all
-    } else if services.iter().any(|service| service.error_percent.is_some()) {
+    if services.iter().any(|service| service.error_percent.is_some()) {
         format!("requests to {all}")
+    } else if services.iter().all(|service| service.verdict.condition == Condition::Down) {
+        all
     } else {
         let failing: usize = services.iter().map(|service| service.failing).sum();
         format!("{failing} instances of {all}")

@@ -75,6 +75,8 @@ pub(super) struct Page {
     pub(super) ended: Option<Ms>,
     /// What it said when it rang.
     pub(super) cause: String,
+    /// The titles of a pager's messages, each with its time.
+    pub(super) titles: Vec<(Ms, String)>,
 }
 
 /// A message to the chat.
@@ -133,6 +135,7 @@ impl Heard {
                 size: 0,
                 ended: None,
                 cause,
+                titles: Vec::new(),
             });
         }
         for service in services {
@@ -158,6 +161,7 @@ impl Heard {
             self.trigger(page, services(message), message["cause"].to_string(), at);
             let more = usize::try_from(message["more_services"].as_u64().unwrap()).unwrap();
             let open = self.open(page).unwrap();
+            open.titles.push((at, message["title"].as_str().unwrap().to_owned()));
             open.size = open.size.max(services(message).len() + more);
         }
     }
@@ -263,7 +267,15 @@ impl Prober for World {
             }
         };
         let (takes, (outcome, answer)) = match self.script.fault(instance, now) {
+            None if Dice::new(!draw).within(0..1000) < self.script.slow_noise => {
+                (timeout * 3 / 4, status(0))
+            }
             None => (duration(3), status(self.script.noise)),
+            Some(Fault::Takes(usual)) => {
+                let takes = duration(Dice::new(draw).within(usual * 3 / 4..usual * 5 / 4));
+                let late = (Outcome::Failure(Reason::TimeoutResponse), Answer::None);
+                if takes < timeout { (takes, status(0)) } else { (timeout, late) }
+            }
             Some(Fault::Errs(of_1000)) => (duration(3), status(of_1000)),
             Some(Fault::Refuses) => {
                 (duration(1), (Outcome::Failure(Reason::ConnectionRefused), Answer::None))

@@ -56,12 +56,12 @@ fn a_reload_does_not_delay_a_page_that_is_due() {
 }
 
 #[test]
-fn the_page_for_errors_behind_one_address_ends_within_five_minutes_of_them() {
+fn the_page_for_errors_behind_one_address_ends_within_150_seconds_of_them() {
     for seed in seeds(2, 20) {
         let mut script = Script::single(seed, 11 * MINUTE);
         script.errors("assets", MINUTE..6 * MINUTE, 333);
         let ended = only_page(&play(&script)).1;
-        assert!(ended.is_some_and(|at| at > 6 * 60), "{seed}: {ended:?}");
+        assert!(matches!(ended, Some(361..=510)), "{seed}: {ended:?}");
     }
 }
 

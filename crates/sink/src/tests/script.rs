@@ -86,6 +86,8 @@ pub(super) enum Fault {
     HasNoName,
     /// So many of a thousand requests fail.
     Errs(Ms),
+    /// A request takes so long, give or take a quarter.
+    Takes(Ms),
 }
 
 /// What is done to the daemon.
@@ -131,6 +133,8 @@ pub(super) struct Script {
     pub(super) interval: Option<Ms>,
     /// So many of a thousand requests always fail.
     pub(super) noise: Ms,
+    /// So many of a thousand requests always take three quarters of the timeout.
+    pub(super) slow_noise: Ms,
     /// What stands in front of the instances.
     pub(super) proxy: Proxy,
     pub(super) story: Vec<String>,
@@ -399,6 +403,9 @@ impl Script {
     pub(super) fn fault(&self, instance: usize, at: Ms) -> Option<Fault> {
         self.own_fault(instance, at).or_else(|| {
             let needed = self.instances_of(self.service(self.instances[instance].service).needs?);
+            if let Some(slow @ Fault::Takes(_)) = self.fault(needed[0], at) {
+                return Some(slow);
+            }
             let errors = needed.into_iter().map(|it| match self.fault(it, at) {
                 None => 0,
                 Some(Fault::Errs(of_1000)) => of_1000,

@@ -1,12 +1,10 @@
 //! Chooses the declared dependency that a failing service follows, so that only the dependency pages.
 //!
-//! A dependency explains the failure in one of three ways, of which the first takes precedence:
+//! A dependency explains the failure in one of two ways, of which the first takes precedence:
 //!
-//! - It is down, or has just been.
-//! - It is not down, but passes on the outage of a dependency of its own.
-//! - It has intermittent errors, and so has the service.
+//! - It is out, or has just been: its verdict pages, for dead instances or for errors.
+//! - It is not out, but passes on the outage of a dependency of its own.
 //!
-//! A *brown-out* is a time in which a service fails many of its probes, and passes some by luck.
 //! `docs/reference/incidents.md` gives the rules as users see them, under "Dependents".
 
 use arcstr::ArcStr;
@@ -15,9 +13,8 @@ use rollcall_model::Millis;
 
 use super::Situation;
 use crate::{
-    error_rate::Errors,
-    incident::outages::Outage,
-    page::timing::{ERRORS_TOGETHER, GRACE, TOGETHER},
+    incident::outages::{Outage, margin_of},
+    page::timing::{GRACE, TOGETHER},
 };
 
 /// A dependency whose outage explains a failure. The least of several is followed, so the fields are in the order of
@@ -35,19 +32,20 @@ impl<'a> Situation<'a> {
     /// The dependency that explains the failure of a service. There is only one, so that a common dependent does not
     /// join two unrelated outages.
     pub(super) fn dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
-        if let Some(dependency) = self.down_dependency_of(service) {
-            return Some(dependency);
-        }
-        let sample = self.sample;
-        let passing_on = self
-            .followable(service)
-            .filter(|dependency| self.passes_on_outage(dependency, service));
-        let is_suspected = sample.suspected.contains_key(service);
-        let upstream = if is_suspected { sample.upstream_of(service) } else { Vec::new() };
-        let erring =
-            upstream.into_iter().filter(|dependency| self.explains_errors(dependency, service));
-        // The service keeps its dependency if that is among these, and otherwise takes the first.
-        passing_on.chain(erring).min_by_key(|dependency| !self.follows(service, dependency))
+        let passing_on = || {
+            let middles = self.followable(service).filter(|name| self.passes_on_outage(name, service));
+            // The service keeps its dependency if that is among these, and otherwise takes the first.
+            middles.min_by_key(|dependency| !self.follows(service, dependency))
+        };
+        // Errors can show at both ends of a chain before they do in its middle.
+        let further_up = || {
+            self.sample.suspected.get(service).and(self.followable(service).next())?;
+            self.culprit_among(self.sample.upstream_of(service).into_iter(), service)
+        };
+        self.culprit_among(self.followable(service), service)
+            .or_else(passing_on)
+            .or_else(further_up)
+            .or_else(|| self.dependency_of_past_errors(service))
     }
 
     /// Whether a service has been failing so far as a follower of this dependency.
@@ -65,8 +63,12 @@ impl<'a> Situation<'a> {
         declared.into_iter().flatten()
     }
 
-    /// The dependency that explains the failure of a service by being down, or by having just been.
-    fn down_dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
+    /// The one of these dependencies that explains the failure of a service by being out, or by having just been.
+    fn culprit_among(
+        &self,
+        dependencies: impl Iterator<Item = &'a ArcStr>,
+        service: &ArcStr,
+    ) -> Option<&'a ArcStr> {
         let as_culprit = |dependency: &'a ArcStr| {
             let outage = self.outages.get(dependency)?;
             self.outage_explains(outage, dependency, service).then(|| Culprit {
@@ -76,7 +78,7 @@ impl<'a> Situation<'a> {
                 name: dependency,
             })
         };
-        self.followable(service).filter_map(as_culprit).min().map(|culprit| culprit.name)
+        dependencies.filter_map(as_culprit).min().map(|culprit| culprit.name)
     }
 
     /// Whether the outage of a dependency explains the failure of a service.
@@ -89,8 +91,7 @@ impl<'a> Situation<'a> {
             return false;
         }
         let since = self.failing_since(service);
-        let has_failed_long_before = since + TOGETHER < outage.since;
-        if has_failed_long_before {
+        if !is_followed && self.has_failed_long_before(service, outage, dependency) {
             return false;
         }
         let Some(outage_ended) = outage.until else { return true };
@@ -99,10 +100,10 @@ impl<'a> Situation<'a> {
         if self.member(dependency).is_none() {
             return false;
         }
-        // In a brown-out, a probe that passes by luck is no recovery. The grace then lasts while the outage is kept.
-        let is_brown_out =
-            sample.suspected.contains_key(service) || sample.health_of(dependency).pages();
-        if is_followed && is_brown_out {
+        // With errors, the dependency may only have had luck. The grace then lasts while the outage is kept.
+        let has_followed =
+            self.member(service).is_some_and(|member| member.dependency.as_ref() == Some(dependency));
+        if has_followed && sample.suspected.contains_key(service) {
             return true;
         }
         let recovered =
@@ -111,74 +112,43 @@ impl<'a> Situation<'a> {
         last_failed < recovered + GRACE
     }
 
-    /// Whether a dependency is the middle of a chain: it follows an outage without being down, and takes the service
+    /// Whether the failure of a service is too old to be due to the outage of a dependency.
+    fn has_failed_long_before(&self, service: &ArcStr, outage: &Outage, dependency: &ArcStr) -> bool {
+        let since = self.failing_since(service);
+        let margin = margin_of(self.sample, dependency).max(margin_of(self.sample, service));
+        // An outage may creep from instance to instance, and take a dependent along with the first.
+        let began_with_it = self.sample.is_failing(dependency)
+            && (since - self.failing_since(dependency)).abs() <= margin;
+        since + margin < outage.since && !began_with_it
+    }
+
+    /// Whether a dependency is the middle of a chain: it follows an outage without being out, and takes the service
     /// along.
     fn passes_on_outage(&self, dependency: &ArcStr, service: &ArcStr) -> bool {
         let sample = self.sample;
         let Some(middle) = self.member(dependency) else { return false };
-        let failing = &sample.failing[service];
         let since = self.failing_since(service);
-
         // An outage of a few seconds is over before all instances in the middle have been probed. That excuses no
-        // lasting failure of instances, while mere errors stay excused for as long as the middle fails.
+        // lasting failure.
         let began_together = (since - middle.since).abs() <= TOGETHER
             && middle.ended.is_none_or(|ended| since < ended);
-        let has_only_errors = failing.count == 0;
-        let is_excused =
-            (has_only_errors && middle.ended.is_none()) || !failing.has_lasted(self.now);
-
-        // In a brown-out, the middle is down only now and then, and what has followed it goes on doing so.
-        let has_followed = self
-            .member(service)
-            .is_some_and(|member| member.dependency.as_ref() == Some(dependency));
-        let is_brown_out = has_followed
-            && middle.ended.is_none()
-            && sample.suspected.get(dependency).is_some_and(|errors| errors.is_recent);
-
-        let is_taken_along = (began_together && is_excused) || is_brown_out;
-        if !is_taken_along {
+        let has_lasted = self.now - sample.failing[service].tipped_at() > TOGETHER;
+        if !began_together || has_lasted {
             return false;
         }
         // The middle has followed an outage so far, or begins to in this sample.
         middle.dependency.is_some()
-            || (sample.is_failing(dependency) && self.down_dependency_of(dependency).is_some())
+            || (sample.is_failing(dependency)
+                && self.culprit_among(self.followable(dependency), dependency).is_some())
     }
 
-    /// Whether the intermittent errors of a service are those of a dependency, which need not be a direct one.
-    fn explains_errors(&self, dependency: &ArcStr, service: &ArcStr) -> bool {
-        let sample = self.sample;
-        let failing = &sample.failing[service];
-        let Some(own) = failing.errors.as_ref().or_else(|| sample.suspected.get(service)) else {
-            return false;
-        };
-        // Errors make an instance critical now and then, but an outage that lasts is news.
-        if sample.health_of(service).with_errors(0).pages() && failing.has_lasted(self.now) {
-            return false;
-        }
-        let is_followed = self.follows(service, dependency);
-        if let Some(errors) = self.errors_to_blame(dependency) {
-            return is_followed || (own.since - errors.since).abs() <= ERRORS_TOGETHER;
-        }
-
-        // The dependency has no errors. A service that follows it stays until it fails a probe after the grace, since
-        // its own errors take minutes to be found over.
-        if !is_followed {
-            return false;
-        }
-        let Some(member) = self.member(dependency) else { return false };
-        let recovered = member.ended.or(member.tracker.verdict_ended());
-        recovered.is_none_or(|recovered| own.last_failed < recovered + GRACE)
-    }
-
-    /// The intermittent errors of a dependency. Suspected ones count if it has just gone down, which errors can cause
-    /// for a moment.
-    fn errors_to_blame(&self, dependency: &ArcStr) -> Option<&'a Errors> {
-        let sample = self.sample;
-        if let Some(found) = sample.errors_of(dependency) {
-            return Some(found);
-        }
-        let has_just_gone_down = sample.is_down(dependency)
-            && sample.failing.get(dependency).is_some_and(|failing| !failing.has_lasted(self.now));
-        if has_just_gone_down { sample.suspected.get(dependency) } else { None }
+    /// The dependency that a service has followed, if only errors are left that have not gone on after its grace. Without
+    /// follow-ups, they take minutes to be found over.
+    fn dependency_of_past_errors(&self, service: &ArcStr) -> Option<&'a ArcStr> {
+        let errors = self.sample.errors_of(service)?;
+        let dependency = self.ongoing_member(service)?.dependency.as_ref()?;
+        let member = self.member(dependency)?;
+        let recovered = member.ended.or(member.tracker.verdict_ended())?;
+        (errors.last_failed < recovered + GRACE).then_some(dependency)
     }
 }

@@ -28,7 +28,7 @@ use crate::{
         record::{CauseSummary, Entry, Incident, Member, PlaceEvidence, Step},
         sample::Sample,
     },
-    page::timing::{BURST_TIME, GRACE, MAX_GRACE},
+    page::timing::BURST_TIME,
 };
 
 /// Most incidents that are not closed. Further failures share one.
@@ -337,23 +337,7 @@ impl<'a> Round<'a> {
         {
             delay = delay.min(dependents_delay);
         }
-        if !self.awaits_errors_upstream(&service.name) {
-            return delay;
-        }
-        // Errors take minutes to be found at the dependency, while instances that they have made critical by chance
-        // soon pass again.
-        let pages_for_errors = self.sample.health_of(&service.name).errors().is_some();
-        delay.max(if pages_for_errors { MAX_GRACE } else { GRACE })
-    }
-
-    /// Whether the probes of a service fail now and then, and so do those of a dependency whose errors have yet to be
-    /// found.
-    fn awaits_errors_upstream(&self, service: &ArcStr) -> bool {
-        let sample = self.sample;
-        let is_only_suspected =
-            |name: &ArcStr| sample.suspected.contains_key(name) && sample.errors_of(name).is_none();
-        sample.suspected.contains_key(service)
-            && sample.upstream_of(service).into_iter().any(is_only_suspected)
+        delay
     }
 
     /// The failure of a service as one that may name this incident; `None` unless it begins there.

@@ -17,7 +17,6 @@ use crate::{
         place::{Place, Symptom},
         stated::StatedCause,
     },
-    page::timing::TOGETHER,
     service::Counts,
 };
 
@@ -53,6 +52,8 @@ pub(crate) struct Failing {
     pub(crate) latest: Millis,
     /// The latest failed probe of any of them.
     pub(crate) last_failed: Option<Millis>,
+    /// Whether any of them has [`Failure::is_heartbeat`].
+    pub(crate) has_heartbeat: bool,
     /// The latest moment at which any of them was still well.
     pub(crate) last_passed: Option<Millis>,
     /// Whether the last result of any of them says nothing about the failure.
@@ -86,10 +87,12 @@ pub(crate) struct Failing {
     /// The targets of the service's checks, by the id of the check.
     pub(crate) checks: BTreeMap<ArcStr, Targets>,
 
-    /// The service's intermittent errors, once they are found and not merely suspected.
+    /// The service's errors, once they count and are not merely suspected.
     pub(crate) errors: Option<Errors>,
     /// Whether there are such errors, and no window mutes them.
     pub(crate) has_audible_errors: bool,
+    /// Whether most instances are known to err, so that it does not matter which are critical.
+    pub(crate) is_measured: bool,
 
     /// Present if the cause comes in words, and is not to be made from the fields above.
     pub(crate) stated_cause: Option<StatedCause>,
@@ -144,9 +147,14 @@ impl Failing {
         self.rests_on.iter().any(|reliance| reliance.role.summary().is_some())
     }
 
-    /// Whether all instances have failed for longer than intermittent errors would explain.
-    pub(crate) const fn has_lasted(&self, now: Millis) -> bool {
-        now - self.latest > TOGETHER
+    /// When the failure became as wide as it is: its errors began, or else its last instance failed.
+    pub(crate) fn tipped_at(&self) -> Millis {
+        self.errors.as_ref().map_or(self.latest, |errors| errors.since)
+    }
+
+    /// When the service was last seen to fail, if that is known. A heartbeat that is overdue is seen all the time.
+    pub(crate) fn last_seen(&self, now: Millis) -> Option<Millis> {
+        if self.has_heartbeat { Some(now) } else { self.last_failed }
     }
 
     /// Whether no probe has shown the service to fail since the daemon started.
@@ -211,6 +219,7 @@ impl Failing {
         self.last_failed = self.last_failed.max(failure.last_failed);
         self.last_passed = self.last_passed.max(failure.last_passed);
         self.is_undescribed |= failure.is_undescribed;
+        self.has_heartbeat |= failure.is_heartbeat;
         if self.instances.len() < MAX_INSTANCES {
             self.instances.push(failure.instance);
         }
@@ -222,7 +231,7 @@ impl Failing {
         }
     }
 
-    /// Adds the intermittent errors that have been found at the service. Call it after all failing instances are added.
+    /// Adds the errors of the service. Call it after all failing instances are added.
     pub(super) fn add_errors(&mut self, errors: Errors, is_muted: bool) {
         let beginning = Beginning::at(errors.since);
         self.first = if self.count == 0 { beginning } else { self.first.min(beginning) };

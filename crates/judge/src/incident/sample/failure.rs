@@ -25,6 +25,8 @@ pub struct Failure {
     pub last_passed: Option<Millis>,
     /// For a heartbeat that is overdue, when the last one came, if that is known.
     pub last_report: Option<Millis>,
+    /// Whether its results are pushed, so that it fails until it says otherwise.
+    pub is_heartbeat: bool,
     /// Whether its last result says nothing about the failure.
     pub is_undescribed: bool,
     /// Whether no probe has confirmed it since the daemon started.
@@ -78,6 +80,7 @@ impl Failure {
             stamp,
             last_failed: self.last_failed.max(other.last_failed),
             last_passed: self.last_passed.min(other.last_passed),
+            is_heartbeat: self.is_heartbeat || other.is_heartbeat,
             is_unconfirmed: self.is_unconfirmed && other.is_unconfirmed,
             is_muted: self.is_muted && other.is_muted,
             parts: self.parts.iter().chain(&other.parts).take(MAX_PARTS).cloned().collect(),

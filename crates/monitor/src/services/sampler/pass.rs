@@ -14,10 +14,9 @@ use std::{
 use arcstr::ArcStr;
 
 use rollcall_judge::{
-    error_rate::Errors,
     incident::{
         Millis, Sample, dependencies,
-        sample::{Failure, Newcomer},
+        sample::{Failure, Metered, Newcomer},
     },
     service::{Counts, State},
 };
@@ -52,7 +51,7 @@ pub(super) struct Pass<'a> {
     newcomers: Vec<Contribution>,
     /// The instances that consist of parts, as far as these have been seen.
     wholes: BTreeMap<Whole, Contribution>,
-    errors: BTreeMap<ArcStr, ServiceErrors>,
+    errors: BTreeMap<ArcStr, Metered>,
 }
 
 /// The result of a [`Pass`].
@@ -91,13 +90,6 @@ struct Profiled {
     meta: Pairs,
 }
 
-/// What the tests for intermittent errors say of one service.
-struct ServiceErrors {
-    tests: Vec<Errors>,
-    /// Whether each instance seen so far is muted by a window, or in maintenance.
-    is_muted: bool,
-}
-
 impl<'a> Pass<'a> {
     /// Counts all instances. `before` is what the last sample has left.
     pub(super) fn run(
@@ -124,7 +116,8 @@ impl<'a> Pass<'a> {
         pass.sample.delay = millis(context.notify_after);
         for errors in population.errors(&context.history.errors(context.now)) {
             let entry = pass.errors.entry(errors.service.clone());
-            entry.or_insert(ServiceErrors { tests: Vec::new(), is_muted: true }).tests.push(errors);
+            // It is muted until an instance is seen that is not.
+            entry.or_insert(Metered { checks: Vec::new(), is_muted: true }).checks.push(errors);
         }
         population.each_stated(&mut |subject, handover| pass.add_stated(subject, handover));
         population.each(&mut |subject| pass.add(subject));
@@ -307,14 +300,15 @@ impl<'a> Pass<'a> {
     }
 
     fn add_errors(&mut self) {
-        for (name, ServiceErrors { tests, is_muted }) in &self.errors {
-            if let Some(percent) = self.sample.add_errors(tests, *is_muted, self.context.now)
+        self.sample.add_errors(self.errors.iter());
+        for name in self.errors.keys() {
+            if let Some(share) = self.sample.share_of(name)
                 && let Some(service) = self.services.get_mut(name)
             {
-                service.health = service.health.with_errors(percent);
+                service.health = service.health.with_errors(share);
                 // In an announced window nothing serves for the public, which is told of maintenance instead.
                 if service.public.serving() > 0 {
-                    service.public = service.public.with_errors(percent);
+                    service.public = service.public.with_errors(share);
                 }
             }
         }

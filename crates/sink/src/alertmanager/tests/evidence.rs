@@ -86,8 +86,9 @@ async fn no_alert_begins_before_a_sample_has_shown_that_no_window_mutes_it() {
     }
 }
 
-#[test]
-fn an_instance_counts_once_for_the_errors_of_its_checks_and_not_when_it_is_dead() {
+#[tokio::test(start_paused = true)]
+async fn an_instance_counts_once_for_the_errors_of_its_checks_and_not_when_it_is_dead() {
+    let _clock = clock::played::begin(clock::now());
     let rig = Rig::new("".as_ref(), &[]);
     rig.world.register_with("1", &["a", "b"]);
     let targets_after = |outcomes: &[Outcome], times| {
@@ -99,7 +100,9 @@ fn an_instance_counts_once_for_the_errors_of_its_checks_and_not_when_it_is_dead(
         errors.iter().map(|it| it.targets).collect::<Vec<_>>()
     };
     assert_eq!(targets_after(&[Outcome::Success, FAILS], 20), [1, 0]);
-    assert_eq!(targets_after(&[FAILS], 5), [0; 0]);
+    assert_eq!(targets_after(&[FAILS], 9), [1, 0], "that may be bad luck");
+    tokio::time::advance(Duration::from_secs(60)).await;
+    assert_eq!(targets_after(&[FAILS], 1), [0; 0]);
     assert_eq!(targets_after(&[Outcome::Success], 1), [0; 0]);
 }
 

@@ -3,6 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use rollcall_judge::{
+    error_rate::NOTABLE,
     incident::Millis,
     page::{
         Tracker,
@@ -148,7 +149,10 @@ impl Told {
         }
         let lead = view.incident.services.get(&last.lead);
         let has_other_root = lead.is_some_and(|member| member.dependency.is_some());
-        let is_news = news >= Some(view.audience.min_severity) || has_other_root || has_grown;
+        let is_news = news >= Some(view.audience.min_severity) 
+            || has_other_root
+            || has_grown
+            || self.has_other_share(view);
         let has_spread = view.incident.is_widespread && !last.is_widespread;
         // Updates keep a pause, so that an outage that grows by steps is a handful of messages.
         let is_due =
@@ -177,6 +181,19 @@ impl Told {
         let wants_warnings = view.audience.min_severity == Severity::Warning;
         let event = if wants_warnings { Event::Improved } else { Event::Ended };
         Some(self.message(view, event, Severity::Warning))
+    }
+
+    /// Whether errors are not what the last message has said: they are notably more or fewer, have become an outage, or
+    /// turn out to be what has looked like one.
+    fn has_other_share(&self, view: &View<'_>) -> bool {
+        let mut leading = self.last.services.iter().filter(|told| told.follows.is_none());
+        leading.any(|told| {
+            let Some(health) = view.paging_health(&told.name) else { return false };
+            match (told.error_percent, health.errors()) {
+                (Some(percent), _) => percent.abs_diff(health.failing_percent()) >= NOTABLE,
+                (None, now) => now.is_some(),
+            }
+        })
     }
 
     /// Whether a service has gone down that the receiver takes to serve in part, or to be unaffected. Notes the known
