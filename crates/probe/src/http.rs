@@ -63,7 +63,7 @@ pub use self::{
     json::{JsonExpectation, JsonPath, JsonPathError},
     proxy::Proxy,
     redirect::Redirects,
-    reported::{components_first, reported_components},
+    reported::{components_first, reported_components, with_plain_message},
     status::{StatusSet, StatusSetError},
     traceparent::{Ids, Traceparent},
     version::{Version, VersionError},

@@ -45,7 +45,8 @@ impl LatencyBounds {
         }
         let beyond = |key: &str, bound: Option<Duration>| {
             let bound = Period::from(bound.filter(|bound| took > *bound)?);
-            Some(format!("took {took:.1?}, longer than `{key}` ({bound})"))
+            let phase = main_phase(target, phases, took).map(|words| format!("; most of it {words}"));
+            Some(format!("took {took:.1?}, longer than `{key}` ({bound}){}", phase.unwrap_or_default()))
         };
         let critical = beyond("critical_latency", self.critical);
         match (result, critical, beyond("warning_latency", self.warning)) {
@@ -56,6 +57,19 @@ impl LatencyBounds {
             (result, _, _) => result,
         }
     }
+}
+
+/// The words for the phase that has taken most of the time, if one has. A program has only one.
+fn main_phase(target: &Target, phases: &Phases, took: Duration) -> Option<&'static str> {
+    let all = [
+        (Phase::Resolve, "resolving the name"),
+        (Phase::Connect, "connecting"),
+        (Phase::Tls, "in the TLS handshake"),
+        (Phase::Exchange, "waiting for the answer"),
+        (Phase::Transfer, "receiving the answer"),
+    ];
+    let (_, words) = all.into_iter().find(|(phase, _)| phases.get(*phase) > took / 2)?;
+    (!target.probe_type().runs_program()).then_some(words)
 }
 
 #[cfg(test)]
@@ -87,13 +101,13 @@ mod tests {
         assert_eq!(
             after(&tcp, 101, Ok(())).await,
             "warning timeout_response TCP 127.0.0.1:9: took 101.0ms, longer than \
-             `warning_latency` (100ms)"
+             `warning_latency` (100ms); most of it resolving the name"
         );
         assert!(after(&tcp, 500, Ok(())).await.starts_with("warning"));
         assert_eq!(
             after(&tcp, 501, Ok(())).await,
             "failure timeout_response TCP 127.0.0.1:9: took 501.0ms, longer than \
-             `critical_latency` (500ms)"
+             `critical_latency` (500ms); most of it resolving the name"
         );
     }
 

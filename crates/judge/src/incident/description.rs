@@ -11,7 +11,7 @@ use super::{
     record::{Description, Member},
     sample::{Failing, KEYS, ReportedComponent},
     stated::StatedCause,
-    why::Why,
+    why::{Why, slowness},
 };
 use crate::{
     error_rate::{Errors, NOTABLE},
@@ -102,6 +102,7 @@ impl Member {
             instances: failing.instances.clone(),
             detail: failing.detail.clone(),
             why,
+            is_slow: slowness(&failing.detail).is_some(),
             facts,
             ..Description::default()
         };
@@ -156,12 +157,16 @@ impl Member {
             self.worst = Some(Box::new(old.clone()));
         }
         let total = health.in_service();
-        let text = format!("about {percent} % of the requests to {service} fail with {reason}");
+        let text = match slowness(detail) {
+            Some(time) => format!("about {percent} % of the requests to {service} are slow ({time})"),
+            None => format!("about {percent} % of the requests to {service} fail with {reason}"),
+        };
         self.peak = self.peak.max(errors.targets.min(total));
         self.description = Description {
             total,
             detail: detail.to_string(),
-            why: Some(Why::of_errors(reason)),
+            why: Some(Why::of_errors(reason, detail)),
+            is_slow: slowness(detail).is_some(),
             errors: Some(*percent),
             is_ticket: !health.pages(),
             facts: vec![Fact { kind: Kind::Failure, text }],
@@ -241,7 +246,11 @@ fn attribute_facts(service: &str, failing: &Failing) -> Vec<Fact> {
 fn failure_fact(service: &str, failing: &Failing, total: usize, why: Option<&Why>) -> Fact {
     let Subject { who, ending } = Subject::new(failing.count, total, "instance");
     let how = at_parts(&failing.parts) + &with_reason(failing.reason);
+    let is = if failing.count == 1 { "is" } else { "are" };
     let text = match (why, failing.instances.first()) {
+        (Some(Why::Finding(time)), _) if slowness(&failing.detail).is_some() => {
+            format!("{who} of {service} {is} slow ({time})")
+        }
         (Some(Why::Predicate(predicate)), _) if total == 1 => format!("{service} {predicate}"),
         // The predicate is made from the detail of the first instance, and may not hold for the others.
         (Some(Why::Predicate(predicate)), Some(instance)) => {

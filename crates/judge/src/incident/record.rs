@@ -154,6 +154,9 @@ pub struct Description {
     /// Whether its verdict did not page, whatever the numbers here say: it was stated, or only few instances erred.
     #[serde(rename = "is_minor", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_ticket: bool,
+    /// Whether its probes have only exceeded their `critical_latency`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_slow: bool,
     /// Whether the service is a lost node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_node: bool,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::{Millis, Outcome, Reason};
 
 pub use super::phrase::moment;
-use super::{phrase::at_parts, sample::Failing};
+use super::{phrase::at_parts, sample::{Failing, ReportedComponent}};
 use crate::tally::without_tally;
 
 /// Most characters of what a target has said.
@@ -36,27 +36,27 @@ pub enum Why {
 impl Why {
     /// The reason for the failure of instances; `None` if nothing is known.
     pub(super) fn of(failing: &Failing) -> Option<Self> {
-        let Failing { detail, reason, components, parts, last_report, .. } = failing;
+        let Failing { detail, reason, parts, last_report, .. } = failing;
         let detail = without_tally(detail);
         let predicate = of_heartbeat(detail, *last_report).or_else(|| of_coming_expiry(detail));
         if let Some(predicate) = predicate {
             return Some(Self::Predicate(predicate + &at_parts(parts)));
         }
-        // Of equals, `max_by_key` takes the last, and the first by name is wanted.
-        let most_reported = components.values().rev().max_by_key(|component| component.instances);
-        let finding = match most_reported {
+        let finding = match most_reported(failing) {
             Some(component) => shorten(of_component(&component.report)),
-            None => of_probe(*reason, detail),
+            None => slowness(detail).unwrap_or_else(|| of_probe(*reason, detail)),
         };
         let finding = format!("{finding}{}", at_parts(parts)).trim_start().to_owned();
         (!finding.is_empty()).then_some(Self::Finding(finding))
     }
 
-    /// The reason for intermittent errors, which is given as a status or as the name of a [`Reason`].
-    pub(super) fn of_errors(reason: &str) -> Self {
-        Self::Finding(match Reason::named(reason) {
-            Some(named) => words(named).to_owned(),
-            None => format!("status {reason}"),
+    /// The reason for intermittent errors, which is given as a status or as the name of a [`Reason`], with the `detail`
+    /// of the last one.
+    pub(super) fn of_errors(reason: &str, detail: &str) -> Self {
+        Self::Finding(match (Reason::named(reason), quotation(detail)) {
+            (Some(named), _) => slowness(detail).unwrap_or_else(|| words(named).to_owned()),
+            (None, Some(said)) => shorten(format!("status {reason}: {said}")),
+            (None, None) => format!("status {reason}"),
         })
     }
 
@@ -132,6 +132,58 @@ pub const fn of_own_fault(reason: Reason) -> &'static str {
         Reason::Denied => words(reason),
         _ => words(Reason::Internal),
     }
+}
+
+/// How slow a probe was that has only exceeded its `critical_latency`, such as `1.5 s, where 1 s is allowed`.
+pub fn slowness(detail: &str) -> Option<String> {
+    let (own, _) = split_at_quotation(without_tally(detail));
+    let (took, rest) = own.strip_prefix("took ")?.split_once(", longer than `critical_latency` (")?;
+    let (bound, remarks) = rest.split_once(')')?;
+    let phase = remarks.split("; ").find(|remark| remark.starts_with("most of it "));
+    let phase = phase.map(|words| format!("; {words}")).unwrap_or_default();
+    Some(format!("{}, where {} is allowed{phase}", spaced(took), spaced(bound)))
+}
+
+/// A duration such as `501.3ms` as people write it: `501 ms`.
+fn spaced(duration: &str) -> String {
+    let (number, unit) = duration.split_at(duration.find(char::is_alphabetic).unwrap_or(0));
+    let whole = number.split('.').next().unwrap_or(number);
+    let number = if whole.len() > 1 || number.ends_with(".0") { whole } else { number };
+    format!("{number} {unit}")
+}
+
+/// The words with which a target explains a failure, if they say more than its status: those about a component, in a body,
+/// or from a program.
+pub(super) fn own_words(failing: &Failing) -> Option<String> {
+    if let Some(component) = most_reported(failing) {
+        return Some(shorten(of_component(&component.report)));
+    }
+    let detail = failing.errors.as_ref().map_or(failing.detail.as_str(), |errors| &errors.detail);
+    let (own, _) = split_at_quotation(without_tally(detail));
+    let of_program = own.strip_prefix("exit code ").and_then(|rest| rest.split_once(": "));
+    let said = of_program.map(|(_, output)| output).or_else(|| quotation(without_tally(detail)))?;
+    // A single word, such as `unhealthy`, fits any cause.
+    said.contains(' ').then(|| shorten(said.to_owned()))
+}
+
+/// Of equals, `max_by_key` takes the last, and the first by name is wanted.
+fn most_reported(failing: &Failing) -> Option<&ReportedComponent> {
+    failing.components.values().rev().max_by_key(|component| component.instances)
+}
+
+/// A detail as the probe's own words without what was probed, and what it quotes of the target, which may be nothing.
+fn split_at_quotation(detail: &str) -> (&str, &str) {
+    let finding = without_target(detail);
+    let marks = ["; body: ", "; page: ", "; says: ", " Output: "];
+    let splits = marks.iter().filter_map(|mark| finding.split_once(mark));
+    let (own, said) = splits.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+    (own, said.split("\"; trace ").next().unwrap_or_default().trim().trim_matches('"'))
+}
+
+/// What a detail quotes of the target, unless that is markup or only repeats the status.
+fn quotation(detail: &str) -> Option<&str> {
+    let (own, said) = split_at_quotation(detail);
+    (!said.starts_with(['<', '{', '[']) && !own.contains(said)).then_some(said)
 }
 
 /// What a detail has besides that which its [`Why::Predicate`] says.
@@ -235,11 +287,7 @@ fn shorten(said: String) -> String {
 
 /// A detail without what was probed, what was expected, and markup.
 fn of_detail(detail: &str) -> String {
-    // The probe's own words come first, and then perhaps a quote of what the target has said.
-    let finding = without_target(detail);
-    let splits =
-        ["; body: ", "; page: ", " Output: "].iter().filter_map(|mark| finding.split_once(mark));
-    let (own, said) = splits.min_by_key(|(own, _)| own.len()).unwrap_or((finding, ""));
+    let (own, _) = split_at_quotation(detail);
 
     // An error speaks for itself, but `200 OK` does not.
     let is_error = own.starts_with(['4', '5']);
@@ -257,14 +305,10 @@ fn of_detail(detail: &str) -> String {
     let own = parts.join("; ");
     let own = own.split(" (os error ").next().unwrap_or_default().trim();
 
-    let said = said.split("\"; trace ").next().unwrap_or_default().trim().trim_matches('"');
-    let is_markup = said.starts_with(['<', '{', '[']);
-    if has_more || said.is_empty() || is_markup || own.contains(said) {
-        own.to_owned()
-    } else if said.contains(own) {
-        said.to_owned()
-    } else {
-        format!("{own}: {said}")
+    match quotation(detail).filter(|_| !has_more) {
+        None => own.to_owned(),
+        Some(said) if said.contains(own) => said.to_owned(),
+        Some(said) => format!("{own}: {said}"),
     }
 }
 
@@ -331,6 +375,20 @@ mod tests {
         }
         assert_eq!(of_component("db: DOWN (too many (5) clients)"), "db: too many (5) clients");
         assert_eq!(of_component("db: DOWN"), "db: DOWN");
+    }
+
+    #[test]
+    fn a_slow_probe_says_how_slow_it_was_and_where() {
+        let of = |rest| slowness(&format!("GET http://a/: {rest}"));
+        assert_eq!(
+            of("took 1.5s, longer than `critical_latency` (1s); most of it connecting; trace 0af7").unwrap(),
+            "1.5 s, where 1 s is allowed; most of it connecting"
+        );
+        assert_eq!(
+            of("took 501.3ms, longer than `critical_latency` (500ms)").unwrap(),
+            "501 ms, where 500 ms is allowed"
+        );
+        assert_eq!(of("503; body: \"took 2s, longer than `critical_latency` (1s)\""), None);
     }
 
     #[test]

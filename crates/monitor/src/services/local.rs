@@ -20,7 +20,7 @@ use rollcall_model::{
     hash,
     sync::Mutex,
 };
-use rollcall_probe::{Endpoint, Host, http::reported_components};
+use rollcall_probe::{Endpoint, Host, http::{reported_components, with_plain_message}};
 
 use super::population::{Population, Subject};
 use crate::checks::{Changes, Check, CheckTable, InstanceRef, discovered};
@@ -225,7 +225,7 @@ fn failure(check: &Check) -> Option<Failure> {
             matches!(stats.last_outcome, Some(Outcome::Success | Outcome::Warning(_)));
         return Some(Failure { is_undescribed: true, is_recovering, ..failure });
     };
-    let detail = stats.detail.map(String::from).unwrap_or_default();
+    let detail = with_plain_message(stats.detail.as_deref().unwrap_or_default());
     let probe = &check.definition.probe;
     // A heartbeat has no reason but its output.
     let reason = probe.pushed().is_none().then_some(reason);

@@ -2,14 +2,17 @@
 
 use std::{borrow::Cow, mem};
 
-use super::components::{Component, Failing, MAX_MESSAGE};
+use super::components::{self, Component, Failing, MAX_MESSAGE};
 use crate::fault::printable;
 
 /// What stands before the components in a detail.
 const MARK: &str = "; reports: ";
 
 /// What stands before a text that the target has chosen.
-const QUOTATIONS: [&str; 3] = ["; body: \"", "; page: \"", " Output: "];
+const QUOTATIONS: [&str; 4] = ["; body: \"", "; page: \"", "; says: \"", OUTPUT];
+
+/// What stands before the body in Consul's form.
+const OUTPUT: &str = " Output: ";
 
 /// Maximum number of components that a detail names.
 const MAX_NAMED: usize = 3;
@@ -69,6 +72,14 @@ pub fn components_first<'a>(protocol: &str, detail: &'a str) -> Cow<'a, str> {
         Some((before, components)) => format!("{components}; {before}").into(),
         None => detail.into(),
     }
+}
+
+/// A detail for people. One in Consul's form has the whole body, of which only the error message stays if it is JSON.
+pub fn with_plain_message(detail: &str) -> String {
+    let plain = detail.split_once(OUTPUT).and_then(|(own, body)| {
+        Some(format!("{own}{OUTPUT}{}", components::message(body.as_bytes())?))
+    });
+    plain.unwrap_or_else(|| detail.to_owned())
 }
 
 /// The components that the detail of a check of this protocol names: each name, and its whole report.
@@ -153,6 +164,21 @@ mod tests {
         assert_eq!(components_first("exec", named), named);
         for other in ["503", "503; body: \"; reports: db\"", "503 Output: ; reports: db"] {
             assert_eq!(components_first("http", other), other);
+        }
+    }
+
+    #[test]
+    fn a_json_body_is_told_by_its_error_message() {
+        for (body, expected) in [
+            (r#"{"error": "too many clients"}"#, "too many clients"),
+            (r#"{"error": "Internal Server Error", "message": "no pool"}"#, "no pool"),
+            (r#"{"error": "Bad Gateway", "message": "No message available"}"#, "Bad Gateway"),
+            (r#"{"error": {"code": 14, "message": "no pool"}}"#, "no pool"),
+            (r#"{"error": true}"#, r#"{"error": true}"#),
+            ("no pool", "no pool"),
+        ] {
+            let detail = with_plain_message(&format!("HTTP GET http://a/: 500 Output: {body}"));
+            assert_eq!(detail, format!("HTTP GET http://a/: 500 Output: {expected}"));
         }
     }
 }

@@ -172,7 +172,7 @@ fn judge_body(spec: &HttpSpec, (text, body): (&[u8], &[u8]), is_cut: bool) -> Re
     Err(unmet)
 }
 
-/// Adds the failing components that a body names, or else its title or its beginning.
+/// Adds the failing components that a body names, or else its error message, its title or its beginning.
 fn append_body(detail: &mut String, text: &[u8]) {
     // A body that is read beyond the usual limit gets no more time for this.
     let text = &text[..text.len().min(2 * MAX_BODY)];
@@ -180,6 +180,8 @@ fn append_body(detail: &mut String, text: &[u8]) {
         detail.push_str("; no body");
     } else if let Some(named) = reported::describe(&components::failing(text)) {
         detail.push_str(&named);
+    } else if let Some(message) = components::message(text) {
+        detail.extend(["; says: \"", &message, "\""]);
     } else {
         detail.push_str(&page::quote(text.trim_ascii(), SHOWN_BODY));
     }

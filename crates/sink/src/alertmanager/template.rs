@@ -335,6 +335,11 @@ impl Template {
         let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
         let link = self.links.service(check.service.as_str());
+        let slowness = stats.detail.as_deref().and_then(why::slowness);
+        let finding = match slowness {
+            Some(time) => Some(format!("too slow: {time}")),
+            None => stats.last_outcome.and_then(why::of_outcome).map(str::to_owned),
+        };
         let annotations = [
             ("link", link.clone()),
             ("summary", Some(summary.to_owned())),
@@ -345,7 +350,7 @@ impl Template {
                 check.definition.probe.probe_type().uses_network().then(|| address.to_string()),
             ),
             ("reason", reason.map(|reason| reason.as_str().to_owned())),
-            ("finding", stats.last_outcome.and_then(why::of_outcome).map(str::to_owned)),
+            ("finding", finding),
             ("detail", stats.detail.map(String::from)),
             ("last_success", stats.last_success.map(|at| at.to_string())),
         ];

@@ -127,9 +127,12 @@ pub(super) struct Service {
     pub(super) name: ArcStr,
     pub(super) failing: usize,
     pub(super) total: usize,
-    /// The percentage of intermittent errors, if it pages for them.
+    /// The percentage of intermittent errors, if it has any.
     #[serde(default)]
     pub(super) error_percent: Option<u8>,
+    /// Whether its probes only take too long.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_slow: bool,
     pub(super) follows: Option<ArcStr>,
     pub(super) instances: Vec<ArcStr>,
     pub(super) detail: String,

@@ -185,10 +185,15 @@ fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_
     };
     let (leading, affected) = services.split_at(count);
     let name = names_of(leading);
-    let fail = |count: usize| match count {
-        _ if is_past => "failed",
-        1 => "fails",
-        _ => "fail",
+    let is_slow = leading.iter().all(|service| service.is_slow);
+    let fail = |count: usize| match (is_slow, is_past, count) {
+        (false, true, _) => "failed",
+        (false, false, 1) => "fails",
+        (false, false, _) => "fail",
+        (true, true, 1) => "was slow",
+        (true, true, _) => "were slow",
+        (true, false, 1) => "is slow",
+        (true, false, _) => "are slow",
     };
     let phrase = match leading {
         // A job is not down, nor is a server whose certificate is still valid.
@@ -196,6 +201,7 @@ fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_
         [Service { error_percent: Some(percent), .. }] => {
             format!("about {percent} % of the requests to {name} {}", fail(2))
         }
+        [only] if only.verdict.condition == Condition::Down && is_slow => format!("{name} {}", fail(1)),
         [only] if only.verdict.condition == Condition::Down => {
             format!("{name} {} down", if is_past { "was" } else { "is" })
         }

@@ -14,7 +14,7 @@ use rollcall_judge::{
     tally::without_tally,
 };
 use rollcall_model::{CheckKey, Outcome, Reason, Status};
-use rollcall_probe::http::reported_components;
+use rollcall_probe::http::{reported_components, with_plain_message};
 use rollcall_store::{CheckRef, Tables};
 
 use super::exchange::Traces;
@@ -66,7 +66,7 @@ impl<'a> Rows<'a> {
     pub(super) fn failure(self, row: CheckRef<'_>, instance: &str) -> Failure {
         let remarks = row.remarks();
         let stamp = row.since().millis();
-        let detail = remarks.strip(&row.output()).to_owned();
+        let detail = with_plain_message(remarks.strip(&row.output()));
         let components = reported_components(&row.kind, without_tally(&detail));
         Failure {
             instance: format!("{}/{instance}", row.node).into(),

@@ -61,6 +61,7 @@ fn describe(
         failing,
         total: health.in_service(),
         error_percent: health.errors(),
+        is_slow: worst.is_slow,
         follows: member.dependency.clone(),
         instances,
         detail: worst.detail.clone(),

@@ -184,11 +184,14 @@ impl Told {
     }
 
     /// Whether errors are not what the last message has said: they are notably more or fewer, have become an outage, or
-    /// turn out to be what has looked like one.
+    /// turn out to be what has looked like one. So it is if a service that was slow now fails outright.
     fn has_other_share(&self, view: &View<'_>) -> bool {
         let mut leading = self.last.services.iter().filter(|told| told.follows.is_none());
         leading.any(|told| {
             let Some(health) = view.paging_health(&told.name) else { return false };
+            if told.is_slow && !view.incident.services[&told.name].description.is_slow {
+                return true;
+            }
             match (told.error_percent, health.errors()) {
                 (Some(percent), _) => percent.abs_diff(health.failing_percent()) >= NOTABLE,
                 (None, now) => now.is_some(),
