@@ -17,6 +17,7 @@
 //! - `outages`: when each service was down, and which dependents did without it.
 //! - `grouping`: the dependency that each failing service follows, and the groups that result.
 //! - `foundation`: what services rest on without having declared it.
+//! - `likeness`: the foundation of services that only fail in the same way.
 //! - `common_cause`: the rule that joins groups by such a foundation.
 //!
 //! **What is kept**
@@ -58,6 +59,7 @@ mod foundation;
 mod grouping;
 mod history;
 mod impact;
+mod likeness;
 mod membership;
 mod outages;
 mod pages;

@@ -9,6 +9,7 @@ use arcstr::ArcStr;
 
 use super::{
     fact::{Fact, Kind},
+    likeness::IS_SUSPECT,
     phrase::{MAX_NAMED, list},
     record::{Incident, Member},
     why::in_words,
@@ -24,6 +25,13 @@ pub struct SharedCause<'a> {
     pub summary: &'a ArcStr,
     /// How many services it explains, without their dependents.
     pub services: usize,
+}
+
+impl<'a> SharedCause<'a> {
+    /// The service that is blamed although its own checks do not page, if that is the cause.
+    pub fn suspect(&self) -> Option<&'a str> {
+        self.summary.strip_suffix(IS_SUSPECT)
+    }
 }
 
 /// The members that have followed one dependency.

@@ -2,7 +2,7 @@
 //!
 //! 1. The services that rest on a lost [`Foundation`] are cut into [`Wave`]s, wherever much time lies between two failures.
 //! 2. Each service is explained by at most one wave, the largest that is convincing. So a service that rests on two things
-//!    does not join two unrelated outages.
+//!    does not join two unrelated outages. Besides, it may be in one wave of a likeness, which says less than any other.
 //! 3. Waves that share a service are one common cause. That happens where a service provides one foundation and rests on
 //!    another, as a database does that has gone with its node. A provider that follows a declared dependency counts here as
 //!    the root of that chain.
@@ -18,6 +18,7 @@ use rollcall_model::Millis;
 
 use super::{
     foundation::{Casualty, Foundation, Role, Wave},
+    likeness::lag_of,
     sample::Sample,
 };
 
@@ -58,12 +59,12 @@ pub(super) fn find(sample: &Sample, candidates: &Candidates<'_>) -> Vec<CommonCa
 
     let mut explained = HashSet::new();
     waves.retain_mut(|wave| {
-        wave.casualties
-            .retain(|casualty| casualty.is_provider() || !explained.contains(casualty.service));
+        let key = |casualty: &Casualty<'_>| (wave.foundation.is_likeness(), casualty.service.clone());
+        wave.casualties.retain(|casualty| casualty.is_provider() || !explained.contains(&key(casualty)));
         let is_convincing = wave.is_convincing(sample);
         if is_convincing {
             let users = wave.casualties.iter().filter(|casualty| !casualty.is_provider());
-            explained.extend(users.map(|casualty| casualty.service));
+            explained.extend(users.map(key));
         }
         is_convincing
     });
@@ -86,11 +87,18 @@ fn casualties_by_foundation<'a>(
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for (&service, &Candidate { since, root }) in candidates {
         // What is declared comes first: a service that follows a dependency is explained by that.
-        let reliances = sample.failing[service].rests_on.iter();
+        let failing = &sample.failing[service];
+        let reliances = failing.rests_on.iter();
         for reliance in
             reliances.filter(|reliance| root == service || reliance.role == Role::Provider)
         {
-            let casualty = Casualty { service, since, role: &reliance.role };
+            let mut casualty =
+                Casualty { service, since, window: reliance.foundation.window(), role: &reliance.role };
+            // A likeness is about pages, so an instance that has long been dead does not date it.
+            if reliance.foundation.is_likeness() {
+                casualty.since = since.max(failing.tipped_at());
+                casualty.window = lag_of(failing);
+            }
             all.entry(&reliance.foundation).or_default().push(casualty);
         }
     }
@@ -100,7 +108,7 @@ fn casualties_by_foundation<'a>(
         if let Some((&service, &Candidate { since, .. })) = namesake
             && casualties.iter().all(|casualty| casualty.service != service)
         {
-            casualties.push(Casualty { service, since, role: &Role::Provider });
+            casualties.push(Casualty { service, since, window: foundation.window(), role: &Role::Provider });
         }
     }
     all
@@ -128,7 +136,7 @@ fn cut_into_waves<'a>(
         Wave { foundation, casualties, threshold, is_latest }
     };
     casualties
-        .chunk_by(|earlier, later| later.since <= earlier.since + foundation.window())
+        .chunk_by(|earlier, later| later.since <= earlier.since + later.window)
         .map(wave)
         .collect()
 }
@@ -164,7 +172,7 @@ fn overlapping(sets: &[Vec<&ArcStr>]) -> Vec<Vec<usize>> {
 impl CommonCause {
     fn new<'a>(
         services: BTreeSet<ArcStr>,
-        waves: impl Iterator<Item = &'a Wave<'a>> + Clone,
+        waves: impl Iterator<Item = &'a Wave<'a>>,
         sample: &Sample,
     ) -> Self {
         // The root of a provider may have just recovered.
@@ -172,9 +180,13 @@ impl CommonCause {
         let instances = failing.clone().map(|failing| failing.count).sum();
         let lost_nodes = failing.filter(|failing| failing.is_node()).count();
         // An incident with several lost nodes names them itself.
+        let (likenesses, known): (Vec<_>, Vec<_>) = waves.partition(|wave| wave.foundation.is_likeness());
+        // Nor does a place explain the services that only fail like those there.
+        let is_whole = |wave: &&&Wave<'_>| likenesses.is_empty() || wave.casualties.len() == services.len();
         let evidence =
-            waves.clone().filter(|_| lost_nodes < 2).find_map(|wave| wave.evidence(sample));
-        let summaries = waves.flat_map(|wave| wave.summaries(sample)).collect();
+            known.iter().filter(|_| lost_nodes < 2).filter(is_whole).find_map(|wave| wave.evidence(sample));
+        // Of two summaries for a service, the later stays.
+        let summaries = likenesses.iter().chain(&known).flat_map(|wave| wave.summaries(sample)).collect();
         Self { services, instances, lost_nodes, evidence, summaries }
     }
 }

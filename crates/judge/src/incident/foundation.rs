@@ -10,6 +10,7 @@ use arcstr::ArcStr;
 use rollcall_model::Millis;
 
 use super::{
+    likeness::{IS_SUSPECT, Likeness},
     phrase::{MAX_NAMED, list},
     place::{MANY, Place},
     sample::Sample,
@@ -28,6 +29,8 @@ pub enum Foundation {
     Service(ArcStr),
     /// What probes have met, such as a host, a domain or a certificate.
     Place(Place),
+    /// Something unknown, at which only the way of failing hints.
+    Likeness(Likeness),
 }
 
 /// An entry in the list of what a failing service rests on.
@@ -72,6 +75,8 @@ pub(super) struct Casualty<'a> {
     pub(super) service: &'a ArcStr,
     /// When it began to fail.
     pub(super) since: Millis,
+    /// How long after the one before it that may be, in the same wave.
+    pub(super) window: Millis,
     pub(super) role: &'a Role,
 }
 
@@ -81,10 +86,19 @@ impl Foundation {
         if self.spreads_slowly() { RELAPSE } else { TOGETHER }
     }
 
+    /// Whether further users may be found to fail after the page of the first has opened.
+    pub(super) const fn has_latecomers(&self) -> bool {
+        self.spreads_slowly() || self.is_likeness()
+    }
+
+    pub(super) const fn is_likeness(&self) -> bool {
+        matches!(self, Self::Likeness(_))
+    }
+
     /// Whether its users may go on serving for minutes, on open connections or cached answers.
-    pub(super) const fn spreads_slowly(&self) -> bool {
+    const fn spreads_slowly(&self) -> bool {
         match self {
-            Self::Node(_) | Self::Nodes => false,
+            Self::Node(_) | Self::Nodes | Self::Likeness(_) => false,
             Self::Service(_) => true,
             Self::Place(place) => place.is_cached(),
         }
@@ -100,14 +114,14 @@ impl Foundation {
     pub(super) const fn namesake(&self) -> Option<&ArcStr> {
         match self {
             Self::Service(name) => Some(name),
-            Self::Node(_) | Self::Nodes | Self::Place(_) => None,
+            Self::Node(_) | Self::Nodes | Self::Place(_) | Self::Likeness(_) => None,
         }
     }
 
     pub(super) const fn place(&self) -> Option<&Place> {
         match self {
             Self::Place(place) => Some(place),
-            Self::Node(_) | Self::Nodes | Self::Service(_) => None,
+            Self::Node(_) | Self::Nodes | Self::Service(_) | Self::Likeness(_) => None,
         }
     }
 
@@ -115,7 +129,7 @@ impl Foundation {
     /// that pass there.
     pub(super) fn is_lost(&self, sample: &Sample) -> bool {
         match self {
-            Self::Node(_) | Self::Nodes | Self::Service(_) => true,
+            Self::Node(_) | Self::Nodes | Self::Service(_) | Self::Likeness(_) => true,
             Self::Place(place) => sample.surroundings.is_lost(place),
         }
     }
@@ -169,7 +183,7 @@ impl Wave<'_> {
             Foundation::Node(_) => {
                 services > 1 && self.casualties.iter().any(Casualty::is_provider)
             }
-            Foundation::Nodes | Foundation::Service(_) => services > 1,
+            Foundation::Nodes | Foundation::Service(_) | Foundation::Likeness(_) => services > 1,
             Foundation::Place(place) => {
                 let least = if place.is_everywhere() { MANY } else { 2 };
                 let all_pass_elsewhere = self
@@ -195,7 +209,7 @@ impl Wave<'_> {
                     list(&users, MAX_NAMED)
                 ))
             }
-            Foundation::Nodes | Foundation::Service(_) => None,
+            Foundation::Nodes | Foundation::Service(_) | Foundation::Likeness(_) => None,
             Foundation::Place(place) => {
                 let extent = format!(
                     "{} instances of {} services fail",
@@ -213,8 +227,14 @@ impl Wave<'_> {
 
     /// The cause in a few words, for each service whose own cause does not say it.
     pub(super) fn summaries(&self, sample: &Sample) -> impl Iterator<Item = (ArcStr, ArcStr)> {
-        let shared =
-            self.foundation.place().map(|place| ArcStr::from(self.summary_of(place, sample)));
+        let shared = match self.foundation {
+            Foundation::Place(place) => Some(ArcStr::from(self.summary_of(place, sample))),
+            Foundation::Likeness(likeness) => {
+                let services: Vec<_> = self.casualties.iter().map(|casualty| casualty.service).collect();
+                likeness.suspect(&services, sample).map(|name| arcstr::format!("{name}{IS_SUSPECT}"))
+            }
+            Foundation::Node(_) | Foundation::Nodes | Foundation::Service(_) => None,
+        };
         self.casualties.iter().filter_map(move |casualty| {
             let summary = shared.as_ref().or(casualty.role.summary())?;
             Some((casualty.service.clone(), summary.clone()))

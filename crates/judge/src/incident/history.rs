@@ -79,6 +79,7 @@ impl History {
     /// without a status is not taken to have recovered.
     pub fn observe(&mut self, mut sample: Sample, now: Millis, is_warming_up: bool) -> Findings {
         let problems = sample.vet_dependencies();
+        sample.add_likenesses();
         sample.surroundings.judge(now);
         self.rewind(now);
         self.close_ended(now);

@@ -197,7 +197,7 @@ fn may_get_company(service: &str, sample: &Sample) -> bool {
     // A dependency may turn out to be the cause.
     let may_follow = sample.has_dependencies(service);
     let rests_on = &sample.failing[service].rests_on;
-    may_follow || rests_on.iter().any(|reliance| reliance.foundation.spreads_slowly())
+    may_follow || rests_on.iter().any(|reliance| reliance.foundation.has_latecomers())
 }
 
 impl Member {

@@ -116,6 +116,7 @@ impl Sample {
         if is_estimated && failure.trace.is_none() {
             failing.lacks_trace = true;
         }
+        failing.has_trace |= failure.trace.is_some();
         // Without a trace, the reason has to do for the symptom, and the attributes for the places.
         let trace = failure.trace.take().unwrap_or_else(|| Trace {
             symptom: Symptom::of(failure.reason, Answer::None, !failure.components.is_empty()),

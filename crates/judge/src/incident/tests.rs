@@ -559,3 +559,42 @@ fn errors_at_all_living_instances_page_and_are_not_continued_after_a_long_absenc
     let continued = [0, 600_000].map(|absence| world.history.errors(world.now + absence).len());
     assert_eq!(continued, [1, 0]);
 }
+
+#[test]
+fn services_that_begin_to_fail_together_and_in_the_same_way_are_one_incident() {
+    let world = || World::of(&["a-1", "b-1", "c-1"]);
+    assert_eq!(world().fail("a").wait(15).fail("b").crash("c").wait(1).shown(), ["a b", "c"]);
+    assert_eq!(world().fail("a").wait(16).fail("b").wait(1).shown(), ["a", "b"]);
+    assert_eq!(world().say("a b", "no pool").say("c", "no disk").wait(1).shown(), ["a b", "c"]);
+    for body in ["unhealthy", "Service Unavailable", "{\"a\": 1}"] {
+        assert_eq!(world().say("a b", body).wait(1).shown(), ["a", "b"], "{body}");
+    }
+    assert_eq!(world().crash("a b").wait(1).shown(), ["a", "b"]);
+
+    let mut world = world();
+    world.fail("a").wait(9).fail("b").wait(1);
+    let [first, second] = ["a", "b"].map(|name| &world.state(name).firing.group);
+    assert!(first.is_some() && first == second, "they ring once in Alertmanager");
+}
+
+#[test]
+fn the_likely_cause_is_the_service_that_their_answers_name_or_the_dependency_of_all() {
+    let suspect = |needs: &str, body: &str| {
+        let lines = [format!("a-1 needs={needs}"), format!("b-1 needs={needs}")];
+        let mut world = World::of(&[&lines[..], &["db-1".to_owned(), "redis-1".to_owned()]].concat());
+        assert_eq!(world.say("a b", body).wait(1).shown(), ["a b"]);
+        world.incidents()[0].common_cause()?.suspect().map(str::to_owned)
+    };
+    assert_eq!(suspect("db", "too many clients").as_deref(), Some("db"));
+    assert_eq!(suspect("db", "unhealthy").as_deref(), Some("db"));
+    assert_eq!(suspect("db,redis", "Redis is loading").as_deref(), Some("redis"));
+    assert_eq!(suspect("", "db: too many clients").as_deref(), Some("db"));
+    assert_eq!(suspect("db,redis", "too many clients"), None);
+}
+
+#[test]
+fn a_place_is_still_named_if_another_service_falls_silent_with_those_there() {
+    let mut world = World::of(&["a-1 host=h", "b-1 host=h", "c-1"]);
+    assert_eq!(world.fail("a b c").wait(1).shown(), ["a b c"]);
+    assert_eq!(world.cause(0)[0], "nothing answers at host h");
+}

@@ -9,7 +9,7 @@ use arcstr::ArcStr;
 
 use rollcall_judge::{
     incident::{
-        Fact, FactKind, Incident, Millis, Step, list,
+        Fact, FactKind, Incident, Millis, SharedCause, Step, list,
         why::{self, Why},
     },
     service::Condition,
@@ -92,6 +92,7 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
         ([only @ Service { total: 1, why: Some(Why::Predicate(predicate)), .. }], _) => {
             format!("{} {predicate}{place}", name_of(only))
         }
+        (_, Some(why)) if suspect(incident, leading).is_some() => format!("{phrase}{place} with {why}"),
         (_, Some(why)) => format!("{phrase}{place}: {why}"),
         (_, None) => format!("{phrase}{place}"),
     };
@@ -101,16 +102,32 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
     title
 }
 
+/// The common cause that explains all services that lead an incident, if there is one.
+fn shared_cause<'a>(incident: &'a Incident, leading: &[Service]) -> Option<SharedCause<'a>> {
+    let mut roots = leading.iter().filter(|service| service.follows.is_none());
+    let shared = incident.common_cause().filter(|shared| shared.services == roots.clone().count())?;
+    roots.any(|root| incident.services[&root.name].common_cause.is_some()).then_some(shared)
+}
+
+/// The service that they probably fail with, although it does not page.
+fn suspect<'a>(incident: &'a Incident, leading: &[Service]) -> Option<&'a str> {
+    shared_cause(incident, leading)?.suspect()
+}
+
 /// What the services that lead an incident have in common, or else what is known of some of them.
 fn why(incident: &Incident, leading: &[Service]) -> Option<String> {
     let roots = leading.iter().filter(|service| service.follows.is_none());
     let mut own_reasons = roots.clone().map(Service::reason);
     let first_reason = own_reasons.next()?;
     let count = roots.clone().count();
-    if roots.clone().any(|root| incident.services[&root.name].common_cause.is_some())
-        && let Some(shared) = incident.common_cause()
-        && shared.services == count
-    {
+    if let Some(suspect) = suspect(incident, leading) {
+        return Some(match first_reason {
+            Some(reason) if reason.starts_with(&format!("{suspect}: ")) => reason,
+            Some(reason) => format!("{suspect}: {reason}"),
+            None => suspect.to_owned(),
+        });
+    }
+    if let Some(shared) = shared_cause(incident, leading) {
         return Some(shared.summary.to_string());
     }
     // The phrase about several nodes says already that they are lost.

@@ -41,6 +41,15 @@ struct Outage {
     spells: u32,
     /// Whether it begins as a dependency recovers, and so first looks like the rest of that outage.
     is_sequel: bool,
+    /// Whether it is several that have fallen silent together.
+    is_mixed: bool,
+}
+
+/// A service or a host that has fallen silent, with the index of its outage.
+struct Silence {
+    root: String,
+    began: Ms,
+    outage: usize,
 }
 
 /// Whether a service is out of order, and if so whether only by intermittent errors.
@@ -82,13 +91,27 @@ fn root(script: &Script, service: &str, at: Ms) -> String {
     }
 }
 
-fn outages(script: &Script) -> Vec<Outage> {
+/// Silent services that fail within the time `alike` of each other are one outage.
+fn outages(script: &Script, alike: Ms) -> Vec<Outage> {
     let mut all: Vec<Outage> = Vec::new();
+    let mut silences: Vec<Silence> = Vec::new();
     for at in (0..script.length / STEP).map(|step| step * STEP) {
         for service in script.services.iter().map(|it| it.name) {
             let Some(is_intermittent) = is_out(script, service, at) else { continue };
             let root = root(script, service, at);
             let known = all.iter().position(|it| it.root == root && at < it.span.end + PAUSE);
+            let joined = silences.iter().find(|it| it.root == root && at < all[it.outage].span.end + PAUSE);
+            let mut known = known.or(joined.map(|it| it.outage));
+            let mut own = script.instances_of(service).into_iter();
+            if known.is_none() && own.any(|it| script.own_fault(it, at) == Some(Fault::IsSilent)) {
+                known = silences.last().filter(|it| at < it.began + alike).map(|it| it.outage);
+                let outage = known.unwrap_or(all.len());
+                silences.push(Silence { root: root.clone(), began: at, outage });
+                if known.is_some() {
+                    // The page rings for the first, and may not know the cause of the others yet.
+                    all[outage].is_mixed = true;
+                }
+            }
             let index = known.unwrap_or_else(|| {
                 let (services, span, audible, spells) = (Vec::new(), at..at, 0, 1);
                 let is_sequel =
@@ -103,6 +126,7 @@ fn outages(script: &Script) -> Vec<Outage> {
                     must_page: None,
                     spells,
                     is_sequel,
+                    is_mixed: false,
                 });
                 all.len() - 1
             });
@@ -163,7 +187,7 @@ impl Outage {
             [page] if page.ended < Some(self.span.end) && !self.is_intermittent => {
                 Err("a false end")
             }
-            [page] if self.root.starts_with("host") && !page.cause.contains(&self.root) => {
+            [page] if self.root.starts_with("host") && !self.is_mixed && !page.cause.contains(&self.root) => {
                 Err("a page without the common cause")
             }
             [page] if self.must_page.is_some_and(|at| page.rang > at) => Err("a late page"),
@@ -197,8 +221,16 @@ pub(super) fn check_rate(pages: &[&Page]) -> Result<(), String> {
     dense.map_or(Ok(()), |it| Err(format!("a fourth ring within two minutes: {:?}", it[3])))
 }
 
+/// Whether two silences are seen to begin within an interval depends on when they are probed. So any limit up to three
+/// intervals may make them one.
 pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
-    let outages = outages(script);
+    let is_right = |seconds| check_with(script, heard, seconds * SECOND).is_ok();
+    let strict = check_with(script, heard, SECOND);
+    strict.or_else(|fault| if (1..=6).map(|nth| nth * 5).any(is_right) { Ok(()) } else { Err(fault) })
+}
+
+fn check_with(script: &Script, heard: &Heard, alike: Ms) -> Result<(), String> {
+    let outages = outages(script, alike);
     for receiver in [Receiver::Pager, Receiver::Alertmanager] {
         let pages: Vec<_> = heard.pages.iter().filter(|it| it.receiver == receiver).collect();
         if let Some(page) = pages.iter().find(|page| !outages.iter().any(|it| it.explains(page))) {

@@ -76,6 +76,14 @@ fn world(seed: u64, peers: usize) -> (Script, Vec<Outage>) {
 }
 
 impl Outage {
+    /// Whether it is the same outage, or both are silent and may be seen to begin within an interval.
+    fn is_like(&self, other: &Self, script: &Script) -> bool {
+        let is_silent = |it: &Self| script.own_fault(it.sites.start, it.began) == Some(Fault::IsSilent);
+        let reach = 2 * script.interval.unwrap_or(15 * SECOND) + 10 * SECOND;
+        self.sites == other.sites
+            || (is_silent(self) && is_silent(other) && (self.began - other.began).abs() <= reach)
+    }
+
     fn is_in(&self, page: &Page) -> bool {
         NAMES[self.sites.clone()].iter().any(|it| page.services.contains_key(it))
     }
@@ -97,9 +105,11 @@ fn check(script: &Script, outages: &[Outage], pages: &[&Page]) -> Result<(), Str
         let due = outage.began + script.interval.unwrap_or(10 * SECOND) + 20 * SECOND;
         let fault = match pages.iter().filter(|it| outage.is_in(it)).collect::<Vec<_>>()[..] {
             [] => "a lost page",
-            [page] if outages.iter().filter(|it| it.is_in(page)).count() > 1 => {
+            [page] if outages.iter().any(|it| it.is_in(page) && !it.is_like(outage, script)) => {
                 "a page with another"
             }
+            // The page has rung for the first of the outages that are alike.
+            [page] if outages.iter().filter(|it| it.is_in(page)).count() > 1 => continue,
             [page] if !(outage.began..due).contains(&page.rang) => "a page at the wrong time",
             [page] if page.ended < Some(RECOVERY) => "a page that ends early or never",
             [page] if !page.cause.contains(outage.cause) => "a page without the common cause",

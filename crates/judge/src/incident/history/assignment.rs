@@ -24,6 +24,7 @@ use crate::{
         bursts::MAX_BURST,
         common_cause::CommonCause,
         grouping::{Group, GroupedService},
+        likeness::IS_SUSPECT,
         membership::{Membership, Memberships},
         record::{CauseSummary, Entry, Incident, Member, PlaceEvidence, Step},
         sample::Sample,
@@ -393,12 +394,14 @@ impl Incident {
     }
 
     /// Gives each service of a common cause its summary. While a place recovers, a smaller one may still be lost, so
-    /// the widest cause stays.
+    /// the widest cause stays. A suspect gives way to anything.
     fn note_common_cause(&mut self, cause: &CommonCause) {
         let instances = cause.instances;
         for (name, summary) in &cause.summaries {
             if let Some(member) = self.services.get_mut(name)
-                && member.common_cause.as_ref().is_none_or(|known| known.instances < instances)
+                && member.common_cause.as_ref().is_none_or(|known| {
+                    known.instances < instances || known.text.ends_with(IS_SUSPECT)
+                })
             {
                 member.common_cause = Some(CauseSummary { text: summary.clone(), instances });
             }

@@ -65,6 +65,8 @@ pub(crate) struct Failing {
     pub(crate) suspects_since: Millis,
     /// Whether it is not known when an instance began to fail, until another daemon has sent its [`Failure::trace`].
     pub(crate) lacks_trace: bool,
+    /// Whether any instance has such a trace, so that [`Self::symptom`] is more than a guess.
+    pub(crate) has_trace: bool,
 
     /// The names of the instances that were added first.
     pub(crate) instances: Vec<ArcStr>,

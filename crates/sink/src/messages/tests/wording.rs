@@ -178,3 +178,20 @@ fn discord_gets_no_link_that_it_would_refuse() {
         assert_eq!(body.to_string().matches(link).count(), 1);
     }
 }
+
+#[test]
+fn services_that_fail_alike_are_told_with_the_likely_cause() {
+    let mut rig = Rig::new(World::shop());
+    rig.world.say("api web", "too many clients");
+    assert_eq!(rig.within(5), ["api and web fail with redis: 503 Service Unavailable: too many clients"]);
+}
+
+#[test]
+fn a_service_that_exceeds_its_critical_latency_is_slow_until_it_times_out() {
+    let mut rig = Rig::new(World::of(&["search-1", "search-2"]));
+    let detail = "GET http://a/: took 1.5s, longer than `critical_latency` (1s)".to_owned();
+    rig.world.fail_as("search", &Failure { detail, ..Failure::default() });
+    assert_eq!(rig.within(100), ["search is slow: 1.5 s, where 1 s is allowed"]);
+    rig.world.each("search", |_, it| it.failure.as_mut().unwrap().detail = "no answer".into());
+    assert_eq!(rig.within(100), ["Update: search is down: no answer"]);
+}
