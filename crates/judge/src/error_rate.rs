@@ -60,7 +60,9 @@ impl Errors {
     pub(crate) fn of_service(all: &[Self], counts: Counts, least: Evidence) -> Option<Self> {
         let percent_of = |errors: &Self| match least {
             Evidence::Found => errors.percent,
-            _ => errors.percent.max(errors.likely_percent),
+            Evidence::Isolated | Evidence::Suspected | Evidence::Likely => {
+                errors.percent.max(errors.likely_percent)
+            }
         };
         let shown = || all.iter().filter(|errors| errors.targets > 0 && percent_of(errors) > 0);
         // All daemons choose the same check to name.
@@ -73,7 +75,8 @@ impl Errors {
             return None;
         }
         let dead = counts.failing() - critical;
-        let erring: usize = shown().map(|errors| usize::from(percent_of(errors)) * errors.targets).sum();
+        let erring: usize =
+            shown().map(|errors| usize::from(percent_of(errors)) * errors.targets).sum();
         let instances = (counts.serving() + counts.failing()).max(targets + dead);
         Some(Self {
             targets,

@@ -45,8 +45,12 @@ impl LatencyBounds {
         }
         let beyond = |key: &str, bound: Option<Duration>| {
             let bound = Period::from(bound.filter(|bound| took > *bound)?);
-            let phase = main_phase(target, phases, took).map(|words| format!("; most of it {words}"));
-            Some(format!("took {took:.1?}, longer than `{key}` ({bound}){}", phase.unwrap_or_default()))
+            let phase =
+                main_phase(target, phases, took).map(|words| format!("; most of it {words}"));
+            Some(format!(
+                "took {took:.1?}, longer than `{key}` ({bound}){}",
+                phase.unwrap_or_default()
+            ))
         };
         let critical = beyond("critical_latency", self.critical);
         match (result, critical, beyond("warning_latency", self.warning)) {

@@ -351,7 +351,11 @@ impl Gauge<'_> {
         if tally.is_dead(self.now) || (is_critical && !errs) {
             return None;
         }
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is 0 to 100")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "it is 0 to 100"
+        )]
         let percent = (tally.share * 100.0).round() as usize;
         Some(Reading { percent, errs })
     }

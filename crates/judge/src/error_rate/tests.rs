@@ -32,7 +32,11 @@ impl Fleet {
     /// What the meter says of each target.
     fn readings(&self) -> Vec<Option<Reading>> {
         let gauge = self.meter.as_ref().unwrap().gauge(self.now());
-        NAMES.iter().zip(&self.streaks).map(|(name, streak)| gauge.of(name, *streak <= -3)).collect()
+        NAMES
+            .iter()
+            .zip(&self.streaks)
+            .map(|(name, streak)| gauge.of(name, *streak <= -3))
+            .collect()
     }
 
     fn percent(&self) -> usize {
@@ -135,7 +139,8 @@ fn only_the_targets_that_have_the_errors_err() {
         let readings = Fleet::new(3, seed).run(600, percents).readings();
         readings.iter().filter(|reading| reading.is_none_or(|reading| reading.errs)).count()
     };
-    let count = |percents, expected| (0..100).filter(|seed| erring(percents, *seed) == expected).count();
+    let count =
+        |percents, expected| (0..100).filter(|seed| erring(percents, *seed) == expected).count();
     assert!(count(&[50, 1, 1], 1) >= 98);
     assert!(count(&[50, 50, 1], 2) >= 98);
     assert!(count(&[30, 30, 30], 3) >= 98);
@@ -144,7 +149,8 @@ fn only_the_targets_that_have_the_errors_err() {
 #[test]
 fn a_target_that_errs_is_dead_after_a_minute_without_a_pass_and_one_that_has_crashed_at_once() {
     let mut fleet = Fleet::new(3, 1);
-    let living = |fleet: &mut Fleet| fleet.readings().iter().map(Option::is_some).collect::<Vec<_>>();
+    let living =
+        |fleet: &mut Fleet| fleet.readings().iter().map(Option::is_some).collect::<Vec<_>>();
     fleet.run(600, &[30, 30, 0]);
     assert_eq!(living(fleet.run(10, &[100, 30, 100])), [true, true, false]);
     assert_eq!(living(fleet.run(70, &[100, 30, 100])), [false, true, false]);

@@ -120,7 +120,9 @@ impl<'a> Prospect<'a> {
         let is_suspected = |service: &str| sample.suspected.contains_key(service);
         let may_err = |dependency: &&ArcStr| {
             (is_suspected(self.service) || is_suspected(dependency))
-                && sample.last_failure_of(dependency).is_some_and(|at| !has_passed(at, TOGETHER, now))
+                && sample
+                    .last_failure_of(dependency)
+                    .is_some_and(|at| !has_passed(at, TOGETHER, now))
                 && !sample.pages(dependency)
         };
         self.is_unexplained() && sample.upstream_of(self.service).iter().any(may_err)

@@ -31,6 +31,8 @@ pub(super) struct CommonCause {
     pub(super) instances: usize,
     /// How many of them are lost nodes.
     pub(super) lost_nodes: usize,
+    /// How many of them only fail alike, with nothing to explain that.
+    pub(super) unexplained: usize,
     /// The sentence for the cause of their incident.
     pub(super) evidence: Option<String>,
     /// The cause in a few words, by each service that it explains.
@@ -59,8 +61,10 @@ pub(super) fn find(sample: &Sample, candidates: &Candidates<'_>) -> Vec<CommonCa
 
     let mut explained = HashSet::new();
     waves.retain_mut(|wave| {
-        let key = |casualty: &Casualty<'_>| (wave.foundation.is_likeness(), casualty.service.clone());
-        wave.casualties.retain(|casualty| casualty.is_provider() || !explained.contains(&key(casualty)));
+        let key =
+            |casualty: &Casualty<'_>| (wave.foundation.is_likeness(), casualty.service.clone());
+        wave.casualties
+            .retain(|casualty| casualty.is_provider() || !explained.contains(&key(casualty)));
         let is_convincing = wave.is_convincing(sample);
         if is_convincing {
             let users = wave.casualties.iter().filter(|casualty| !casualty.is_provider());
@@ -92,11 +96,15 @@ fn casualties_by_foundation<'a>(
         for reliance in
             reliances.filter(|reliance| root == service || reliance.role == Role::Provider)
         {
-            let mut casualty =
-                Casualty { service, since, window: reliance.foundation.window(), role: &reliance.role };
-            // A likeness is about pages, so an instance that has long been dead does not date it.
+            let mut casualty = Casualty {
+                service,
+                since,
+                window: reliance.foundation.window(),
+                role: &reliance.role,
+            };
+            // A likeness is about pages, so it dates from the failure that has tipped the verdict.
             if reliance.foundation.is_likeness() {
-                casualty.since = since.max(failing.tipped_at());
+                casualty.since = failing.tipped_at();
                 casualty.window = lag_of(failing);
             }
             all.entry(&reliance.foundation).or_default().push(casualty);
@@ -108,7 +116,12 @@ fn casualties_by_foundation<'a>(
         if let Some((&service, &Candidate { since, .. })) = namesake
             && casualties.iter().all(|casualty| casualty.service != service)
         {
-            casualties.push(Casualty { service, since, window: foundation.window(), role: &Role::Provider });
+            casualties.push(Casualty {
+                service,
+                since,
+                window: foundation.window(),
+                role: &Role::Provider,
+            });
         }
     }
     all
@@ -180,13 +193,22 @@ impl CommonCause {
         let instances = failing.clone().map(|failing| failing.count).sum();
         let lost_nodes = failing.filter(|failing| failing.is_node()).count();
         // An incident with several lost nodes names them itself.
-        let (likenesses, known): (Vec<_>, Vec<_>) = waves.partition(|wave| wave.foundation.is_likeness());
+        let (likenesses, known): (Vec<_>, Vec<_>) =
+            waves.partition(|wave| wave.foundation.is_likeness());
         // Nor does a place explain the services that only fail like those there.
-        let is_whole = |wave: &&&Wave<'_>| likenesses.is_empty() || wave.casualties.len() == services.len();
-        let evidence =
-            known.iter().filter(|_| lost_nodes < 2).filter(is_whole).find_map(|wave| wave.evidence(sample));
+        let is_whole =
+            |wave: &&&Wave<'_>| likenesses.is_empty() || wave.casualties.len() == services.len();
+        let evidence = known
+            .iter()
+            .filter(|_| lost_nodes < 2)
+            .filter(is_whole)
+            .find_map(|wave| wave.evidence(sample));
         // Of two summaries for a service, the later stays.
-        let summaries = likenesses.iter().chain(&known).flat_map(|wave| wave.summaries(sample)).collect();
-        Self { services, instances, lost_nodes, evidence, summaries }
+        let summaries: BTreeMap<_, _> =
+            likenesses.iter().chain(&known).flat_map(|wave| wave.summaries(sample)).collect();
+        let alike = likenesses.iter().flat_map(|wave| &wave.casualties);
+        let unexplained =
+            alike.filter(|casualty| !summaries.contains_key(casualty.service)).count();
+        Self { services, instances, lost_nodes, unexplained, evidence, summaries }
     }
 }

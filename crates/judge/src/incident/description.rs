@@ -158,7 +158,9 @@ impl Member {
         }
         let total = health.in_service();
         let text = match slowness(detail) {
-            Some(time) => format!("about {percent} % of the requests to {service} are slow ({time})"),
+            Some(time) => {
+                format!("about {percent} % of the requests to {service} are slow ({time})")
+            }
             None => format!("about {percent} % of the requests to {service} fail with {reason}"),
         };
         self.peak = self.peak.max(errors.targets.min(total));

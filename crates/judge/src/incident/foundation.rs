@@ -230,8 +230,11 @@ impl Wave<'_> {
         let shared = match self.foundation {
             Foundation::Place(place) => Some(ArcStr::from(self.summary_of(place, sample))),
             Foundation::Likeness(likeness) => {
-                let services: Vec<_> = self.casualties.iter().map(|casualty| casualty.service).collect();
-                likeness.suspect(&services, sample).map(|name| arcstr::format!("{name}{IS_SUSPECT}"))
+                let services: Vec<_> =
+                    self.casualties.iter().map(|casualty| casualty.service).collect();
+                likeness
+                    .suspect(&services, sample)
+                    .map(|name| arcstr::format!("{name}{IS_SUSPECT}"))
             }
             Foundation::Node(_) | Foundation::Nodes | Foundation::Service(_) => None,
         };

@@ -68,14 +68,16 @@ impl Sample {
 }
 
 fn is_silent(failing: &Failing) -> bool {
-    let reason = failing.errors.as_ref().map_or(failing.reason, |errors| Reason::named(&errors.reason));
+    let reason =
+        failing.errors.as_ref().map_or(failing.reason, |errors| Reason::named(&errors.reason));
     match reason {
         Some(reason) => {
             matches!(reason, Reason::TimeoutConnect | Reason::TimeoutTls | Reason::TimeoutResponse)
         }
         // Of another daemon's instances, only the trace says how they fail.
         None => {
-            failing.has_trace && matches!(failing.symptom, Some(Symptom::Unreachable | Symptom::NoAnswer))
+            failing.has_trace
+                && matches!(failing.symptom, Some(Symptom::Unreachable | Symptom::NoAnswer))
         }
     }
 }
@@ -92,12 +94,19 @@ pub(super) fn lag_of(failing: &Failing) -> Millis {
 impl Likeness {
     /// The service to blame for the failures of these `services`, which are in the order of their names: the one that their
     /// answers name, or else the only dependency that all declare.
-    pub(super) fn suspect<'a>(&self, services: &[&ArcStr], sample: &'a Sample) -> Option<&'a ArcStr> {
+    pub(super) fn suspect<'a>(
+        &self,
+        services: &[&ArcStr],
+        sample: &'a Sample,
+    ) -> Option<&'a ArcStr> {
         let declared = |service: &ArcStr| sample.declared.get(service);
         let is_common = |dependency: &&ArcStr| {
-            services.iter().all(|service| declared(service).is_some_and(|own| own.contains(*dependency)))
+            services
+                .iter()
+                .all(|service| declared(service).is_some_and(|own| own.contains(*dependency)))
         };
-        let common: Vec<_> = declared(services.first()?).into_iter().flatten().filter(is_common).collect();
+        let common: Vec<_> =
+            declared(services.first()?).into_iter().flatten().filter(is_common).collect();
         let words = match self {
             Self::Words(words) => words.as_str(),
             Self::Silence | Self::Finding { .. } => "",

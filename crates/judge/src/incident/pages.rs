@@ -213,10 +213,10 @@ impl Member {
             oldest_evidence: failing.oldest_evidence,
             // A catalog does not show when a probe has failed, which is at most an interval before it shows a recovery.
             seen_failing: failing.last_seen(tick.now).unwrap_or(tick.now - INTERVAL),
-            errors: failing.errors.as_ref().map(|errors| ErrorSpan {
-                since: errors.since,
-                last_failed: errors.last_failed,
-            }),
+            errors: failing
+                .errors
+                .as_ref()
+                .map(|errors| ErrorSpan { since: errors.since, last_failed: errors.last_failed }),
             is_measured: failing.is_measured,
             delay: self.delay,
             is_muted: failing.is_muted(),

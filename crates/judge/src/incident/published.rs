@@ -100,7 +100,9 @@ impl ServiceStates {
         for (service, check) in &tick.sample.undecided {
             all.entry(service).undecided_check = Some(check.clone());
             // Its dependencies are measured at the same time, so that its page need not wait for that.
-            if tick.sample.suspected.contains_key(service) && tick.sample.errors_of(service).is_none() {
+            if tick.sample.suspected.contains_key(service)
+                && tick.sample.errors_of(service).is_none()
+            {
                 all.suspect_upstream_of(service, tick.sample);
             }
         }

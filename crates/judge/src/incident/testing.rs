@@ -99,13 +99,20 @@ impl World {
 
     /// Unlike silence, a refusal is no sign that services fail together.
     pub fn crash(&mut self, prefixes: &str) -> &mut Self {
-        self.fail_as(prefixes, &Failure { reason: Some(Reason::ConnectionRefused), ..Failure::default() })
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::ConnectionRefused), ..Failure::default() },
+        )
     }
 
     /// They answer with the status 503 and this body.
     pub fn say(&mut self, prefixes: &str, body: &str) -> &mut Self {
-        let detail = format!("GET http://a/: 503 Service Unavailable; expected 200; body: \"{body}\"");
-        self.fail_as(prefixes, &Failure { reason: Some(Reason::Status), detail, ..Failure::default() })
+        let detail =
+            format!("GET http://a/: 503 Service Unavailable; expected 200; body: \"{body}\"");
+        self.fail_as(
+            prefixes,
+            &Failure { reason: Some(Reason::Status), detail, ..Failure::default() },
+        )
     }
 
     pub fn report(&mut self, prefixes: &str, name: &str) -> &mut Self {

@@ -63,7 +63,7 @@ fn dependents_belong_to_the_incident_of_their_dependency() {
 #[test]
 fn dependents_that_fail_first_are_merged_under_the_first_id() {
     let mut world = World::shop();
-    world.fail("web").wait(2).fail("api").wait(5);
+    world.crash("web").wait(2).fail("api").wait(5);
     let ids: Vec<_> = world.incidents().iter().map(|it| it.id.clone()).collect();
     assert_eq!(world.shown(), ["web", "api"]);
     world.fail("redis").wait(1);
@@ -95,12 +95,12 @@ fn a_dependency_is_not_blamed_for_what_it_cannot_have_caused() {
 #[test]
 fn a_dependent_that_has_passed_for_a_minute_without_its_dependency_is_news() {
     let mut world = World::shop();
-    world.fail("redis").wait(59).fail("api").wait(1).fail("web").wait(1);
+    world.crash("redis").wait(59).crash("api").wait(1).crash("web").wait(1);
     assert_eq!(world.shown(), ["api redis", "web"]);
     world.history = serde_json::from_slice(&serde_json::to_vec(&world.history).unwrap()).unwrap();
-    world.heal("web").wait(5).fail("web").wait(1);
+    world.heal("web").wait(5).crash("web").wait(1);
     assert_eq!(world.shown(), ["api redis", "web"], "after a restart and a relapse");
-    world.heal("redis").wait(5).fail("redis").wait(1);
+    world.heal("redis").wait(5).crash("redis").wait(1);
     assert_eq!(world.shown(), ["api redis", "web"], "after a relapse of the dependency");
 }
 
@@ -133,9 +133,9 @@ fn a_success_between_two_samples_counts_against_a_dependency() {
 fn a_dependency_in_a_crash_loop_explains_only_those_that_crash_with_it() {
     let mut world = World::shop();
     for _ in 0..10 {
-        world.fail("redis").wait(9).fail("api").wait(31).heal("redis api").wait(5);
+        world.crash("redis").wait(9).crash("api").wait(31).heal("redis api").wait(5);
     }
-    assert_eq!(world.fail("redis api web").wait(1).shown(), ["api redis", "web"]);
+    assert_eq!(world.crash("redis api web").wait(1).shown(), ["api redis", "web"]);
 }
 
 #[test]
@@ -205,14 +205,14 @@ fn a_chain_holds_for_a_minute_where_its_middle_is_not_down() {
 #[test]
 fn unrelated_outages_stay_two() {
     let mut world = World::of(&["web-1 needs=db,redis", "db-1", "redis-1"]);
-    world.fail("db").wait(1).fail("redis web").wait(5);
+    world.crash("db").wait(1).fail("redis web").wait(5);
     assert_eq!(world.shown(), ["db web", "redis"]);
     assert_eq!(world.heal("db").wait(5).shown(), ["(db web)", "redis web"]);
 
-    // Services that answer share no cause by their host, nor by the same name of a component.
+    // Services that answer share no cause by their host, nor by failing components.
     let mut world = World::of(&["a-1 host=h", "a-2 host=h", "b-1 host=h", "b-2 host=h"]);
     assert_eq!(world.clone().fail("a b").wait(5).shown(), ["a b"], "these do not answer");
-    assert_eq!(world.report("a b", "redis").wait(5).shown(), ["a", "b"]);
+    assert_eq!(world.report("a", "db").report("b", "redis").wait(5).shown(), ["a", "b"]);
     assert_eq!(world.cause(1)[0], "all 2 failing instances of b report redis: DOWN (refused)");
 }
 
@@ -296,20 +296,20 @@ fn ten_thousand_failures_are_one_incident() {
 fn the_third_page_in_two_minutes_takes_the_rest() {
     let mut world = World::of(&["a-1", "b-1", "c-1", "d-1", "e-1", "f-1", "g-1"]);
     for service in ["a", "b", "c", "d", "e"] {
-        world.fail(service).wait(26);
+        world.crash(service).wait(26);
     }
     assert_eq!(world.shown(), ["a", "b", "c d e"]);
     let group = |name: &str| world.state(name).firing.group.clone();
     assert!(group("b").is_none() && group("c").is_some() && group("e") == group("c"));
     world.history = serde_json::from_slice(&serde_json::to_vec(&world.history).unwrap()).unwrap();
-    assert_eq!(world.fail("f").wait(1).fail("g").wait(1).shown()[3..], ["f g"], "b and c count");
+    assert_eq!(world.crash("f").wait(1).crash("g").wait(1).shown()[3..], ["f g"], "b and c count");
 }
 
 #[test]
 fn the_dependency_of_a_service_in_the_third_page_rings_no_fourth_time() {
     let mut world = World::of(&["a-1", "b-1", "c-1", "web-1 needs=db", "db-1"]);
     for service in ["a", "b", "c", "web", "db"] {
-        world.fail(service).wait(5);
+        world.crash(service).wait(5);
     }
     assert_eq!(world.shown(), ["a", "b", "c db web"]);
 }
@@ -319,10 +319,10 @@ fn warnings_have_a_burst_of_their_own_which_pages_leave() {
     let lines: Vec<_> = (0..60).map(|n| format!("s{:02}-{}", n / 3, n % 3)).collect();
     let mut world = World::of(&lines);
     for n in 0..20 {
-        world.fail(&format!("s{n:02}-0")).wait(1);
+        world.crash(&format!("s{n:02}-0")).wait(1);
     }
     assert_eq!(world.incidents().len(), 1);
-    world.fail("s07-1 s07-2 s08-1 s08-2").wait(5);
+    world.crash("s07-1 s07-2 s08-1 s08-2").wait(5);
     assert_eq!(world.shown()[1..], ["s07", "s08"]);
 }
 
@@ -330,7 +330,7 @@ fn warnings_have_a_burst_of_their_own_which_pages_leave() {
 fn a_burst_leads_with_what_is_known_and_with_what_failed_first() {
     let lines = ["a-1", "b-1", "c-1", "x-1 host=h", "y-1 host=h"];
     let mut world = World::of(&lines);
-    world.fail("a b").wait(1).fail("c").wait(1).fail("x y").wait(1);
+    world.crash("a b").wait(1).crash("c").wait(1).fail("x y").wait(1);
     let known = "nothing answers at host h";
     assert_eq!(
         world.cause(2)[0],
@@ -340,7 +340,7 @@ fn a_burst_leads_with_what_is_known_and_with_what_failed_first() {
     let first_for =
         |shown: &str| cause(&world.incidents()[2].restricted(|it| it == shown).unwrap()).remove(0);
     assert_eq!(first_for("x"), known, "whoever hears only of x is told the cause too");
-    assert_eq!(first_for("c"), "the only instance of c fails with timeout_connect");
+    assert_eq!(first_for("c"), "the only instance of c fails with connection_refused");
 }
 
 #[test]
@@ -405,7 +405,7 @@ fn the_history_is_bounded_in_time_and_in_number() {
 fn cycles_and_unknown_names_are_reported_and_ignored() {
     let lines = ["a-1 needs=b", "b-1 needs=c,,db", "c-1 needs=a", "d-1 needs=d,a,nil", "db-1"];
     let mut world = World::of(&lines);
-    world.fail("a b c d-").wait(1);
+    world.crash("a b c d-").wait(1);
     let problems: Vec<_> = world.problems.iter().map(ToString::to_string).collect();
     assert_eq!(
         problems,
@@ -581,7 +581,8 @@ fn services_that_begin_to_fail_together_and_in_the_same_way_are_one_incident() {
 fn the_likely_cause_is_the_service_that_their_answers_name_or_the_dependency_of_all() {
     let suspect = |needs: &str, body: &str| {
         let lines = [format!("a-1 needs={needs}"), format!("b-1 needs={needs}")];
-        let mut world = World::of(&[&lines[..], &["db-1".to_owned(), "redis-1".to_owned()]].concat());
+        let mut world =
+            World::of(&[&lines[..], &["db-1".to_owned(), "redis-1".to_owned()]].concat());
         assert_eq!(world.say("a b", body).wait(1).shown(), ["a b"]);
         world.incidents()[0].common_cause()?.suspect().map(str::to_owned)
     };

@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::{Millis, Outcome, Reason};
 
 pub use super::phrase::moment;
-use super::{phrase::at_parts, sample::{Failing, ReportedComponent}};
+use super::{
+    phrase::at_parts,
+    sample::{Failing, ReportedComponent},
+};
 use crate::tally::without_tally;
 
 /// Most characters of what a target has said.
@@ -137,7 +140,8 @@ pub const fn of_own_fault(reason: Reason) -> &'static str {
 /// How slow a probe was that has only exceeded its `critical_latency`, such as `1.5 s, where 1 s is allowed`.
 pub fn slowness(detail: &str) -> Option<String> {
     let (own, _) = split_at_quotation(without_tally(detail));
-    let (took, rest) = own.strip_prefix("took ")?.split_once(", longer than `critical_latency` (")?;
+    let (took, rest) =
+        own.strip_prefix("took ")?.split_once(", longer than `critical_latency` (")?;
     let (bound, remarks) = rest.split_once(')')?;
     let phase = remarks.split("; ").find(|remark| remark.starts_with("most of it "));
     let phase = phase.map(|words| format!("; {words}")).unwrap_or_default();
@@ -381,7 +385,8 @@ mod tests {
     fn a_slow_probe_says_how_slow_it_was_and_where() {
         let of = |rest| slowness(&format!("GET http://a/: {rest}"));
         assert_eq!(
-            of("took 1.5s, longer than `critical_latency` (1s); most of it connecting; trace 0af7").unwrap(),
+            of("took 1.5s, longer than `critical_latency` (1s); most of it connecting; trace 0af7")
+                .unwrap(),
             "1.5 s, where 1 s is allowed; most of it connecting"
         );
         assert_eq!(

@@ -98,7 +98,8 @@ fn the_wait_for_the_probe_that_sees_a_service_back_does_not_count_towards_the_de
         let mut world = World { is_cluster, delay: 30_000, ..World::of(&["web-1"]) };
         for _ in 0..2 {
             world.probed = None;
-            world.fail("web").wait(13).probed = Some(world.now);
+            world.fail("web").wait(13);
+            world.probed = Some(world.now);
             for _ in 0..10 {
                 assert!(!page(world.wait(1)).is_firing());
                 // The probe that the end of the delay asks for would pass.
@@ -110,7 +111,7 @@ fn the_wait_for_the_probe_that_sees_a_service_back_does_not_count_towards_the_de
             world.heal("web").wait(30);
         }
         world.probed = None;
-        assert_eq!(page(world.fail("web").wait(15)), Page::Open, "the third adds up");
+        assert_eq!(page(world.fail("web").wait(12)), Page::Open, "the third adds up");
     }
 }
 
@@ -276,8 +277,8 @@ fn a_daemon_that_does_not_lead_waits_six_seconds_for_the_group_unless_the_outage
     };
     let mut world = World::of(&["db-1", "web-1"]);
     world.agreement = follower(&[]);
-    assert_eq!(world.fail("db").wait(1).state("db").page, Page::Open);
-    assert_eq!(hold(world.fail("web").wait(6)), Some(Hold::Agreeing));
+    assert_eq!(world.crash("db").wait(1).state("db").page, Page::Open);
+    assert_eq!(hold(world.crash("web").wait(6)), Some(Hold::Agreeing));
     assert_eq!(page(world.clone().wait(1)), Page::Open);
 
     world.agreement = follower(&["web"]);

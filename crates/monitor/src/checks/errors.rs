@@ -82,7 +82,9 @@ impl CheckTable {
             failures_before: before.streak().failures(),
             passes_before: before.streak().successes(),
         };
-        if is_metered && counts && class.errors.observe(observation, &probed, || class.time.targets())
+        if is_metered
+            && counts
+            && class.errors.observe(observation, &probed, || class.time.targets())
         {
             self.touch();
         }
@@ -144,8 +146,10 @@ struct Instance<'a> {
 impl<'a> Instance<'a> {
     fn new(checks: &'a [Arc<Check>]) -> Self {
         let checks = checks.iter().map(Arc::as_ref);
-        let checks: Vec<_> = checks.filter(|check| check.slot.status() != Status::Maintenance).collect();
-        let mut critical = checks.iter().filter(|check| check.slot.status() == Status::Critical).peekable();
+        let checks: Vec<_> =
+            checks.filter(|check| check.slot.status() != Status::Maintenance).collect();
+        let mut critical =
+            checks.iter().filter(|check| check.slot.status() == Status::Critical).peekable();
         let is_critical = critical.peek().is_some();
         let is_dead = critical.any(|check| !check.class.slot.errors.is_likely());
         Self { checks, is_critical, is_dead }

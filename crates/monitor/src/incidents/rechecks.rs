@@ -195,9 +195,13 @@ fn of_undecided(
             known.is_under_suspicion
                 || known.undecided_check.as_deref() == Some(check.definition.id.as_str())
         };
-        let mut checks = checks_with(check_table, name, &[Status::Passing, Status::Warning, Status::Critical]);
+        let mut checks =
+            checks_with(check_table, name, &[Status::Passing, Status::Warning, Status::Critical]);
         checks.retain(|check| {
-            is_meant(check) && allows_extra_probes(check) && is_ready(check) && has_rested(check, TICK)
+            is_meant(check)
+                && allows_extra_probes(check)
+                && is_ready(check)
+                && has_rested(check, TICK)
         });
         checks.sort_by_cached_key(|check| check.slot.last_started());
         due.extend(checks.into_iter().take(FOLLOW_UPS_PER_TICK));

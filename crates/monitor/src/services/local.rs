@@ -20,7 +20,10 @@ use rollcall_model::{
     hash,
     sync::Mutex,
 };
-use rollcall_probe::{Endpoint, Host, http::{reported_components, with_plain_message}};
+use rollcall_probe::{
+    Endpoint, Host,
+    http::{reported_components, with_plain_message},
+};
 
 use super::population::{Population, Subject};
 use crate::checks::{Changes, Check, CheckTable, InstanceRef, discovered};

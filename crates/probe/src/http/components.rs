@@ -108,7 +108,8 @@ pub(crate) fn failing(body: &[u8]) -> Failing {
 pub(crate) fn message(body: &[u8]) -> Option<String> {
     let root: Object<'_> = serde_json::from_slice(body).ok()?;
     // Beside a `message`, an `error` mostly names only the status or a code.
-    let own = root.text("message").filter(|text| !matches!(text.trim(), "" | "No message available"));
+    let own =
+        root.text("message").filter(|text| !matches!(text.trim(), "" | "No message available"));
     let text = own.or_else(|| root.text("error")).or_else(|| root.message())?;
     let text = text.trim();
     (!text.is_empty()).then(|| printable(text.as_bytes(), MAX_MESSAGE))

@@ -346,7 +346,7 @@ fn the_services_that_are_seen_first_belong_to_the_burst() {
 #[test]
 fn incidents_that_turn_out_to_be_one_go_on_under_one_key() {
     let mut rig = Rig::new(World::shop());
-    rig.world.fail("web api");
+    rig.world.fail("web").crash("api");
     assert_eq!(rig.within(30).len(), 2);
     rig.world.fail("redis");
     rig.within(60);

@@ -118,7 +118,11 @@ impl View<'_> {
     pub(super) fn paging_health(&self, service: &str) -> Option<Health> {
         self.incident.services.get(service).filter(|member| member.ended.is_none())?;
         let state = self.states.get(service).filter(|state| state.page == Page::Open)?;
-        state.failure.as_ref().filter(|failure| !failure.excuses.any()).map(|failure| failure.health)
+        state
+            .failure
+            .as_ref()
+            .filter(|failure| !failure.excuses.any())
+            .map(|failure| failure.health)
     }
 
     /// Whether no service pages, and none may.

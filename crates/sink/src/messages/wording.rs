@@ -92,7 +92,9 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
         ([only @ Service { total: 1, why: Some(Why::Predicate(predicate)), .. }], _) => {
             format!("{} {predicate}{place}", name_of(only))
         }
-        (_, Some(why)) if suspect(incident, leading).is_some() => format!("{phrase}{place} with {why}"),
+        (_, Some(why)) if suspect(incident, leading).is_some() => {
+            format!("{phrase}{place} with {why}")
+        }
         (_, Some(why)) => format!("{phrase}{place}: {why}"),
         (_, None) => format!("{phrase}{place}"),
     };
@@ -105,7 +107,8 @@ pub(super) fn title(incident: &Incident, services: &[Service], place: &str) -> S
 /// The common cause that explains all services that lead an incident, if there is one.
 fn shared_cause<'a>(incident: &'a Incident, leading: &[Service]) -> Option<SharedCause<'a>> {
     let mut roots = leading.iter().filter(|service| service.follows.is_none());
-    let shared = incident.common_cause().filter(|shared| shared.services == roots.clone().count())?;
+    let shared =
+        incident.common_cause().filter(|shared| shared.services == roots.clone().count())?;
     roots.any(|root| incident.services[&root.name].common_cause.is_some()).then_some(shared)
 }
 
@@ -218,7 +221,9 @@ fn outage(services: &[Service], is_past: bool, is_widespread: bool) -> Outage<'_
         [Service { error_percent: Some(percent), .. }] => {
             format!("about {percent} % of the requests to {name} {}", fail(2))
         }
-        [only] if only.verdict.condition == Condition::Down && is_slow => format!("{name} {}", fail(1)),
+        [only] if only.verdict.condition == Condition::Down && is_slow => {
+            format!("{name} {}", fail(1))
+        }
         [only] if only.verdict.condition == Condition::Down => {
             format!("{name} {} down", if is_past { "was" } else { "is" })
         }

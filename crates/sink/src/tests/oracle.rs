@@ -100,7 +100,8 @@ fn outages(script: &Script, alike: Ms) -> Vec<Outage> {
             let Some(is_intermittent) = is_out(script, service, at) else { continue };
             let root = root(script, service, at);
             let known = all.iter().position(|it| it.root == root && at < it.span.end + PAUSE);
-            let joined = silences.iter().find(|it| it.root == root && at < all[it.outage].span.end + PAUSE);
+            let joined =
+                silences.iter().find(|it| it.root == root && at < all[it.outage].span.end + PAUSE);
             let mut known = known.or(joined.map(|it| it.outage));
             let mut own = script.instances_of(service).into_iter();
             if known.is_none() && own.any(|it| script.own_fault(it, at) == Some(Fault::IsSilent)) {
@@ -187,7 +188,11 @@ impl Outage {
             [page] if page.ended < Some(self.span.end) && !self.is_intermittent => {
                 Err("a false end")
             }
-            [page] if self.root.starts_with("host") && !self.is_mixed && !page.cause.contains(&self.root) => {
+            [page]
+                if self.root.starts_with("host")
+                    && !self.is_mixed
+                    && !page.cause.contains(&self.root) =>
+            {
                 Err("a page without the common cause")
             }
             [page] if self.must_page.is_some_and(|at| page.rang > at) => Err("a late page"),
@@ -226,7 +231,8 @@ pub(super) fn check_rate(pages: &[&Page]) -> Result<(), String> {
 pub(super) fn check(script: &Script, heard: &Heard) -> Result<(), String> {
     let is_right = |seconds| check_with(script, heard, seconds * SECOND).is_ok();
     let strict = check_with(script, heard, SECOND);
-    strict.or_else(|fault| if (1..=6).map(|nth| nth * 5).any(is_right) { Ok(()) } else { Err(fault) })
+    strict
+        .or_else(|fault| if (1..=6).map(|nth| nth * 5).any(is_right) { Ok(()) } else { Err(fault) })
 }
 
 fn check_with(script: &Script, heard: &Heard, alike: Ms) -> Result<(), String> {

@@ -54,10 +54,12 @@ fn world(seed: u64, peers: usize) -> (Script, Sickness) {
         let span = at..at + dice.seconds(120..300);
         at = span.end;
         script.fail(&script.instances_of(root), span.clone(), fault);
-        let percent = match fault {
-            Fault::Errs(of_1000) => of_1000 / 10,
-            Fault::Takes(usual) => ((usual * 5 / 4 - TIMEOUT) * 200 / usual).clamp(0, 100),
-            _ => 100,
+        let percent = if let Fault::Errs(of_1000) = fault {
+            of_1000 / 10
+        } else if let Fault::Takes(usual) = fault {
+            ((usual * 5 / 4 - TIMEOUT) * 200 / usual).clamp(0, 100)
+        } else {
+            100
         };
         stages.push(Stage { span, percent });
     }

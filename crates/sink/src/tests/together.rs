@@ -78,7 +78,8 @@ fn world(seed: u64, peers: usize) -> (Script, Vec<Outage>) {
 impl Outage {
     /// Whether it is the same outage, or both are silent and may be seen to begin within an interval.
     fn is_like(&self, other: &Self, script: &Script) -> bool {
-        let is_silent = |it: &Self| script.own_fault(it.sites.start, it.began) == Some(Fault::IsSilent);
+        let is_silent =
+            |it: &Self| script.own_fault(it.sites.start, it.began) == Some(Fault::IsSilent);
         let reach = 2 * script.interval.unwrap_or(15 * SECOND) + 10 * SECOND;
         self.sites == other.sites
             || (is_silent(self) && is_silent(other) && (self.began - other.began).abs() <= reach)

@@ -33,7 +33,8 @@ impl<'a> Situation<'a> {
     /// join two unrelated outages.
     pub(super) fn dependency_of(&self, service: &ArcStr) -> Option<&'a ArcStr> {
         let passing_on = || {
-            let middles = self.followable(service).filter(|name| self.passes_on_outage(name, service));
+            let middles =
+                self.followable(service).filter(|name| self.passes_on_outage(name, service));
             // The service keeps its dependency if that is among these, and otherwise takes the first.
             middles.min_by_key(|dependency| !self.follows(service, dependency))
         };
@@ -101,8 +102,9 @@ impl<'a> Situation<'a> {
             return false;
         }
         // With errors, the dependency may only have had luck. The grace then lasts while the outage is kept.
-        let has_followed =
-            self.member(service).is_some_and(|member| member.dependency.as_ref() == Some(dependency));
+        let has_followed = self
+            .member(service)
+            .is_some_and(|member| member.dependency.as_ref() == Some(dependency));
         if has_followed && sample.suspected.contains_key(service) {
             return true;
         }
@@ -113,7 +115,12 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether the failure of a service is too old to be due to the outage of a dependency.
-    fn has_failed_long_before(&self, service: &ArcStr, outage: &Outage, dependency: &ArcStr) -> bool {
+    fn has_failed_long_before(
+        &self,
+        service: &ArcStr,
+        outage: &Outage,
+        dependency: &ArcStr,
+    ) -> bool {
         let since = self.failing_since(service);
         let margin = margin_of(self.sample, dependency).max(margin_of(self.sample, service));
         // An outage may creep from instance to instance, and take a dependent along with the first.

@@ -98,7 +98,12 @@ impl History {
             let index = assignment.incident;
             let group = &assignment.group;
             self.name_after(index, group, round);
-            if group.common_cause.as_ref().is_some_and(|cause| cause.lost_nodes > MAX_BURST) {
+            // Until people have been told, probes may yet explain the services that fail alike.
+            let is_told = was_firing.get(index) == Some(&true);
+            let is_wide = |cause: &CommonCause| {
+                cause.lost_nodes > MAX_BURST || (is_told && cause.unexplained > MAX_BURST)
+            };
+            if group.common_cause.as_ref().is_some_and(is_wide) {
                 self.active[index].is_widespread = true;
             }
             let destination = round.destination(index, group);

@@ -149,11 +149,13 @@ impl Told {
         }
         let lead = view.incident.services.get(&last.lead);
         let has_other_root = lead.is_some_and(|member| member.dependency.is_some());
-        let is_news = news >= Some(view.audience.min_severity) 
+        let is_news = news >= Some(view.audience.min_severity)
             || has_other_root
             || has_grown
             || self.has_other_share(view);
-        let has_spread = view.incident.is_widespread && !last.is_widespread;
+        // That is no surprise after a message that had too many services to name.
+        let has_spread =
+            view.incident.is_widespread && !last.is_widespread && self.last.more_services == 0;
         // Updates keep a pause, so that an outage that grows by steps is a handful of messages.
         let is_due =
             has_spread || self.last.is_acknowledgement() || has_passed(last.at, UPDATE, view.now);

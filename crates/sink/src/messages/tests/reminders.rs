@@ -178,7 +178,7 @@ fn chats_are_reminded_every_four_hours_and_templates_if_they_ask() {
 #[test]
 fn a_new_address_is_told_once_of_what_is_still_going_on() {
     let mut rig = Rig::new(World::of(&["web-1", "db-1"]));
-    rig.world.fail("web db");
+    rig.world.fail("web").crash("db");
     rig.within(60);
     rig.world.heal("db").wait(1);
     let moved = rig.all.iter().filter_map(|it| it.for_new_address().map(Arc::new));

@@ -224,7 +224,7 @@ async fn a_key_of_the_leader_stands_for_one_incident_about_the_same_service() {
         play(async |member| {
             member.hears(services);
             member.within(2).await;
-            member.world.fail("db");
+            member.world.crash("db");
             member.within(2).await;
             member.leads(true);
             assert_eq!(member.pages(20).await, expected);
@@ -238,7 +238,7 @@ async fn of_incidents_that_merge_a_new_leader_keeps_the_one_that_the_former_has_
     play(async |member| {
         member.hears(&["db"]);
         member.within(2).await;
-        member.world.fail("db");
+        member.world.crash("db");
         member.within(2).await;
         member.world.each("web", |_, instance| instance.depends_on = Some("db".to_owned()));
         member.within(2).await;

@@ -84,7 +84,7 @@ fn services_that_fail_together_say_what_they_share() {
     assert_eq!(said(&mut rig), ["a, b and c fail: nothing answers at host h"]);
 
     let mut rig = Rig::new(World::of(&(0..6).map(|n| format!("s{n}-1")).collect::<Vec<_>>()));
-    rig.world.fail("s").report("s0", "db");
+    rig.world.crash("s").report("s0", "db");
     assert_eq!(said(&mut rig)[0], "6 services fail: s0 failed first (db: refused)");
 }
 
@@ -183,7 +183,10 @@ fn discord_gets_no_link_that_it_would_refuse() {
 fn services_that_fail_alike_are_told_with_the_likely_cause() {
     let mut rig = Rig::new(World::shop());
     rig.world.say("api web", "too many clients");
-    assert_eq!(rig.within(5), ["api and web fail with redis: 503 Service Unavailable: too many clients"]);
+    assert_eq!(
+        rig.within(5),
+        ["api and web fail with redis: 503 Service Unavailable: too many clients"]
+    );
 }
 
 #[test]
