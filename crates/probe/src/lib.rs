@@ -303,6 +303,11 @@ impl Probe {
         matches!(&self.0, Kind::Udp(probe) if probe.spec().passes_in_silence())
     }
 
+    /// Whether the target's kernel answers it, however slow the program behind that is.
+    pub fn asks_only_kernel(&self) -> bool {
+        matches!(&self.0, Kind::Icmp(_)) || matches!(&self.0, Kind::Tcp(tcp) if tcp.is_one_shot())
+    }
+
     /// Why this host cannot run the probe, if that is known beforehand.
     pub fn obstacle(&self) -> Option<String> {
         matches!(self.0, Kind::Icmp(_)).then(icmp::obstacle)?

@@ -109,6 +109,16 @@ async fn most_probes_over_half_their_timeout_are_a_ticket_after_five_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn open_ports_do_not_outvote_a_slow_health_page() {
+    let folder = Folder::new();
+    let rig = rig(&folder, probe);
+    let (page, _) = parse_short("http://127.0.0.1:1/").unwrap();
+    rig.world.register_with_probe("a", Probe::new(&page).unwrap());
+    let words = "web.shop is slow: 700 ms, over half of its timeout of 1 s.";
+    rig.run(async { assert_eq!(rig.reply([SLUGGISH, FAST, FAST], 330).await, [words]) }).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn neither_kubelets_probes_nor_the_forecast_of_an_expiry_are_this_ticket() {
     let of_kubelet: fn() -> Probe = || probe().copied_from_kubelet(true);
     let forecast = Reply(Outcome::Warning(Reason::TlsExpired), 5, "expires soon");

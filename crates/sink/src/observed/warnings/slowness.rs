@@ -26,14 +26,21 @@ const MAX_BALANCE: u64 = MOST * 120 / SURVEY_EVERY.as_secs();
 /// The last probes of the checks of one service.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    answered: u64,
-    slow: u64,
+    of_programs: Answers,
+    /// These count only if no program has answered, so that an open port does not outvote a slow health page.
+    of_kernels: Answers,
     /// Whether a check fails or lacks a result.
     has_unanswered: bool,
     /// Whether a slow check has just begun to be watched.
     is_new: bool,
     /// The slow probe that has started last.
     latest: Option<SlowProbe>,
+}
+
+#[derive(Debug, Default)]
+struct Answers {
+    all: u64,
+    slow: u64,
 }
 
 #[derive(Debug)]
@@ -70,17 +77,25 @@ impl Tally {
             self.has_unanswered = true;
             return;
         }
-        self.answered += 1;
+        let answers =
+            if probe.asks_only_kernel() { &mut self.of_kernels } else { &mut self.of_programs };
+        answers.all += 1;
         let (took, timeout) = (stats.last_duration, check.definition.schedule.timeout);
         if took <= timeout / 2 {
             return;
         }
-        self.slow += 1;
+        answers.slow += 1;
         self.is_new |= is_new;
         let started = stats.last_started;
         if self.latest.as_ref().is_none_or(|latest| latest.started < started) {
             self.latest = Some(SlowProbe { check: check.key(), took, timeout, started });
         }
+    }
+
+    /// `None` if no probe was answered.
+    fn slow_percent(&self) -> Option<u64> {
+        let percent = |answers: &Answers| (100 * answers.slow).checked_div(answers.all);
+        percent(&self.of_programs).or_else(|| percent(&self.of_kernels))
     }
 
     pub(super) fn into_example(self) -> Option<SlowProbe> {
@@ -91,7 +106,7 @@ impl Tally {
 impl Slowness {
     /// The slowness of a service after this survey; `None` if it has none.
     pub(super) fn next(before: Option<Self>, tally: &Tally) -> Option<Self> {
-        let Some(percent) = (100 * tally.slow).checked_div(tally.answered) else {
+        let Some(percent) = tally.slow_percent() else {
             // An outage is no evidence of speed.
             let lasting =
                 before.filter(|it| tally.has_unanswered && it.stage > Stage::Suspected)?;
