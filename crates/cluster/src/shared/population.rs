@@ -81,6 +81,8 @@ pub struct Catalog {
     overlay: Mutex<Overlay>,
     lag: Mutex<Lag>,
     exchange: Mutex<Exchange>,
+    /// This daemon's errors on the board, without their details.
+    announced: Mutex<Option<Vec<Errors>>>,
     started: Instant,
 }
 
@@ -94,6 +96,7 @@ impl Catalog {
             overlay: Mutex::default(),
             lag: Mutex::default(),
             exchange: Mutex::default(),
+            announced: Mutex::default(),
             started: Instant::now(),
         }
     }
@@ -120,13 +123,17 @@ impl Catalog {
                 || (errors.wants_results && !errors.is_isolated)
         };
         let found = own.iter().filter(is_shared).take(MAX_ERRORS);
-        // Without what changes with every failure, since each change is a write.
-        let steady = found.map(|errors| Errors {
+        // Each change is a write. So times are rounded, and another detail is no reason for one.
+        let rounded = found.map(|errors| Errors {
             last_failed: errors.last_failed - errors.last_failed % 10_000,
-            detail: ArcStr::new(),
             ..errors.clone()
         });
-        let found = Found { errors: steady.collect() };
+        let found = Found { errors: rounded.collect() };
+        let without_detail = |errors: &Errors| Errors { detail: ArcStr::new(), ..errors.clone() };
+        let steady: Vec<_> = found.errors.iter().map(without_detail).collect();
+        if self.announced.lock().replace(steady.clone()) == Some(steady) {
+            return;
+        }
         let value = (!found.errors.is_empty()).then(|| encode(&found));
         let context = &self.shared.context;
         self.shared.announcer.set(context.keys.errors(&context.name), value);
