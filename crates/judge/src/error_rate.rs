@@ -55,15 +55,10 @@ pub struct Errors {
 }
 
 impl Errors {
-    /// The errors of a service with these `counts`, from those of its checks at all daemons that have at least this
-    /// much evidence. There are none if most instances are dead, since that says more.
-    pub(crate) fn of_service(all: &[Self], counts: Counts, least: Evidence) -> Option<Self> {
-        let percent_of = |errors: &Self| match least {
-            Evidence::Found => errors.percent,
-            Evidence::Isolated | Evidence::Suspected | Evidence::Likely => {
-                errors.percent.max(errors.likely_percent)
-            }
-        };
+    /// The errors of a service with these `counts`, from those that are found or likely for its checks at all
+    /// daemons. There are none if most instances are dead, since that says more.
+    pub(crate) fn of_service(all: &[Self], counts: Counts) -> Option<Self> {
+        let percent_of = |errors: &Self| errors.percent.max(errors.likely_percent);
         let shown = || all.iter().filter(|errors| errors.targets > 0 && percent_of(errors) > 0);
         // All daemons choose the same check to name.
         let first = shown().min_by_key(|errors| (errors.since, &errors.check))?;

@@ -333,9 +333,9 @@ impl Meter {
 
     pub fn gauge(&self, now: Millis) -> Gauge<'_> {
         let living = self.tallies.values().filter(|tally| tally.has_flipped && !tally.is_dead(now));
-        let sum: f64 = living.clone().map(|tally| tally.blame).sum();
+        let sum: f64 = living.clone().map(Tally::blame).sum();
         // The mean over failures instead of targets, which the targets with few do not lower.
-        let typical = living.map(|tally| tally.blame * tally.blame).sum::<f64>() / sum.max(1.0);
+        let typical = living.map(|tally| tally.blame().powi(2)).sum::<f64>() / sum.max(1.0);
         Gauge { meter: self, threshold: typical * BLAME, now }
     }
 }
@@ -347,7 +347,7 @@ impl Gauge<'_> {
         let Some(tally) = tallies.get(target).or(presumed.as_ref()) else {
             return (!is_critical).then(Reading::default);
         };
-        let errs = tally.has_flipped && tally.blame >= self.threshold;
+        let errs = tally.has_flipped && tally.blame() >= self.threshold;
         if tally.is_dead(self.now) || (is_critical && !errs) {
             return None;
         }

@@ -22,7 +22,8 @@ pub(super) struct Tally {
     /// The share before the present run of failures.
     share_before_run: f64,
     /// Its failures, which fade slowly, so that it goes on erring through a lucky streak.
-    pub(super) blame: f64,
+    blame: f64,
+    blame_before_run: f64,
     /// Whether it has [flipped](Probed::is_flip). A target that has only crashed has not.
     pub(super) has_flipped: bool,
     /// How many probes in a row it has failed, and when it passed or began to fail before them.
@@ -46,11 +47,12 @@ impl Tally {
     /// Takes a result. The share is that of about the last `memory` ones.
     pub(super) fn add(&mut self, probed: &Probed<'_>, memory: f64) {
         let failure = f64::from(probed.fails);
+        let blame = self.blame();
         let share_before = self.failures / self.results.max(1.0);
         let kept = 1.0 - 1.0 / memory;
         self.results = self.results.mul_add(kept, 1.0);
         self.failures = self.failures.mul_add(kept, failure);
-        self.blame = self.blame.mul_add(1.0 - 1.0 / BLAME_MEMORY, failure);
+        self.blame = blame.mul_add(1.0 - 1.0 / BLAME_MEMORY, failure);
         self.has_flipped |= probed.is_flip();
         if probed.fails {
             // A share that always ended with a failure would be too high.
@@ -61,6 +63,7 @@ impl Tally {
         if self.run == 0 {
             self.run_since = probed.at;
             self.share_before_run = share_before;
+            self.blame_before_run = blame;
         }
         self.run = if probed.fails { probed.failures_before.saturating_add(1) } else { 0 };
         self.last_result = probed.at;
@@ -78,9 +81,18 @@ impl Tally {
     /// Takes in that it was dead and has passed a probe. The outage says nothing about the share after it. But if it has
     /// erred before, it is taken to go on with that.
     pub(super) fn end_outage(&mut self) {
-        let Self { blame, has_flipped, .. } = *self;
-        let blame = if has_flipped { blame } else { 0.0 };
+        let has_flipped = self.has_flipped;
+        let blame = if has_flipped { self.blame() } else { 0.0 };
         *self = Self { blame, has_flipped, ..Self::after(1.0, self.last_result) };
+    }
+
+    /// The failures that show it to err. A run that its earlier share does not explain, such as a restart, is left out.
+    pub(super) fn blame(&self) -> f64 {
+        if self.is_run_unlikely() { self.blame_before_run } else { self.blame }
+    }
+
+    fn is_run_unlikely(&self) -> bool {
+        self.run >= LONG_RUN && self.share_before_run.powf(f64::from(self.run)) < UNLIKELY
     }
 
     /// Whether its present run of failures is an outage, and no bad luck.
@@ -89,7 +101,6 @@ impl Tally {
             return false;
         }
         let lasts = |time| has_passed(self.run_since, time, now);
-        let is_unlikely = self.share_before_run.powf(f64::from(self.run)) < UNLIKELY;
-        !self.has_flipped || (is_unlikely && lasts(TOGETHER)) || lasts(RELAPSE)
+        !self.has_flipped || (self.is_run_unlikely() && lasts(TOGETHER)) || lasts(RELAPSE)
     }
 }

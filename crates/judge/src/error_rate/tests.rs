@@ -191,14 +191,15 @@ fn errors_after_long_noise_have_an_onset_of_their_own() {
 #[test]
 fn the_share_of_a_service_is_that_over_all_its_instances() {
     let at = |percent, since| Errors { targets: 1, percent, since, ..Errors::default() };
-    let of = |all: &[Errors], failing, least| {
-        let errors = Errors::of_service(all, Counts::failing_of(failing, 3), least)?;
+    let of = |all: &[Errors], failing| {
+        let errors = Errors::of_service(all, Counts::failing_of(failing, 3))?;
         Some((errors.percent, errors.since, errors.serving()))
     };
-    let two = [at(60, 2), at(30, 1), Errors { likely_percent: 60, ..at(0, 0) }];
-    assert_eq!(of(&two, 0, Evidence::Found), Some((30, 1, 2)));
-    assert_eq!(of(&two, 0, Evidence::Likely), Some((50, 0, 3)));
-    assert_eq!(of(&two, 1, Evidence::Found), Some((60, 1, 2)), "the third is dead");
-    assert_eq!(of(&two, 3, Evidence::Found), Some((60, 1, 0)), "the two are critical by chance");
-    assert_eq!(of(&two[..1], 2, Evidence::Found), None, "most are dead");
+    let three = [at(60, 2), at(30, 1), Errors { likely_percent: 60, ..at(0, 0) }];
+    let two = &three[..2];
+    assert_eq!(of(two, 0), Some((30, 1, 2)));
+    assert_eq!(of(&three, 0), Some((50, 0, 3)));
+    assert_eq!(of(two, 1), Some((60, 1, 2)), "the third is dead");
+    assert_eq!(of(two, 3), Some((60, 1, 0)), "the two are critical by chance");
+    assert_eq!(of(&two[..1], 2), None, "most are dead");
 }

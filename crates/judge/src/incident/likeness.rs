@@ -91,6 +91,15 @@ pub(super) fn lag_of(failing: &Failing) -> Millis {
     unseen.clamp(SCHEDULED_PROBE, TOGETHER)
 }
 
+/// The words of an answer that may name another service. "This site is under maintenance" names none.
+fn possible_names(answer: &str) -> impl Iterator<Item = &str> {
+    let is_in_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '_');
+    let words = answer.split(move |letter| !is_in_name(letter));
+    let is_reflexive = |word: &str| ["this", "our"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    let previous = [""].into_iter().chain(words.clone());
+    words.zip(previous).filter(move |(_, before)| !is_reflexive(before)).map(|(word, _)| word)
+}
+
 impl Likeness {
     /// The service to blame for the failures of these `services`, which are in the order of their names: the one that their
     /// answers name, or else the only dependency that all declare.
@@ -111,9 +120,7 @@ impl Likeness {
             Self::Words(words) => words.as_str(),
             Self::Silence | Self::Finding { .. } => "",
         };
-        let is_in_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '-' | '_');
-        let named = words
-            .split(|letter| !is_in_name(letter))
+        let named = possible_names(words)
             .filter_map(|word| {
                 let known = |name: &str| sample.services.get_key_value(name).map(|(name, _)| name);
                 known(word).or_else(|| known(&word.to_lowercase()))

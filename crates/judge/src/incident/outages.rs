@@ -136,16 +136,18 @@ impl Outages {
 
     /// Begins an outage, or a relapse of its recent one, for each service that has gone out.
     fn begin(&mut self, sample: &Sample, memberships: &Memberships<'_>, now: Millis) {
-        let has_long_failed = |dependent: &ArcStr| {
-            let member = memberships.get(dependent).map(|membership| membership.member);
-            member.is_some_and(|member| member.ended.is_none() && member.since + TOGETHER < now)
+        let ongoing = |name: &ArcStr| {
+            let member = memberships.get(name).map(|membership| membership.member);
+            member.filter(|member| member.ended.is_none())
         };
         for (name, failing) in &sample.failing {
             let health = sample.health_of(name);
             if !health.pages() {
                 continue;
             }
-            let since = failing.tipped_at();
+            // Errors that have been a ticket so far are older than the outage.
+            let had_errors = ongoing(name).is_some_and(|member| member.errors.is_some());
+            let since = if had_errors { now } else { failing.tipped_at() };
             let passing = passing_percent(health);
             let new = Outage { since, least_passing: passing, ..Outage::default() };
             let outage = self.by_service.entry(name.clone()).or_insert(new);
@@ -155,9 +157,12 @@ impl Outages {
             }
             let has_become_total = passing == 0 && outage.least_passing > 0;
             if has_become_total || passing + NOTABLE <= outage.least_passing {
+                // It takes a minute or more to know that a service with errors has died.
+                let worsened = if has_become_total && had_errors { failing.latest } else { now };
+                let has_long_failed = |member: &Member| member.since + TOGETHER < worsened;
                 outage.least_passing = passing;
                 outage.worsened = Some(now);
-                outage.unaffected.retain(has_long_failed);
+                outage.unaffected.retain(|name| ongoing(name).is_some_and(has_long_failed));
             }
         }
     }
@@ -219,8 +224,7 @@ fn passing_percent(health: Health) -> u8 {
     match health {
         // The pods that still serve may only not have been probed yet, and nobody can ask for that.
         Health::Stated { .. } => 0,
-        // It takes a minute to know that errors have become an outage, and dependents fail before that.
-        Health::Counted(counts) if counts.serving() == 0 => 0,
+        Health::Counted(counts) if counts.serving() == 0 && counts.errors().is_none() => 0,
         Health::Counted(_) => 100 - health.failing_percent(),
     }
 }

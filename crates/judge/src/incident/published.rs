@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{
     alarm::Excuses,
-    page::{Hold, Page, timing::has_passed},
+    page::{
+        Hold, Page,
+        timing::{TOGETHER, has_passed},
+    },
     service::{Condition, Counts, Health},
 };
 
@@ -100,7 +103,10 @@ impl ServiceStates {
         for (service, check) in &tick.sample.undecided {
             all.entry(service).undecided_check = Some(check.clone());
             // Its dependencies are measured at the same time, so that its page need not wait for that.
+            // A meter that gets no more results, as in maintenance, goes on wanting them.
+            let last_failure = tick.sample.last_failure_of(service);
             if tick.sample.suspected.contains_key(service)
+                && last_failure.is_some_and(|at| !has_passed(at, TOGETHER, tick.now))
                 && tick.sample.errors_of(service).is_none()
             {
                 all.suspect_upstream_of(service, tick.sample);

@@ -522,6 +522,40 @@ fn errors_explain_a_dependent_that_is_dead_unless_it_has_long_done_without_their
 }
 
 #[test]
+fn errors_at_one_instance_do_not_date_a_later_outage() {
+    let mut world = three_of_db_and_api();
+    world.err("db").errors[0].targets = 1;
+    world.wait(3600).errors[0].targets = 3;
+    assert_eq!(world.wait(5).fail("api").wait(1).shown(), ["api db"]);
+}
+
+#[test]
+fn errors_at_one_instance_do_not_keep_the_others_out_of_the_page_for_their_host() {
+    let mut world = World::of(&["a-1 host=g", "a-2 host=h", "b-1 host=h", "c-1 host=h"]);
+    world.err("a").errors[0].targets = 1;
+    assert_eq!(world.wait(600).fail("a-2 b c").wait(5).shown(), ["a b c"]);
+}
+
+#[test]
+fn the_death_of_a_dependency_with_errors_explains_those_that_have_done_without_it() {
+    let mut world = World::of(&["api-1 needs=db", "db-1"]);
+    world.err("db").errors[0].targets = 1;
+    world.wait(60).crash("db").wait(20).heal("db").wait(600);
+    assert_eq!(world.clone().crash("api").wait(1).shown(), ["db", "api"]);
+    assert_eq!(world.crash("db api").wait(1).shown(), ["api db"]);
+    assert_eq!(world.wait(120).failure("api").follows.as_deref(), Some("db"));
+}
+
+#[test]
+fn dependencies_are_not_followed_up_for_a_meter_that_stands_still() {
+    let mut world = three_of_db_and_api();
+    let errors = &mut world.err("api").errors[0];
+    (errors.percent, errors.wants_results) = (0, true);
+    assert!(world.wait(59).state("db").is_under_suspicion);
+    assert!(!world.wait(2).state("db").is_under_suspicion);
+}
+
+#[test]
 fn most_instances_of_a_dependency_explain_a_dependent_that_failed_with_the_first() {
     let mut world = three_of_db_and_api();
     assert_eq!(world.fail("db-1").wait(1).fail("api").wait(200).shown(), ["db", "api"]);
@@ -591,6 +625,7 @@ fn the_likely_cause_is_the_service_that_their_answers_name_or_the_dependency_of_
     assert_eq!(suspect("db,redis", "Redis is loading").as_deref(), Some("redis"));
     assert_eq!(suspect("", "db: too many clients").as_deref(), Some("db"));
     assert_eq!(suspect("db,redis", "too many clients"), None);
+    assert_eq!(suspect("db", "This redis is closed").as_deref(), Some("db"));
 }
 
 #[test]

@@ -122,7 +122,9 @@ impl Wait {
     /// What holds the page of a service whose verdict pages; `None` if it is to open.
     pub(super) fn next(tracker: &Tracker, inputs: &Inputs, now: Millis) -> Option<Self> {
         // Errors are found some time after they have begun, and taken to go on for some time after their last failure.
-        let lasted = inputs.errors.map_or(tracker.downtime.total(now), |span| {
+        // Those at a few instances may have been a ticket for hours, and say nothing about how long the verdict has paged.
+        let errors = inputs.errors.filter(|_| inputs.is_measured);
+        let lasted = errors.map_or(tracker.downtime.total(now), |span| {
             (span.last_failed - span.since).abs().max(tracker.downtime.earlier)
         });
         let delay_left = inputs.delay - lasted;
@@ -131,7 +133,7 @@ impl Wait {
         } else if !inputs.is_current {
             (Hold::Recovering, None)
         } else if delay_left > 0 {
-            (Hold::Delayed, inputs.errors.is_none().then_some(now + delay_left))
+            (Hold::Delayed, errors.is_none().then_some(now + delay_left))
         } else {
             return Self::for_evidence(tracker, inputs, now);
         };

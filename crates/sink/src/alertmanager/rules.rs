@@ -8,7 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use rollcall_judge::{alarm::Alarm, incident::ServiceState};
+use rollcall_judge::{
+    alarm::Alarm,
+    incident::ServiceState,
+    page::timing::{RELAPSE, duration},
+};
 use rollcall_model::{CheckKey, Status, clock::Timestamp};
 use rollcall_monitor::{
     checks::{Check, InstanceView, Part, discovered},
@@ -73,6 +77,8 @@ pub(super) struct Targets<'a> {
     pub(super) critical: Vec<&'a Check>,
     pub(super) unknown: Vec<&'a Check>,
     in_maintenance: Vec<&'a Check>,
+    /// Those that errors make critical now and then, and that serve at the moment. Their alerts would come and go.
+    between_errors: Vec<&'a Check>,
     /// Whether a present result of this daemon shows a failure.
     pub(super) has_evidence: bool,
     /// The checks that have long been without a result.
@@ -84,7 +90,8 @@ pub(super) struct Targets<'a> {
 }
 
 impl<'a> Targets<'a> {
-    fn add(&mut self, check: &'a Check, Condition { status, evidence }: Condition) {
+    fn add(&mut self, check: &'a Check, condition: Condition, may_relapse: bool) {
+        let Condition { status, evidence } = condition;
         self.any = Some(check);
         match evidence {
             Evidence::Awaited => self.is_awaited = true,
@@ -100,6 +107,7 @@ impl<'a> Targets<'a> {
             }
             Status::Unknown => self.unknown.push(check),
             Status::Maintenance => self.in_maintenance.push(check),
+            Status::Passing | Status::Warning if may_relapse => self.between_errors.push(check),
             Status::Passing | Status::Warning => {}
         }
     }
@@ -148,6 +156,12 @@ impl Rules {
             ..Findings::default()
         };
         let mut checks = BTreeMap::<_, Targets<'_>>::new();
+        let failure = service.state.failure.as_ref();
+        let has_errors = failure.is_some_and(|failure| failure.health.errors().is_some());
+        let may_relapse = |check: &Check| {
+            let is_recent = |changed| now.since(changed) < duration(RELAPSE);
+            has_errors && check.slot.read_numbers().changed.is_some_and(is_recent)
+        };
         let views = instances.iter().filter(|view| view.instance.service.as_str() != self.exempt);
         for check in views.flat_map(|view| &view.checks).filter(|check| !is_judged_elsewhere(check))
         {
@@ -159,7 +173,8 @@ impl Rules {
             };
             // The hub hears of failures only, so a lack of results and a certificate are told of here.
             if condition.status != Status::Critical || !discovered::is_reported(&check.meta) {
-                checks.entry(key).or_default().add(check, snapshot.for_people(check, condition));
+                let condition = snapshot.for_people(check, condition);
+                checks.entry(key).or_default().add(check, condition, may_relapse(check));
             }
             if condition.evidence == Evidence::Unconfirmed {
                 self.await_confirmation(check, condition.status, &mut findings);
@@ -202,7 +217,7 @@ impl Rules {
         }
         findings.firing.extend(critical.iter().map(|check| self.template.target_down(check, now)));
         let labels = |check: &&Check| self.template.labels(TARGET_DOWN, check);
-        findings.undecided.extend(unknown.iter().map(labels));
+        findings.undecided.extend(unknown.iter().chain(&targets.between_errors).map(labels));
         findings.in_maintenance.extend(targets.in_maintenance.iter().map(labels));
     }
 

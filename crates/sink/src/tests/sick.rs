@@ -160,6 +160,21 @@ fn one_sick_instance_of_three_is_a_ticket() {
         script.fail(&[0], MINUTE..script.length, Fault::Errs(600));
         let heard = play(&script);
         assert!(heard.pages.is_empty() && !heard.chat.is_empty(), "{seed}: {:?}", heard.log);
+        let is_end = |line: &&String| line.contains(" alert-end ") && line.contains("TargetDown");
+        let ends = heard.record.iter().filter(is_end).count();
+        assert!(ends <= 1, "{seed}: its alert ends {ends} times");
+    }
+}
+
+#[test]
+fn a_restart_beside_a_sick_instance_gets_the_whole_delay() {
+    for seed in seeds(4, 30) {
+        let mut script = Script { noise: 10, ..Script::only("assets", seed, 16 * MINUTE) };
+        script.notify_after = 30 * SECOND;
+        script.fail(&[0], MINUTE..script.length, Fault::Errs(600));
+        script.fail(&[1], 13 * MINUTE..13 * MINUTE + 13 * SECOND, Fault::Refuses);
+        let heard = play(&script);
+        assert!(heard.pages.is_empty(), "{seed}: {:?}", heard.log);
     }
 }
 

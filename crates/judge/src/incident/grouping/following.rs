@@ -88,10 +88,10 @@ impl<'a> Situation<'a> {
         let is_followed = self.follows(service, dependency);
         // A few instances that have failed with the dependency do not become news because the others pass.
         let stays = is_followed && !sample.health_of(service).pages();
-        if outage.unaffected.contains(service) && !stays {
+        let since = self.failing_since(service);
+        if outage.unaffected.contains(service) && !stays && !self.may_have_died(dependency, since) {
             return false;
         }
-        let since = self.failing_since(service);
         if !is_followed && self.has_failed_long_before(service, outage, dependency) {
             return false;
         }
@@ -112,6 +112,16 @@ impl<'a> Situation<'a> {
             outage_ended.max(sample.last_failure_of(dependency).unwrap_or(outage_ended));
         let last_failed = since.max(sample.failing[service].last_failed.unwrap_or(since));
         last_failed < recovered + GRACE
+    }
+
+    /// Whether a service with errors has not served since about then. That may be bad luck or its end, and dependents fail
+    /// before it is known which.
+    fn may_have_died(&self, service: &ArcStr, at: Millis) -> bool {
+        let health = self.sample.health_of(service);
+        let latest = self.sample.failing.get(service).map(|failing| failing.latest);
+        health.errors().is_some()
+            && health.serving() == 0
+            && latest.is_some_and(|latest| latest <= at + TOGETHER)
     }
 
     /// Whether the failure of a service is too old to be due to the outage of a dependency.

@@ -9,11 +9,7 @@ use arcstr::ArcStr;
 use rollcall_model::Millis;
 
 use super::Sample;
-use crate::{
-    error_rate::{Errors, Evidence},
-    page::timing::together_at,
-    service::Share,
-};
+use crate::{error_rate::Errors, page::timing::together_at, service::Share};
 
 /// What the meters of all daemons say of one service.
 #[derive(Debug, Default)]
@@ -33,7 +29,7 @@ impl Sample {
             // Once one daemon or check has found errors, less is asked of the others.
             let is_found = metered.checks.iter().any(|errors| errors.percent > 0);
             let counts = self.health_of(name).counts();
-            let Some(errors) = Errors::of_service(&metered.checks, counts, Evidence::Likely) else {
+            let Some(errors) = Errors::of_service(&metered.checks, counts) else {
                 continue;
             };
             if is_found || counts.pages() {
@@ -81,10 +77,14 @@ impl Sample {
     fn accept(&mut self, name: &ArcStr, errors: Errors, metered: &Metered, proven: bool) {
         let Some(service) = self.services.get_mut(name) else { return };
         service.health = service.health.with_errors(share(&errors));
-        let is_measured = proven && errors.targets * 2 > service.health.in_service();
+        let is_at_most = errors.targets * 2 > service.health.in_service();
         let failing = self.failing.entry(name.clone()).or_default();
         failing.add_errors(errors, metered.is_muted);
-        failing.is_measured = is_measured;
+        failing.is_measured = proven && is_at_most;
+        if is_at_most {
+            // The places of the instances that are critical at the moment do not explain such errors.
+            failing.rests_on = Vec::new();
+        }
     }
 
     /// All that the services which page depend on, directly or not.

@@ -238,8 +238,6 @@ impl Failing {
         let beginning = Beginning::at(errors.since);
         self.first = if self.count == 0 { beginning } else { self.first.min(beginning) };
         self.last_failed = self.last_failed.max(Some(errors.last_failed));
-        // The places of the critical instances do not explain errors at those that serve.
-        self.rests_on = Vec::new();
         self.has_audible_errors = !is_muted;
         self.errors = Some(errors);
     }
