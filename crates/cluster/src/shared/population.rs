@@ -24,6 +24,7 @@ use std::{
 use arcstr::ArcStr;
 use tokio::time::Instant;
 
+mod errors;
 mod exchange;
 mod listed;
 mod node;
@@ -50,23 +51,17 @@ use rollcall_monitor::{
 use rollcall_store::folded;
 
 use self::{
+    errors::Announced,
     exchange::Exchange,
     listed::Listed,
     node::Node,
     overlay::{Lag, Overlay, Pass},
     rows::Rows,
 };
-use super::{
-    SharedChecks,
-    board::{Found, encode},
-    subject,
-};
+use super::{SharedChecks, board::encode, subject};
 
 /// How long a daemon that starts waits for the catalog, so that it names incidents as the others do.
 const FIRST_READ: Duration = Duration::from_secs(5);
-
-/// Most checks whose errors a daemon shares.
-const MAX_ERRORS: usize = 200;
 
 /// The instances in a mirror of etcd.
 #[derive(Debug)]
@@ -81,8 +76,7 @@ pub struct Catalog {
     overlay: Mutex<Overlay>,
     lag: Mutex<Lag>,
     exchange: Mutex<Exchange>,
-    /// This daemon's errors on the board, without their details.
-    announced: Mutex<Option<Vec<Errors>>>,
+    announced: Mutex<Announced>,
     started: Instant,
 }
 
@@ -115,25 +109,9 @@ impl Catalog {
             && members.all(|alive| clock::now().since(alive.since()) < STARTUP)
     }
 
-    /// Puts this daemon's errors on the board, or takes them off if there are none. Those that are only suspected are
-    /// there while they are being measured, so that the others measure their part too.
+    /// Puts this daemon's errors on the board, or takes them off if there are none.
     fn announce_errors(&self, own: &[Errors]) {
-        let is_shared = |errors: &&Errors| {
-            errors.percent.max(errors.likely_percent) > 0
-                || (errors.wants_results && !errors.is_isolated)
-        };
-        let found = own.iter().filter(is_shared).take(MAX_ERRORS);
-        // Each change is a write. So times are rounded, and another detail is no reason for one.
-        let rounded = found.map(|errors| Errors {
-            last_failed: errors.last_failed - errors.last_failed % 10_000,
-            ..errors.clone()
-        });
-        let found = Found { errors: rounded.collect() };
-        let without_detail = |errors: &Errors| Errors { detail: ArcStr::new(), ..errors.clone() };
-        let steady: Vec<_> = found.errors.iter().map(without_detail).collect();
-        if self.announced.lock().replace(steady.clone()) == Some(steady) {
-            return;
-        }
+        let Some(found) = self.announced.lock().update(own) else { return };
         let value = (!found.errors.is_empty()).then(|| encode(&found));
         let context = &self.shared.context;
         self.shared.announcer.set(context.keys.errors(&context.name), value);
