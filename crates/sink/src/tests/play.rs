@@ -109,7 +109,7 @@ pub(super) struct Heard {
     pub(super) proxy: ProxyState,
     pub(super) log: Vec<String>,
     /// Every message and alert, whole, with its time and its receiver.
-    record: Vec<String>,
+    pub(super) record: Vec<String>,
     /// What the chat and the pager of each team have heard.
     pub(super) teams: BTreeMap<&'static str, Self>,
     /// The labels of the alerts that fire, by their group.
