@@ -338,12 +338,14 @@ def reminders(scene: Scene) -> None:
     with scene.daemon(config):
         scene.passes(2)
         scene.fail("taken")
-        scene.fail("left")
+        # With the same words, they would be one incident.
+        scene.fail("left", body=b"disk full")
+        left = "left is down: 503 Service Unavailable: disk full"
         levels = "slack 🔴", "pagerduty critical"
-        scene.told(*(f"{to} {it} {DOWN}" for to in levels for it in ("taken", "left")))
+        scene.told(*(f"{to} {it}" for to in levels for it in (f"taken {DOWN}", left)))
         reminder, _ = scene.told(
             f"slack 🔴 Reminder after 1m*: taken {DOWN}",
-            f"slack 🔴 Reminder after 1m*: left {DOWN}",
+            f"slack 🔴 Reminder after 1m*: {left}",
         )
         hint = re.search(r"to stop reminders: rollcall (ack \w+)", reminder.text)
         require(hint, f"no command in {reminder}")
@@ -351,7 +353,7 @@ def reminders(scene: Scene) -> None:
         (notice,) = scene.told("slack 🟡 Acknowledged by *: taken")
         require("restoring the database" in notice.text, f"no note in {notice}")
     with scene.daemon(config):
-        scene.told(f"slack 🔴 Reminder after *: left {DOWN}")
+        scene.told(f"slack 🔴 Reminder after *: {left}")
         scene.silence()
         listed = scene.command("incidents", "--open", "--json")
         require("restoring the database" in listed, f"the note is lost: {listed}")

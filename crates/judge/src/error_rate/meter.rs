@@ -180,6 +180,10 @@ impl Meter {
     }
 
     pub fn observe(&mut self, probed: &Probed<'_>) -> Step {
+        // A single pass is a flip only after a failure, and not as the first result of a new target or a new daemon.
+        let has_failed = self.tallies.contains_key(probed.target);
+        let passes_before = if has_failed { probed.passes_before } else { 0 };
+        let probed = &Probed { passes_before, ..*probed };
         if !self.tally(probed) {
             return Step::Nothing;
         }

@@ -1,3 +1,5 @@
+//! The meter of errors, on seeded sequences of results.
+
 use rollcall_model::hash;
 
 use super::*;
@@ -186,6 +188,16 @@ fn errors_after_long_noise_have_an_onset_of_their_own() {
     };
     assert!(onsets(12) > 10);
     assert_eq!(onsets(3), 1);
+}
+
+#[test]
+fn targets_that_die_after_their_first_pass_have_no_errors() {
+    let mut fleet = Fleet { streaks: vec![1; 3], ..Fleet::new(3, 0) };
+    for _ in 0..3 {
+        fleet.probe(|_, _| true);
+    }
+    assert_eq!(fleet.meter.as_ref().map(Meter::evidence), Some(Evidence::Isolated));
+    assert_eq!(fleet.readings(), [None; 3]);
 }
 
 #[test]

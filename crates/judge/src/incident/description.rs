@@ -1,7 +1,8 @@
 //! Words how one service fails, and keeps that as the [`Description`] of its member.
 //!
 //! A description is that of the failure's worst moment, so a recovery does not rewrite it. It is also left alone for
-//! slight changes, since each change is saved. Only errors are described as they are now, until they end. `cause` puts the descriptions of an incident's members together.
+//! slight changes, since each change is saved. Only errors are described as they are now, until they end. `cause` puts the
+//! descriptions of an incident's members together.
 
 use std::cmp::Reverse;
 

@@ -533,7 +533,7 @@ fn errors_at_one_instance_do_not_date_a_later_outage() {
 fn errors_at_one_instance_do_not_keep_the_others_out_of_the_page_for_their_host() {
     let mut world = World::of(&["a-1 host=g", "a-2 host=h", "b-1 host=h", "c-1 host=h"]);
     world.err("a").errors[0].targets = 1;
-    assert_eq!(world.wait(600).fail("a-2 b c").wait(5).shown(), ["a b c"]);
+    assert_eq!(world.wait(10).fail("a-2 b c").wait(5).shown(), ["a b c"]);
 }
 
 #[test]
@@ -552,7 +552,7 @@ fn dependencies_are_not_followed_up_for_a_meter_that_stands_still() {
     let errors = &mut world.err("api").errors[0];
     (errors.percent, errors.wants_results) = (0, true);
     assert!(world.wait(59).state("db").is_under_suspicion);
-    assert!(!world.wait(2).state("db").is_under_suspicion);
+    assert!(world.wait(2).services.get("db").is_none_or(|db| !db.is_under_suspicion));
 }
 
 #[test]

@@ -156,13 +156,14 @@ fn a_sick_service_is_one_page_of_three_daemons() {
 #[test]
 fn one_sick_instance_of_three_is_a_ticket() {
     for seed in seeds(2, 20) {
-        let mut script = Script { noise: 5, ..Script::only("assets", seed, 12 * MINUTE) };
+        let mut script = Script { noise: 5, ..Script::only("assets", seed, 20 * MINUTE) };
         script.fail(&[0], MINUTE..script.length, Fault::Errs(600));
         let heard = play(&script);
         assert!(heard.pages.is_empty() && !heard.chat.is_empty(), "{seed}: {:?}", heard.log);
-        let is_end = |line: &&String| line.contains(" alert-end ") && line.contains("TargetDown");
-        let ends = heard.record.iter().filter(is_end).count();
-        assert!(ends <= 1, "{seed}: its alert ends {ends} times");
+        // Once the errors are found, the alert about the instance stays while that passes a probe.
+        let last_end = heard.record.iter().rev().find_map(|line| line.split_once(" alert-end "));
+        let ended: Ms = last_end.map_or(0, |(at, _)| at.parse().unwrap());
+        assert!(ended < 15 * MINUTE, "{seed}: an alert ends after {ended} ms");
     }
 }
 
