@@ -228,8 +228,9 @@ impl Query {
             let labels = odd.map(|one| &one.labels);
             return Some(format!("values that are no numbers, for {labels:?}"));
         }
-        let states: &[f64] =
-            if self.title == "Check health" { &[0.0, 0.25, 1.0] } else { &[0.0, 1.0] };
+        // A quarter stands for a warning.
+        let shows_warnings = ["Check health", "Targets", "State"].contains(&&*self.title);
+        let states: &[f64] = if shows_warnings { &[0.0, 0.25, 1.0] } else { &[0.0, 1.0] };
         if self.kind == Kind::Health && values().any(|value| !states.contains(value)) {
             return Some(format!("shows health, but has values other than {states:?}"));
         }
