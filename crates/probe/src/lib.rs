@@ -304,6 +304,7 @@ impl Probe {
     }
 
     /// Whether the target's kernel answers it, however slow the program behind that is.
+    #[doc(hidden)]
     pub fn asks_only_kernel(&self) -> bool {
         matches!(&self.0, Kind::Icmp(_)) || matches!(&self.0, Kind::Tcp(tcp) if tcp.is_one_shot())
     }
