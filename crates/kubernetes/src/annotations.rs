@@ -80,6 +80,10 @@ const KEYS: &[(&str, &[Kind])] = {
     ]
 };
 
+/// The keys that are read on a Deployment or another controller, and not only on its pod template.
+const OF_CONTROLLER: [&str; 6] =
+    ["probe", "severity", "description", "runbook-url", "depends-on", "active-replicas"];
+
 /// What the annotations of an object say.
 #[derive(Debug, Default)]
 pub(super) struct Annotations {
@@ -156,6 +160,22 @@ impl Annotations {
             || (for_prometheus && ![Kind::Pod, Kind::Namespace].contains(&kind))
         {
             read.probe.get_or_insert(true);
+        }
+        read
+    }
+
+    /// Reads the annotations of a controller. Charts often give it those of its pod `template` too, which is no mistake.
+    pub(super) fn of_controller(
+        all: &BTreeMap<String, String>,
+        template: &BTreeMap<String, String>,
+    ) -> Self {
+        let mut read = Self::read(Kind::Pod, all);
+        for key in all.keys().filter(|key| !template.contains_key(*key)) {
+            let is_invalid = read.problems.iter().any(|line| line.starts_with(&format!("{key}: ")));
+            let name = key.strip_prefix(PREFIX);
+            if name.is_some_and(|name| !OF_CONTROLLER.contains(&name)) && !is_invalid {
+                read.complain(key, "has no effect here; put it on the pod template");
+            }
         }
         read
     }

@@ -27,6 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The invalid annotations of one object.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Problems {
+    /// The kind by whose rules the annotations were read. Agents of earlier releases need it.
     kind: Kind,
     object: Box<ObjectReference>,
     pub(super) lines: Vec<String>,
@@ -48,12 +49,8 @@ impl Problems {
     }
 
     fn labels(&self) -> [&str; 3] {
-        let ObjectReference { namespace, name, .. } = &*self.object;
-        [
-            namespace.as_deref().unwrap_or_default(),
-            self.kind.as_str(),
-            name.as_deref().unwrap_or_default(),
-        ]
+        let ObjectReference { namespace, kind, name, .. } = &*self.object;
+        [namespace, kind, name].map(|label| label.as_deref().unwrap_or_default())
     }
 
     fn note(&self) -> String {

@@ -11,7 +11,7 @@ use kube::Client;
 use prometheus::{IntCounterVec, IntGauge};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep_until, timeout, timeout_at},
 };
 
 pub mod acknowledgements;
@@ -76,6 +76,9 @@ const TICK: Duration = Duration::from_millis(500);
 /// In a large cluster, that time is this many times the CPU time of judging, up to a limit.
 const SHARE: u32 = 10;
 const MAX_TICK: Duration = Duration::from_secs(3);
+
+/// How long a verdict waits for the Events that may explain it. A later answer goes into a later verdict.
+const FIRST_ANSWER: Duration = Duration::from_secs(1);
 
 /// How long watches that have been resumed take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -254,7 +257,9 @@ impl Hub {
                     hub.notices = notices;
                 }
             });
-            sleep((cpu_time * SHARE).clamp(TICK, MAX_TICK)).await;
+            let next = Instant::now() + (cpu_time * SHARE).clamp(TICK, MAX_TICK);
+            _ = timeout_at(next, warnings.receive(|| clock::now().millis())).await;
+            sleep_until(next).await;
         }
     }
 
@@ -278,9 +283,10 @@ impl Hub {
         };
         let has_outdated_warning =
             judgement.reports.as_ref().is_some_and(|reports| warnings.follow(reports));
-        // Nobody is told of a verdict before it has had its answer.
-        let list = |key, inquiry| warnings::list(&self.client, key, inquiry);
-        if warnings.fetch(list, now).await || has_outdated_warning {
+        if warnings.ask(|key, inquiry| warnings::list(self.client.clone(), key, inquiry), now) {
+            _ = timeout(FIRST_ANSWER, warnings.receive(|| clock::now().millis())).await;
+        }
+        if warnings.take_change() || has_outdated_warning {
             // The frozen time has been taken off the clocks already.
             let gap = Gap { frozen: Duration::ZERO, ..gap };
             judgement = self.judge(caches, warnings.all(), agents.cloned(), gap).await;

@@ -25,6 +25,7 @@ pub mod share;
 pub mod spelling;
 pub mod sync;
 pub mod verbatim;
+pub mod words;
 
 use std::{fmt, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
 

@@ -1,9 +1,9 @@
-//! Keeps secrets out of error messages that quote their input.
+//! Keeps secrets out of error messages that quote their input, and out of what other programs have written.
 //!
 //! A mistake can move a secret to anywhere: without a space after its colon, `X-Key:abc` is a key. So
 //! it is the shape of a quotation that decides, not the setting that it belongs to.
 
-use std::sync::LazyLock;
+use std::{borrow::Cow, sync::LazyLock};
 
 use regex::{Captures, Regex};
 
@@ -21,6 +21,36 @@ static QUOTATION: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"`([^`\n]*)`|"((?:[^"\\\n]|\\.)*)"|([^\s`"]*[^\s`":;,.])"#;
     Regex::new(pattern).expect("it is valid")
 });
+
+/// The forms in which logs have credentials. In each, the only group is the secret.
+static CREDENTIAL: LazyLock<Regex> = LazyLock::new(|| {
+    let name = "(?i-u:pass(?:word|wd)?|pwd|secret|token|(?:api|access|secret|account)[_-]?key|sig(?:nature)?)";
+    let forms = [
+        // The password in a URL may have any character, since such a mistake is a reason to log the URL.
+        r"://[^ \t\r\n:/@]*:([^ \t\r\n]+)@",
+        r"://([A-Za-z0-9_.~-]{16,})@",
+        r#":([^ \t\r\n"']+)@(?:tcp|unix)\("#,
+        &format!(r#"{name}=(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#),
+        &format!(r#"{name}["'] ?: ?["']([^"']+)"#),
+        "(?:Bearer|Basic) ([A-Za-z0-9+/._=-]{16,})",
+    ];
+    Regex::new(&forms.join("|")).expect("it is valid")
+});
+
+/// Another program's text, without the credentials that can be told by their form. Call it before the text is cut.
+pub fn credentials(text: &str) -> Cow<'_, str> {
+    CREDENTIAL.replace_all(text, |found: &Captures<'_>| {
+        let mut groups = found.iter().flatten();
+        let (Some(whole), Some(secret)) = (groups.next(), groups.next()) else {
+            return found[0].to_owned();
+        };
+        // An image may be named by a port and a digest.
+        if text[secret.end()..].starts_with("@sha256:") {
+            return whole.as_str().to_owned();
+        }
+        [&text[whole.start()..secret.start()], HIDDEN, &text[secret.end()..whole.end()]].concat()
+    })
+}
 
 /// The message, with each quotation from `input` cut off where a secret may begin.
 pub fn quotations(message: &str, input: &str) -> String {
@@ -74,6 +104,43 @@ mod tests {
             ("a: sk_0f8fad5bd9cb", "cannot read sk_0f8fad5bd9cb.", "cannot read sk_xxxxx."),
         ] {
             assert_eq!(quotations(message, input), shown);
+        }
+    }
+
+    #[test]
+    fn credentials_are_hidden_in_what_programs_log() {
+        for form in [
+            "cannot connect to postgres://app:SECRET@db:5432/shop: refused",
+            "redis://:SECRET@redis",
+            "dial app:SECRET@tcp(db:3306)/shop",
+            "host=db password=SECRET dbname=shop",
+            "Server=db;Pwd=SECRET;User=app",
+            "DB_PASSWORD='SECRET' is wrong",
+            "GET /v1?access_token=SECRET&page=2",
+            r#"{"apiKey": "SECRET", "user": "app"}"#,
+        ] {
+            for secret in ["hunter2", "p@s/s:w0rd"] {
+                let logged = form.replace("SECRET", secret);
+                let shown = credentials(&logged).into_owned();
+                assert!(!shown.contains("w0rd") && !shown.contains("hunter"), "{shown}");
+            }
+            assert_eq!(credentials(&form.replace("SECRET", "a1")), form.replace("SECRET", HIDDEN));
+        }
+        assert_eq!(credentials("Bearer eyJhbGciOi.eyJzdWIi.c2ln"), "Bearer xxxxx");
+        assert_eq!(credentials("https://ghp_0123456789abcdef@git/a"), "https://xxxxx@git/a");
+    }
+
+    #[test]
+    fn what_only_speaks_of_credentials_stays() {
+        for text in [
+            r#"secret "db" not found"#,
+            r#"password authentication failed for user "app""#,
+            "failed to fetch anonymous token: 401 Unauthorized",
+            "docker://registry:5000/web@sha256:0af7 not found",
+            "ssh://git@host:22/repo, http://db:5432/ and ops@example.org",
+            "Basic authentication is required",
+        ] {
+            assert_eq!(credentials(text), text);
         }
     }
 

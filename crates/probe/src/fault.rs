@@ -215,6 +215,12 @@ pub(super) fn printable(bytes: &[u8], limit: usize) -> String {
     shown
 }
 
+/// The same for a target's own explanation of its failure, which may show the credentials of what it depends on.
+pub(super) fn quotable(bytes: &[u8], limit: usize) -> String {
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4 * (limit + 1))]);
+    printable(rollcall_model::redact::credentials(&text).as_bytes(), limit)
+}
+
 /// Replaces characters that a terminal would interpret or a reader would not see. A replacement
 /// never takes more bytes than the original. The joiners stay, since several scripts are spelt with them.
 pub(super) fn harmless(character: char) -> char {
@@ -332,6 +338,7 @@ mod tests {
         assert_eq!(printable("Ошибка 错误".as_bytes(), 19), "Ошибка 错误");
         assert_eq!(printable("Ошибка 错误".as_bytes(), 18), "Ошибка ...");
         assert_eq!(printable(b"0123456789", 10), "0123456789");
+        assert_eq!(quotable(b"amqp://me:0123456789@mq is away", 22), "amqp://me:xxxxx@mq ...");
         assert_eq!(printable(b"0123456789a", 10), "0123456...");
         assert_eq!(printable(&[0xff; 4000], 10), "???????...");
     }

@@ -46,7 +46,7 @@ impl Why {
             return Some(Self::Predicate(predicate + &at_parts(parts)));
         }
         let finding = match most_reported(failing) {
-            Some(component) => shorten(of_component(&component.report)),
+            Some(component) => shorten(&of_component(&component.report)),
             None => slowness(detail).unwrap_or_else(|| of_probe(*reason, detail)),
         };
         let finding = format!("{finding}{}", at_parts(parts)).trim_start().to_owned();
@@ -58,7 +58,7 @@ impl Why {
     pub(super) fn of_errors(reason: &str, detail: &str) -> Self {
         Self::Finding(match (Reason::named(reason), quotation(detail)) {
             (Some(named), _) => slowness(detail).unwrap_or_else(|| words(named).to_owned()),
-            (None, Some(said)) => shorten(format!("status {reason}: {said}")),
+            (None, Some(said)) => shorten(&format!("status {reason}: {said}")),
             (None, None) => format!("status {reason}"),
         })
     }
@@ -79,6 +79,15 @@ pub fn without_count(cause: &str) -> &str {
         Some((first, rest)) if first.ends_with("serve") || first.ends_with("serves") => rest,
         Some(_) | None => cause,
     }
+}
+
+/// Whether the count of pods with which a hub's cause begins, if it has one, says that so many fail of so many.
+pub fn count_agrees(cause: &str, failing: usize, total: usize) -> bool {
+    let count = cause.strip_suffix(without_count(cause)).unwrap_or_default();
+    let serving = total.saturating_sub(failing);
+    count.is_empty()
+        || count.starts_with(&format!("{serving} of {total} "))
+        || (count.starts_with("the only pod") && (failing, total) == (1, 1))
 }
 
 /// A statement in which a [`Reason`] has its words, and not its name.
@@ -160,14 +169,14 @@ fn spaced(duration: &str) -> String {
 /// or from a program.
 pub(super) fn own_words(failing: &Failing) -> Option<String> {
     if let Some(component) = most_reported(failing) {
-        return Some(shorten(of_component(&component.report)));
+        return Some(shorten(&of_component(&component.report)));
     }
     let detail = failing.errors.as_ref().map_or(failing.detail.as_str(), |errors| &errors.detail);
     let (own, _) = split_at_quotation(without_tally(detail));
     let of_program = own.strip_prefix("exit code ").and_then(|rest| rest.split_once(": "));
     let said = of_program.map(|(_, output)| output).or_else(|| quotation(without_tally(detail)))?;
     // A single word, such as `unhealthy`, fits any cause.
-    said.contains(' ').then(|| shorten(said.to_owned()))
+    said.contains(' ').then(|| shorten(said))
 }
 
 /// Of equals, `max_by_key` takes the last, and the first by name is wanted.
@@ -276,17 +285,14 @@ fn of_probe(reason: Option<Reason>, detail: &str) -> String {
         Some(Reason::Status | Reason::Body | Reason::Header | Reason::Protocol) | None
             if !detail.is_empty() =>
         {
-            shorten(of_detail(detail))
+            shorten(&of_detail(detail))
         }
         _ => reason.map(words).unwrap_or_default().to_owned(),
     }
 }
 
-fn shorten(said: String) -> String {
-    match said.char_indices().nth(MAX_SAID) {
-        Some((end, _)) => format!("{}…", &said[..end]),
-        None => said,
-    }
+fn shorten(said: &str) -> String {
+    rollcall_model::words::shorten(said, MAX_SAID)
 }
 
 /// A detail without what was probed, what was expected, and markup.

@@ -1,10 +1,14 @@
-//! Cuts the messages of kubelet, runtimes and containers down to what says most.
+//! Cuts the messages of kubelet, runtimes and containers down to what says most, and hides the credentials in them.
 
 use arcstr::ArcStr;
 
 use rollcall_judge::workload::warning::Finding;
+use rollcall_model::{redact, words};
 
-use super::summary::{MAX_MESSAGE, bounded};
+use super::summary::bounded;
+
+/// Most bytes of a message.
+const MAX_MESSAGE: usize = 300;
 
 /// What these come after only lists the layers that an error has passed.
 const WRAPPERS: [&str; 4] = [
@@ -14,15 +18,19 @@ const WRAPPERS: [&str; 4] = [
     "rpc error: code = NotFound desc = ",
 ];
 
+/// The beginning of a message.
+pub(super) fn start_of(text: &str) -> ArcStr {
+    bounded(&redact::credentials(text), MAX_MESSAGE)
+}
+
 /// The end of a log, or of an error that is wrapped in others.
 pub(super) fn end_of(text: &str) -> ArcStr {
     let text = WRAPPERS.iter().fold(text, |text, wrapper| after(text, wrapper));
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let text = redact::credentials(text).split_whitespace().collect::<Vec<_>>().join(" ");
     if text.len() <= MAX_MESSAGE {
         return bounded(&text, MAX_MESSAGE);
     }
-    let start = text.ceil_char_boundary(text.len() - MAX_MESSAGE + "...".len());
-    bounded(&format!("...{}", &text[start..]), MAX_MESSAGE)
+    bounded(&format!("...{}", words::tail(&text, MAX_MESSAGE - "...".len())), MAX_MESSAGE)
 }
 
 /// Why an image cannot be pulled, without its name. While kubelet backs off, only some versions say that.
@@ -55,10 +63,10 @@ pub(super) fn of_event(finding: Finding, text: &str) -> ArcStr {
         Finding::Pull => of_pull(text),
         Finding::Sandbox => end_of(text),
         Finding::LivenessKill | Finding::StartupKill | Finding::Probe => {
-            bounded(after(text, " probe failed:").trim(), MAX_MESSAGE)
+            start_of(after(text, " probe failed:").trim())
         }
-        Finding::Refusal => bounded(after(text, " failed error: ").trim(), MAX_MESSAGE),
-        Finding::MissingVolume | Finding::Mount | Finding::Setup => bounded(text, MAX_MESSAGE),
+        Finding::Refusal => start_of(after(text, " failed error: ").trim()),
+        Finding::MissingVolume | Finding::Mount | Finding::Setup => start_of(text),
     }
 }
 

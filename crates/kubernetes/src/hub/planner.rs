@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     agents::Ring,
+    events::Problems,
     service::Shared,
     work::{MAX_SIZE, Target, Work},
 };
@@ -76,7 +77,15 @@ pub(super) struct Planner {
 struct Round {
     seats: BTreeMap<ArcStr, Seat>,
     shared: Vec<Arc<Shared>>,
+    complaints: Vec<Complaint>,
     assignments: Vec<Assignment>,
+}
+
+/// The invalid annotations of a workload. Agents do not see workloads, but only they may create Events.
+#[derive(Debug, PartialEq)]
+struct Complaint {
+    slot: Slot,
+    problems: Problems,
 }
 
 /// A probed target, with the nodes that it goes to.
@@ -195,6 +204,7 @@ impl Planner {
         let Some(packed) = &self.packed else { return false };
         *seats == self.last.seats
             && are_same(&self.last.shared, &objects.shared)
+            && self.last.complaints == complaints(objects)
             && packed.len() == objects.nodes.len()
             && objects.nodes.iter().all(|machine| packed.contains_key(&machine.name))
     }
@@ -243,8 +253,14 @@ impl Planner {
                 assignments.push(Assignment { probed, places });
             }
         }
+        let complaints = complaints(objects);
+        for Complaint { slot, problems } in &complaints {
+            if let Some(node) = self.slots[usize::from(*slot)].first() {
+                works.entry(node.clone()).or_default().problems.push(problems.clone());
+            }
+        }
         self.packed = Some(pack(works, self.packed.take().unwrap_or_default()));
-        self.last = Round { seats, shared: objects.shared.clone(), assignments };
+        self.last = Round { seats, shared: objects.shared.clone(), complaints, assignments };
     }
 
     /// The nodes that take shares. A node that is leaving does so only if too few others would have to take all.
@@ -309,6 +325,15 @@ impl<'a> Candidate<'a> {
     fn new(node: &'a ArcStr) -> Self {
         Self { node, hash: hash::check(node, "") }
     }
+}
+
+fn complaints(objects: &Objects) -> Vec<Complaint> {
+    let watched = objects.owners.iter().filter(|owner| owner.is_watched);
+    let each = watched.filter_map(|owner| {
+        let problems = owner.problems.clone()?;
+        Some(Complaint { slot: slot_of(&owner.key.id().parse().ok()?), problems })
+    });
+    each.collect()
 }
 
 /// The `count` candidates that rank highest for a slot, the highest first.

@@ -23,9 +23,10 @@ use rollcall_source::kubernetes::Config;
 
 use self::probes::KubeletProbes;
 use super::{
+    messages,
     references::{self, Reference},
     services::Labels,
-    summary::{Key, MAX_MESSAGE, MAX_NAME, bounded, millis, millis_of},
+    summary::{Key, MAX_NAME, bounded, millis, millis_of},
 };
 use crate::{
     annotations::{Annotations, Kind},
@@ -273,6 +274,6 @@ fn eviction(pod: &core::Pod, status: &PodStatus) -> Option<Eviction> {
     Some(Eviction {
         pod: bounded(&pod.name_any(), MAX_NAME),
         at: at.or(millis(pod.metadata.creation_timestamp.as_ref()))?,
-        message: bounded(message.as_deref().unwrap_or_default(), MAX_MESSAGE),
+        message: messages::start_of(message.as_deref().unwrap_or_default()),
     })
 }

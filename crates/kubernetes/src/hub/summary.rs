@@ -1,6 +1,6 @@
 //! What the hub keeps of controllers and nodes. All text from the API server is cut, and put on one line.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use arcstr::ArcStr;
 use k8s_openapi::{
@@ -9,8 +9,9 @@ use k8s_openapi::{
         batch::v1::Job,
         core::v1::{self as core, PodTemplateSpec},
     },
-    apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time},
+    apimachinery::pkg::apis::meta::v1::Time,
 };
+use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Serialize};
 
 use rollcall_judge::{
@@ -20,18 +21,19 @@ use rollcall_judge::{
         node::{Mark, Node, Status},
     },
 };
+use rollcall_model::words;
 use rollcall_source::kubernetes::Config;
 
-use super::{pods::family, services::Labels};
+use super::{messages, pods::family, services::Labels};
 use crate::{
     annotations::{self, Annotations},
+    events::Problems,
     profile::PartialProfile,
 };
 
-/// Most bytes of a name, which is also Kubernetes' limit, of a kind, and of a message.
+/// Most bytes of a name, which is also Kubernetes' limit, and of a kind.
 pub(super) const MAX_NAME: usize = 253;
 const MAX_KIND: usize = 63;
-pub(super) const MAX_MESSAGE: usize = 300;
 
 /// A node that is not ready since it was younger than this has never been.
 const JOINING: Millis = 10_000;
@@ -98,24 +100,26 @@ pub(super) struct Owner {
     pub(super) is_primary: bool,
     /// Whether it replaces a pod without waiting for that to have gone.
     pub(super) replaces_at_once: bool,
+    /// Its own invalid annotations. Agents find those of its template on the pods.
+    pub(super) problems: Option<Problems>,
     pub(super) controller: Controller,
 }
 
 impl Owner {
-    fn new(
-        kind: &str,
-        meta: &ObjectMeta,
+    fn new<K: Resource<DynamicType = ()>>(
+        object: &K,
         template: &PodTemplateSpec,
         config: &Config,
     ) -> Option<Self> {
+        let meta = object.meta();
         let namespace = meta.namespace.as_deref().filter(|namespace| config.selects(namespace))?;
-        let read = |meta: Option<&ObjectMeta>| {
-            let all = meta.and_then(|meta| meta.annotations.as_ref());
-            all.map(|all| Annotations::read(annotations::Kind::Pod, all)).unwrap_or_default()
-        };
-        let own = read(Some(meta));
-        let of_pods = read(template.metadata.as_ref());
-        let key = Key::new(namespace, meta.name.as_deref()?, kind);
+        let none = BTreeMap::new();
+        let on_template = template.metadata.as_ref().and_then(|meta| meta.annotations.as_ref());
+        let on_template = on_template.unwrap_or(&none);
+        let mut own = Annotations::of_controller(object.annotations(), on_template);
+        let of_pods = Annotations::read(annotations::Kind::Pod, on_template);
+        let problems = Problems::of(object, annotations::Kind::Pod, mem::take(&mut own.problems));
+        let key = Key::new(namespace, meta.name.as_deref()?, &K::kind(&()));
         let labels = template.metadata.as_ref().and_then(|meta| meta.labels.as_ref());
         let probe = if own.probe == Some(false) { own.probe } else { of_pods.probe };
         let of_template =
@@ -132,6 +136,7 @@ impl Owner {
             family: labels.and_then(family),
             is_primary: meta.owner_references.iter().flatten().any(|owner| owner.kind == "Canary"),
             replaces_at_once: false,
+            problems,
             controller: Controller {
                 active: of_pods.active_replicas.or(own.active_replicas),
                 created: millis(meta.creation_timestamp.as_ref()).unwrap_or_default(),
@@ -150,7 +155,7 @@ impl Owner {
 
     pub(super) fn of_deployment(deployment: &Deployment, config: &Config) -> Option<Self> {
         let spec = deployment.spec.as_ref()?;
-        let mut owner = Self::new("Deployment", &deployment.metadata, &spec.template, config)?;
+        let mut owner = Self::new(deployment, &spec.template, config)?;
         owner.replaces_at_once =
             spec.strategy.as_ref().and_then(|strategy| strategy.type_.as_deref())
                 != Some("Recreate");
@@ -162,7 +167,7 @@ impl Owner {
             }
             if condition.type_ == "ReplicaFailure" && condition.status == "True" {
                 let since = millis(condition.last_transition_time.as_ref()).unwrap_or_default();
-                let reason = bounded(condition.message.as_deref().unwrap_or_default(), MAX_MESSAGE);
+                let reason = messages::start_of(condition.message.as_deref().unwrap_or_default());
                 controller.replica_failure = Some(ReplicaFailure { since, reason });
             }
         }
@@ -171,20 +176,20 @@ impl Owner {
 
     pub(super) fn of_stateful_set(set: &StatefulSet, config: &Config) -> Option<Self> {
         let spec = set.spec.as_ref()?;
-        let owner = Self::new("StatefulSet", &set.metadata, &spec.template, config)?;
+        let owner = Self::new(set, &spec.template, config)?;
         Some(owner.wanting(spec.replicas.unwrap_or(1), config))
     }
 
     pub(super) fn of_daemon_set(set: &DaemonSet, config: &Config) -> Option<Self> {
         let mut owner =
-            Self::new("DaemonSet", &set.metadata, &set.spec.as_ref()?.template, config)?;
+            Self::new(set, &set.spec.as_ref()?.template, config)?;
         owner.controller.kind = Kind::PerNode;
         let wanted = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
         Some(owner.wanting(wanted, config))
     }
 
     pub(super) fn of_job(job: &Job, config: &Config) -> Option<Self> {
-        let mut owner = Self::new("Job", &job.metadata, &job.spec.as_ref()?.template, config)?;
+        let mut owner = Self::new(job, &job.spec.as_ref()?.template, config)?;
         owner.controller.kind = Kind::Job;
         let mut owners = job.metadata.owner_references.iter().flatten();
         if let Some(schedule) = owners.find(|owner| owner.kind == "CronJob") {
@@ -203,7 +208,7 @@ impl Owner {
             Run {
                 name: owner.key.name.clone(),
                 ended: millis(end.last_transition_time.as_ref()).unwrap_or_default(),
-                failure: (end.type_ == "Failed").then(|| bounded(why, MAX_MESSAGE)),
+                failure: (end.type_ == "Failed").then(|| messages::start_of(why)),
             }
         });
         let deleted = millis(job.metadata.deletion_timestamp.as_ref());
@@ -238,7 +243,7 @@ pub(super) fn node(node: &core::Node, removal_taints: &[String]) -> Option<Machi
         Some(ready) if ready.reason.as_deref() == Some("NodeStatusNeverUpdated") => Status::New,
         Some(ready) if ready.status == "Unknown" => Status::Silent,
         Some(ready) if since > created + JOINING => {
-            Status::NotReady(bounded(ready.message.as_deref().unwrap_or_default(), MAX_MESSAGE))
+            Status::NotReady(messages::start_of(ready.message.as_deref().unwrap_or_default()))
         }
         Some(_) | None => Status::New,
     };
@@ -276,8 +281,7 @@ pub(super) fn millis_of(time: Duration) -> Millis {
 pub(super) fn bounded(text: &str, most: usize) -> ArcStr {
     let is_cut = text.len() > most;
     let room = if is_cut { most - '…'.len_utf8() } else { most };
-    let kept = text.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room);
-    let kept = kept.map(|(_, c)| match c {
+    let kept = words::head(text, room).chars().map(|c| match c {
         '"' => '\'',
         _ if c.is_control() => ' ',
         _ => c,

@@ -20,6 +20,7 @@ mod worlds;
 use k8s_openapi::api::core::v1 as core;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use rollcall_judge::workload::{
     Condition,

@@ -1,8 +1,13 @@
 //! Fetches the Warning Events that verdicts ask for. The hub watches none, since a large cluster has too many.
 
-use std::{collections::BTreeMap, mem, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    time::Duration,
+};
 
-use futures_util::{TryFutureExt as _, future::join_all};
+use arcstr::ArcStr;
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Api, Client, api::ListParams};
 use tokio::time::timeout;
@@ -20,20 +25,49 @@ use super::{
     summary::{Key, millis},
 };
 
-/// A verdict may fall due while one request is under way, and then waits for its own as well.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// The API server has no index of Events. It reads all those of a namespace, which can take seconds.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Most requests for one round of verdicts, and most Events of one object.
-const AT_ONCE: usize = 8;
+/// Most requests that are under way. A slow namespace leaves room for the others.
+const AT_ONCE: usize = 24;
+const AT_ONCE_IN_NAMESPACE: usize = 8;
+
+/// Most Events of one object.
 const MAX_EVENTS: u32 = 200;
+
+/// The further reasons for which kubelet starts no container. Others, such as a policy's audit, write warnings too.
+const SETUP_FAILURES: [&str; 7] = [
+    "Failed",
+    "FailedCreatePodContainer",
+    "FailedPostStartHook",
+    "FailedPrepareDynamicResources",
+    "FailedSync",
+    "FileSystemResizeFailed",
+    "InspectFailed",
+];
+
+/// The Events of one object, or why they cannot be listed.
+type Listed = Result<Vec<Event>, String>;
 
 /// The inquiries of the last verdicts, and their answers.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     /// The inquiry into each workload that has one.
     entries: BTreeMap<Key, Entry>,
-    /// When a request last failed, unless one has succeeded since.
-    failed: Option<Millis>,
+    /// The requests that are under way, and the workloads that they are about.
+    requests: FuturesUnordered<BoxFuture<'static, Answer>>,
+    asked: BTreeSet<Key>,
+    /// When a request has failed in each namespace, while that is recent.
+    failed: BTreeMap<ArcStr, Millis>,
+    /// Whether the last request has failed.
+    is_failing: bool,
+    has_changed: bool,
+}
+
+struct Answer {
+    key: Key,
+    inquiry: Inquiry,
+    listed: Listed,
 }
 
 #[derive(Debug)]
@@ -92,32 +126,59 @@ impl Warnings {
         last.values().any(|entry| entry.warning.is_some())
     }
 
-    /// Makes the requests that are due, those for outages first. Returns whether a warning has changed.
-    pub(super) async fn fetch<F: Future<Output = Result<Vec<Event>, String>>>(
+    /// Begins the requests that are due, those for outages first. Returns whether one is the first for its inquiry.
+    pub(super) fn ask<F: Future<Output = Listed> + Send + 'static>(
         &mut self,
         list: impl Fn(Key, Inquiry) -> F,
         now: Millis,
     ) -> bool {
-        if self.failed.is_some_and(|at| (now - at).abs() < MINUTE) {
-            return false;
-        }
-        let mut due: Vec<_> =
-            self.entries.iter_mut().filter(|(_, entry)| entry.is_due(now)).collect();
+        self.failed.retain(|_, at| (now - *at).abs() < MINUTE);
+        let is_due = |(key, entry): &(&Key, &Entry)| {
+            entry.is_due(now) && !self.asked.contains(key) && !self.failed.contains_key(&key.namespace)
+        };
+        let mut due: Vec<_> = self.entries.iter().filter(is_due).collect();
         due.sort_by_key(|(_, entry)| (entry.answered.is_some(), !entry.is_down));
-        let requests = due.into_iter().take(AT_ONCE).map(|(key, entry)| {
-            let listing = list(key.clone(), entry.inquiry.clone());
-            listing.map_ok(move |events| entry.answer(&events, now))
-        });
-        let results = join_all(requests.collect::<Vec<_>>()).await;
-        if results.iter().any(Result::is_ok) {
-            self.failed = None;
-        } else if let Some(Err(error)) = results.first() {
-            if self.failed.is_none() {
-                info!(%error, "Cannot list Events, so some causes say less; will retry");
+        let mut has_first = false;
+        for (key, entry) in due {
+            if self.asked.len() == AT_ONCE {
+                break;
             }
-            self.failed = Some(now);
+            let neighbours = self.asked.iter().filter(|other| other.namespace == key.namespace);
+            if neighbours.count() < AT_ONCE_IN_NAMESPACE {
+                let (key, inquiry) = (key.clone(), entry.inquiry.clone());
+                has_first |= entry.answered.is_none();
+                self.asked.insert(key.clone());
+                let request = list(key.clone(), inquiry.clone());
+                self.requests.push(request.map(move |listed| Answer { key, inquiry, listed }).boxed());
+            }
         }
-        results.contains(&Ok(true))
+        has_first
+    }
+
+    /// Takes in the answers as they come, until no request is under way. If it is cancelled, the requests go on at its
+    /// next call.
+    pub(super) async fn receive(&mut self, now: impl Fn() -> Millis) {
+        while let Some(Answer { key, inquiry, listed }) = self.requests.next().await {
+            self.asked.remove(&key);
+            match listed {
+                Ok(events) => {
+                    self.is_failing = false;
+                    let entry = self.entries.get_mut(&key).filter(|entry| entry.inquiry == inquiry);
+                    self.has_changed |= entry.is_some_and(|entry| entry.answer(&events, now()));
+                }
+                Err(error) => {
+                    if !mem::replace(&mut self.is_failing, true) {
+                        info!(%error, "Cannot list Events, so some causes say less; will retry");
+                    }
+                    self.failed.insert(key.namespace, now());
+                }
+            }
+        }
+    }
+
+    /// Whether an answer has changed a warning since the last call.
+    pub(super) const fn take_change(&mut self) -> bool {
+        mem::replace(&mut self.has_changed, false)
     }
 }
 
@@ -148,15 +209,11 @@ impl Entry {
 }
 
 /// The Events of the object that an inquiry into a workload is about.
-pub(super) async fn list(
-    client: &Client,
-    key: Key,
-    inquiry: Inquiry,
-) -> Result<Vec<Event>, String> {
+pub(super) async fn list(client: Client, key: Key, inquiry: Inquiry) -> Listed {
     let (kind, name) = inquiry.pod.as_ref().map_or((&*key.kind, &key.name), |pod| ("Pod", pod));
     let fields = format!("involvedObject.kind={kind},involvedObject.name={name}");
     let params = ListParams::default().fields(&fields).limit(MAX_EVENTS);
-    let api = Api::namespaced(client.clone(), &key.namespace);
+    let api = Api::namespaced(client, &key.namespace);
     let answer =
         timeout(TIMEOUT, Box::pin(api.list(&params))).await.map_err(|error| error.to_string())?;
     answer.map(|list| list.items).map_err(|error| error.to_string())
@@ -194,7 +251,7 @@ fn finding(topic: Topic, reason: &str, message: &str) -> Option<Finding> {
         (Topic::Setup, "FailedMount") if is_missing => Finding::MissingVolume,
         (Topic::Setup, "FailedMount" | "FailedAttachVolume" | "FailedMapVolume") => Finding::Mount,
         (Topic::Setup, "FailedCreatePodSandBox" | "NetworkNotReady") => Finding::Sandbox,
-        (Topic::Setup, _) if reason != "FailedScheduling" => Finding::Setup,
+        (Topic::Setup, _) if SETUP_FAILURES.contains(&reason) => Finding::Setup,
         (Topic::Kill, _) if is_of("Liveness") => Finding::LivenessKill,
         (Topic::Kill, _) if is_of("Startup") => Finding::StartupKill,
         (Topic::Probe, _) if is_of("Readiness") || is_of("Startup") => Finding::Probe,

@@ -21,7 +21,7 @@ pub(super) mod tests;
 use serde_json::value::RawValue;
 
 use self::object::{Object, parse};
-use crate::fault::printable;
+use crate::fault::{printable, quotable};
 
 /// Maximum number of names in the path of a component. Deeper ones are shown by their ancestor.
 const MAX_DEPTH: usize = 5;
@@ -72,7 +72,7 @@ impl Component {
         (!name.is_empty()).then(|| Self {
             name: printable(name.as_bytes(), MAX_NAME),
             status: status.to_owned(),
-            message: message.map(|text| printable(text.as_bytes(), MAX_MESSAGE)),
+            message: message.map(|text| quotable(text.as_bytes(), MAX_MESSAGE)),
         })
     }
 }
@@ -112,7 +112,7 @@ pub(crate) fn message(body: &[u8]) -> Option<String> {
         root.text("message").filter(|text| !matches!(text.trim(), "" | "No message available"));
     let text = own.or_else(|| root.text("error")).or_else(|| root.message())?;
     let text = text.trim();
-    (!text.is_empty()).then(|| printable(text.as_bytes(), MAX_MESSAGE))
+    (!text.is_empty()).then(|| quotable(text.as_bytes(), MAX_MESSAGE))
 }
 
 /// How bad a status is; the worst first.

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use crate::fault::printable;
+use crate::fault::quotable;
 
 /// How a page begins. Other XML may have a `<title>` too, which says nothing of a failure.
 static START: LazyLock<Regex> = LazyLock::new(|| {
@@ -30,8 +30,8 @@ static TAG: LazyLock<Regex> =
 /// The end of a detail, `; page: "…"` or `; body: "…"`, with at most `limit` bytes between the quotes.
 pub(crate) fn quote(body: &[u8], limit: usize) -> String {
     match title(&String::from_utf8_lossy(body)) {
-        Some(title) => format!("; page: \"{}\"", printable(title.as_bytes(), limit)),
-        None => format!("; body: \"{}\"", printable(body, limit)),
+        Some(title) => format!("; page: \"{}\"", quotable(title.as_bytes(), limit)),
+        None => format!("; body: \"{}\"", quotable(body, limit)),
     }
 }
 

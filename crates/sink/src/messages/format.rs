@@ -7,6 +7,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use url::Url;
 
+use rollcall_judge::incident::why;
+use rollcall_model::words;
+
 use super::{
     Template, Urgency,
     backlog::Meanwhile,
@@ -155,7 +158,7 @@ type Escape = fn(char) -> Option<&'static str>;
 
 pub(super) const PLAIN: Escape = |_| None;
 
-/// A text of at most so many bytes, with no half of an escape at its end.
+/// A text of at most so many bytes, with no half of a word or of an escape at its end.
 fn fit(text: &str, most: usize, escape: Escape) -> String {
     let mut whole = String::new();
     // The last end of a character that leaves room for the ellipsis.
@@ -166,7 +169,7 @@ fn fit(text: &str, most: usize, escape: Escape) -> String {
             None => whole.push(character),
         }
         if whole.len() > most {
-            return format!("{}…", &whole[..cut]);
+            return format!("{}…", words::head(&whole, cut));
         }
         if whole.len() + '…'.len_utf8() <= most {
             cut = whole.len();
@@ -374,7 +377,10 @@ fn pager_duty_summary(message: &Message) -> String {
         && let Some(first_line) = message.lines().into_iter().next()
         && message.cause.contains(&first_line)
     {
-        parts.push(first_line);
+        // The title has the name of a lone service, and how much of it fails.
+        let name = if let [only] = &message.services[..] { Some(&only.name) } else { None };
+        let news = name.and_then(|name| first_line.strip_prefix(&format!("{name}: ")));
+        parts.push(news.map_or(first_line.as_str(), why::without_count).to_owned());
     }
     if let Some(lateness) = message.lateness() {
         parts.push(lateness);

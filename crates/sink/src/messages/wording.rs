@@ -303,7 +303,7 @@ pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> V
         }
         // A hub's statement may end with the reason that the title gives.
         FactKind::Kubernetes => {
-            let text = why::in_words(text);
+            let text = why::in_words(&with_present_count(text, services));
             let own_reasons = services.iter().filter_map(Service::reason);
             let mut told = own_reasons.filter(|reason| title.contains(reason));
             match told.find_map(|reason| text.strip_suffix(&reason)) {
@@ -313,6 +313,18 @@ pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> V
         }
     };
     cause.iter().filter_map(further).collect()
+}
+
+/// A hub's statement, without its count of pods if the message has another. The statement is from the worst moment, and
+/// counts the pods that are wanted, while a rollout has more.
+fn with_present_count(statement: &str, services: &[Service]) -> String {
+    let (name, cause) = statement.split_once(": ").unwrap_or_default();
+    match services.iter().find(|service| service.name == name) {
+        Some(service) if !why::count_agrees(cause, service.failing, service.total) => {
+            format!("{name}: {}", why::without_count(cause))
+        }
+        Some(_) | None => statement.to_owned(),
+    }
 }
 
 /// What the probes of each service have found, where that adds to the `title`.

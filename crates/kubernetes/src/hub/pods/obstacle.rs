@@ -7,7 +7,7 @@ use rollcall_judge::workload::pod::Obstacle;
 use super::{condition, containers, is_init, statuses};
 use crate::hub::{
     messages,
-    summary::{MAX_MESSAGE, MAX_NAME, bounded},
+    summary::{MAX_NAME, bounded},
 };
 
 /// The obstacle that explains most.
@@ -37,7 +37,7 @@ fn has_yet_to_be_created(status: &ContainerStatus) -> bool {
 /// `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) didn't match Pod's node affinity/selector.`
 fn unschedulable(said: Option<&String>) -> Obstacle {
     let reasons = messages::of_scheduler(said.map_or("", String::as_str));
-    let message = bounded(reasons, MAX_MESSAGE);
+    let message = messages::start_of(reasons);
     let is_mismatch = |reason: &str| reason.contains("Pod's node affinity");
     // Kubernetes' own taints come and go with the state of a node.
     let is_reserved = |reason: &str| reason.contains("taint") && !reason.contains("{node.");

@@ -1,9 +1,13 @@
 //! A cluster of three nodes with agents, whose objects the hub judges once a second.
 
-use std::{cell::Cell, collections::BTreeMap, future::ready};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+};
 
 use arcstr::ArcStr;
 use futures_util::FutureExt as _;
+use tokio::sync::oneshot;
 
 use rollcall_judge::workload::warning::Inquiry;
 use rollcall_monitor::{hub::Report, node_report::ANNOTATION};
@@ -47,6 +51,10 @@ pub(super) struct Cluster {
     pub(super) quotes: bool,
     pub(super) events: Vec<core::Event>,
     pub(super) may_list_events: bool,
+    /// How long a list of Events takes.
+    pub(super) events_take: Millis,
+    /// When each list that is under way is due. Dropping its sender ends it.
+    slow_answers: Vec<(Millis, oneshot::Sender<()>)>,
     /// How often the hub has asked for Events.
     pub(super) requests: usize,
     warnings: Warnings,
@@ -90,6 +98,8 @@ impl Cluster {
             quotes: true,
             events: Vec::new(),
             may_list_events: true,
+            events_take: 0,
+            slow_answers: Vec::new(),
             requests: 0,
             warnings: Warnings::default(),
             inbox: Inbox::default(),
@@ -308,18 +318,27 @@ impl Cluster {
 
     fn fetch_events(&mut self) -> bool {
         let requests = Cell::from_mut(&mut self.requests);
+        let slow_answers = RefCell::new(Vec::new());
         let list = |key: Key, inquiry: Inquiry| {
             requests.set(requests.get() + 1);
             let name = inquiry.pod.unwrap_or(key.name).to_string();
             let own =
                 self.events.iter().filter(|it| it.involved_object.name.as_ref() == Some(&name));
-            ready(if self.may_list_events {
+            let listed = if self.may_list_events {
                 Ok(own.cloned().collect())
             } else {
                 Err("forbidden".to_owned())
-            })
+            };
+            let (sender, answer) = oneshot::channel();
+            slow_answers.borrow_mut().push((self.now + self.events_take, sender));
+            answer.map(move |_| listed)
         };
-        self.warnings.fetch(list, self.now).now_or_never().unwrap()
+        self.warnings.ask(list, self.now);
+        self.slow_answers.extend(slow_answers.take());
+        self.slow_answers.retain(|(due, _)| *due > self.now);
+        // tokio would have it pause after some answers.
+        tokio::task::unconstrained(self.warnings.receive(|| self.now)).now_or_never();
+        self.warnings.take_change()
     }
 
     /// Has a new hub take over from the state.

@@ -214,6 +214,30 @@ fn one_agent_tells_of_an_invalid_annotation() {
 }
 
 #[test]
+fn one_agent_tells_of_what_a_workload_has_that_is_invalid_or_belongs_on_its_template() {
+    let lines = |own: &[(&str, &str)], of_template: &[(&str, &str)]| {
+        let mut fleet = Fleet::new(3, 0);
+        fleet.plan(0);
+        let mut patch = crate::tests::annotated(own);
+        patch["spec"] = json!({ "template": crate::tests::annotated(of_template) });
+        let owner = Owner::of_deployment(&controller("web", &patch), &Config::default());
+        fleet.objects.owners.push(owner.unwrap().into());
+        let problems = fleet.works(0).into_values().flat_map(|work| work.problems);
+        problems.flat_map(|problems| problems.lines).collect::<Vec<_>>()
+    };
+    let often = [("interval", "5s")];
+    assert_eq!(
+        lines(&[("severity", "low")], &[]),
+        ["rollcall.dev/severity: expected warning or critical"]
+    );
+    assert_eq!(
+        lines(&often, &[]),
+        ["rollcall.dev/interval: has no effect here; put it on the pod template"]
+    );
+    assert_eq!([lines(&often, &often), lines(&[("severity", "warning")], &[])].concat(), [""; 0]);
+}
+
+#[test]
 fn a_target_for_which_no_lease_has_room_is_degraded() {
     let mut fleet = Fleet::new(1, 0);
     for number in 0..300 {

@@ -57,6 +57,37 @@ fn a_missing_volume_pages_after_a_minute_and_other_setups_after_the_allowance() 
 }
 
 #[test]
+fn an_answer_that_takes_seconds_is_used_when_it_comes() {
+    let mut cluster = creating();
+    cluster.tell("web-0", "FailedMount", MISSING).events_take = 5000;
+    assert_eq!(cluster.until(&["web.shop"], 400), Some(74));
+    assert!(cluster.cause("web.shop").ends_with("configmap 'site' not found\""));
+    assert!(cluster.requests <= 4, "{}", cluster.requests);
+}
+
+#[test]
+fn the_warning_of_a_policy_is_no_cause() {
+    let mut cluster = creating();
+    cluster.tell("web-0", "FailedAttachVolume", "it is in use").wait(1);
+    cluster.tell("web-0", "PolicyViolation", "policy require-labels fail: team is required");
+    assert_eq!(cluster.reason(), "a volume cannot be mounted: \"it is in use\"");
+}
+
+#[test]
+fn credentials_are_hidden_also_where_a_message_is_cut() {
+    let url = "postgres://app:hunter2hunter2@db/shop";
+    for padding in (250..300).step_by(7).map(|length| "x".repeat(length)) {
+        let (start, end) = (format!("{padding}{url}"), format!("{url}{padding}"));
+        for shown in [messages::start_of(&start), messages::end_of(&end)] {
+            assert!(!shown.contains("hun") && !shown.contains("er2"), "{shown}");
+        }
+    }
+    let exit = json!({ "exitCode": 1, "message": format!("cannot reach {url}") });
+    let reason = Cluster::of(1).crash("web-0", &exit).reason().to_owned();
+    assert!(reason.ends_with("\"cannot reach postgres://app:xxxxx@db/shop\""), "{reason}");
+}
+
+#[test]
 fn a_volume_that_has_come_or_was_missed_by_an_earlier_pod_pages_nobody() {
     let mut cluster = creating();
     cluster.tell("web-0", "FailedMount", MISSING).wait(20).tell("web-0", "Pulling", "web:1.7");
@@ -129,7 +160,7 @@ fn a_stateful_set_whose_pod_is_refused_pages_after_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_is_for_one_object_and_is_given_up_after_a_second() {
+async fn a_request_is_for_one_object_and_is_given_up_after_30_seconds() {
     let silent = tower::service_fn(|request: http::Request<kube::client::Body>| {
         let wanted = "/api/v1/namespaces/shop/events?&fieldSelector=\
                       involvedObject.kind%3DPod%2CinvolvedObject.name%3Dweb-0&limit=200";
@@ -139,6 +170,6 @@ async fn a_request_is_for_one_object_and_is_given_up_after_a_second() {
     let inquiry =
         Inquiry { topic: Topic::Setup, pod: Some("web-0".into()), container: None, since: 0 };
     let (client, began) = (Client::new(silent, "rollcall"), Instant::now());
-    let answer = list(&client, Key::new("shop", "web", "Deployment"), inquiry).await;
-    assert_eq!((answer, began.elapsed().as_secs()), (Err("deadline has elapsed".to_owned()), 1));
+    let answer = list(client, Key::new("shop", "web", "Deployment"), inquiry).await;
+    assert_eq!((answer, began.elapsed().as_secs()), (Err("deadline has elapsed".to_owned()), 30));
 }

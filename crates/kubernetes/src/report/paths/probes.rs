@@ -1,4 +1,4 @@
-//! The probes of the paths: one query to the pod's name server, and one connection through a Service.
+//! The probes of the paths: a query to the pod's name servers, and one connection through a Service.
 //!
 //! That Service leads back to the agent, so that the failure of a backend is never taken for one of the path.
 
@@ -20,12 +20,16 @@ use super::{Finding, Paths};
 const TIMEOUT: Duration = Duration::from_secs(1);
 const DNS_PORT: u16 = 53;
 
+/// A resolver ignores any further ones.
+const MAX_NAME_SERVERS: usize = 3;
+
 /// That of the Service, whatever the agent's own is.
 const SERVICE_PORT: u16 = 80;
 
 struct Probes {
     network: Network,
-    dns: Target,
+    /// The query for each name server, in the order in which a resolver asks them.
+    dns: Vec<Target>,
     connection: Arc<Probe>,
     /// The full name of the Service, and the address that it has had. That keeps its path apart from DNS.
     service: Host,
@@ -41,7 +45,7 @@ pub async fn of_pod(service: Option<String>) -> Paths {
         async move {
             match (probes, path) {
                 (None, _) => Finding::Absent,
-                (Some(it), Path::Dns) => finding(&it.network.probe(&it.dns, TIMEOUT).await),
+                (Some(it), Path::Dns) => it.resolve().await,
                 (Some(it), Path::Services) => it.connect().await,
             }
         }
@@ -54,13 +58,18 @@ impl Probes {
     fn new(resolv_conf: &[u8], service: &str) -> Option<Self> {
         let (config, _) = resolv_conf::Config::parse_with_errors(resolv_conf);
         let domain = config.get_search()?.iter().find(|it| it.starts_with("svc."))?;
-        let (domain, server) =
-            (domain.trim_end_matches('.'), IpAddr::from(config.nameservers.first()?));
-        let query = query_for(&format!("kubernetes.default.{domain}"))?;
+        let domain = domain.trim_end_matches('.');
+        let query = Arc::new(query_for(&format!("kubernetes.default.{domain}"))?);
+        let at = |server| Endpoint::new(Host::Ip(IpAddr::from(server)), DNS_PORT);
+        let servers = config.nameservers.iter().take(MAX_NAME_SERVERS);
+        let dns: Vec<_> = servers.map(|server| Target::new(Arc::clone(&query), at(server))).collect();
+        if dns.is_empty() {
+            return None;
+        }
         Some(Self {
             // A node's own DNS cache usually has a link-local address.
             network: Network::new(Policy::unrestricted()),
-            dns: Target::new(Arc::new(query), Endpoint::new(Host::Ip(server), DNS_PORT)),
+            dns,
             connection: Arc::new(Action::Tcp.prepare(Destination::Assigned).ok()?),
             service: format!("{service}.{domain}.").parse().ok()?,
             address: Mutex::new(None),
@@ -79,7 +88,7 @@ impl Probes {
         let found = self.connect_to(self.service.clone()).await;
         match (found.peer, found.outcome) {
             (Some(peer), _) => *self.address.lock() = Some(peer.ip()),
-            (None, Outcome::Failure(Reason::Dns)) if self.resolves().await => {
+            (None, Outcome::Failure(Reason::Dns)) if self.resolve().await == Finding::Passes => {
                 return Finding::Absent;
             }
             (None, _) => return if known.is_some() { Finding::Fails } else { Finding::Unknown },
@@ -92,8 +101,17 @@ impl Probes {
         self.network.probe(&target, TIMEOUT).await
     }
 
-    async fn resolves(&self) -> bool {
-        finding(&self.network.probe(&self.dns, TIMEOUT).await) == Finding::Passes
+    /// Like a resolver, it goes on to the next name server if one fails.
+    async fn resolve(&self) -> Finding {
+        let mut so_far = Finding::Fails;
+        for server in &self.dns {
+            match finding(&self.network.probe(server, TIMEOUT).await) {
+                Finding::Passes => return Finding::Passes,
+                Finding::Unknown => so_far = Finding::Unknown,
+                Finding::Fails | Finding::Absent => {}
+            }
+        }
+        so_far
     }
 }
 
@@ -111,13 +129,14 @@ mod tests {
 
     #[test]
     fn the_name_server_and_the_domain_are_those_that_kubelet_has_given_the_pod() {
-        let text = b"search own.svc.k8s.test svc.k8s.test k8s.test\nnameserver 169.254.20.10\noptions ndots:5 new";
+        let text = b"search own.svc.k8s.test svc.k8s.test k8s.test\nnameserver 169.254.20.10\nnameserver 10.96.0.10\noptions ndots:5 new";
         let probes = Probes::new(text, "local.own").unwrap();
-        let query = probes.dns.url();
+        let query = probes.dns[0].url();
         assert!(
             query.contains("169.254.20.10") && query.contains("kubernetes.default.svc.k8s.test"),
             "{query}"
         );
+        assert!(probes.dns[1].url().contains("10.96.0.10"));
         assert!(probes.service.to_string().starts_with("local.own.svc.k8s.test"));
         assert!(Probes::new(b"search example.org\nnameserver 10.0.0.1", "local.own").is_none());
     }

@@ -160,6 +160,18 @@ fn a_quote_is_told_as_text_and_is_not_public() {
 }
 
 #[test]
+fn a_count_of_pods_is_left_out_if_it_disagrees_with_the_title() {
+    let lines = |cause| {
+        let mut rig = Rig::new(World::default());
+        rig.judge("web", Degraded, 2, cause);
+        assert_eq!(rig.within(20), ["1 of 3 instances of web fails: it crashes"]);
+        rig.last().lines()
+    };
+    assert_eq!(lines("2 of 3 pods serve; it crashes"), ["web: 2 of 3 pods serve"]);
+    assert_eq!(lines("2 of 2 pods serve; it crashes"), [""; 0]);
+}
+
+#[test]
 fn a_fix_that_fails_in_another_way_is_an_update_that_does_not_ring() {
     let mut rig = Rig::new(World::default());
     rig.judge("web", Down, 0, "it crashes");

@@ -57,10 +57,7 @@ fn output(detail: &str) -> String {
         Some(at) => line[at + ": ".len()..].split('|').next().unwrap_or_default(),
         None => line,
     };
-    match line.char_indices().nth(MAX_OUTPUT) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.trim().to_owned(),
-    }
+    rollcall_model::words::shorten(line.trim(), MAX_OUTPUT)
 }
 
 /// Such as "300 ms", "1.2 s" or "2 s".
