@@ -77,6 +77,7 @@ pub mod testing;
 mod tests;
 pub mod why;
 
+pub(crate) use self::likeness::IS_SUSPECT;
 pub use self::{
     acknowledgement::{ANONYMOUS, Acknowledgement, Coverage},
     awaited::Awaited,

@@ -75,7 +75,8 @@ pub(super) fn checks(
     service::defaults(drafts, if_none, annotations)
 }
 
-fn address(ingress: &Ingress) -> Option<Host> {
+/// The address in its status, which is that of its controller.
+pub(super) fn address(ingress: &Ingress) -> Option<Host> {
     let all = ingress.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?;
     service::first_address(all.iter().filter_map(|it| it.ip.as_deref().or(it.hostname.as_deref())))
 }

@@ -1,5 +1,5 @@
-//! Tells the hub of an agent's critical checks and failing paths, through the Lease of its node. Without any, nothing
-//! is written.
+//! Tells the hub of an agent's critical checks, failing paths and silent peers, through the Lease of its node. Without
+//! any, nothing is written.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +32,7 @@ use rollcall_model::{Answer, Outcome, Reason, Status, clock};
 use rollcall_monitor::{
     checks::{Check, CheckTable, discovered},
     node_report::{
-        ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, Path,
+        ANNOTATION, Configured, Coverage, Entry, MAX_COMPONENTS, NodeReport, OWN_NODE, PEER, Path,
         RENEW_EVERY, is_component,
     },
     profiles::{LabelKeys, Profile},
@@ -41,7 +41,12 @@ use rollcall_monitor::{
 use rollcall_probe::http::reported_components;
 use rollcall_runtime::metrics::kubernetes::{Kubernetes as Metrics, LEASES};
 
-use self::{isolation::Outside, paths::Paths, presence::Presence};
+use self::{
+    isolation::{Outside, is_silence},
+    paths::Paths,
+    presence::Presence,
+};
+use crate::annotations::Kind;
 
 /// So many new failures are written at once. After that, and for recoveries, there is this time between two writes,
 /// which is that between kubelet's heartbeats.
@@ -207,6 +212,17 @@ impl Reporter {
         let (mut entries, mut visit) = (Entries::new(), self.check_table.visit());
         while visit.advance(|instance| {
             let (meta, id) = (instance.meta(), instance.id().shared());
+            if let Some(node) = meta.get(discovered::PEER_NODE) {
+                let key = (ArcStr::from(PEER), node.clone());
+                let known = before.remove(&key);
+                let silence =
+                    instance.checks().first().and_then(|check| silence(node, check, known));
+                entries.extend(silence.map(|entry| (key, entry)));
+                return;
+            }
+            let has_entrance = [Kind::Ingress, Kind::HttpRoute, Kind::GrpcRoute]
+                .iter()
+                .any(|kind| meta.get(discovered::KIND).is_some_and(|own| own == kind.as_str()));
             let size = meta.get(discovered::SHARED_INSTANCES).and_then(|it| it.parse().ok());
             let Some(uid) = discovered::object_uid(meta).or(size.map(|_| &id)) else { return };
             let configured = |check: &Check| {
@@ -237,8 +253,14 @@ impl Reporter {
             for check in instance.checks() {
                 let key = (uid.clone(), check.definition.id.shared());
                 let entry = entry(uid, check, before.remove(&key)).filter(|it| !is_explained(it));
-                entries
-                    .extend(entry.map(|it| (key, Entry { configured: configured(check), ..it })));
+                let Some(mut entry) = entry else { continue };
+                entry.configured = configured(check);
+                if has_entrance {
+                    let attempts = check.slot.attempts();
+                    let met = attempts.iter().rev().find_map(|attempt| attempt.peer);
+                    entry.address = met.or(entry.address);
+                }
+                entries.insert(key, entry);
             }
         }) {}
         entries.extend(before.into_iter().filter(|_| !has_listed));
@@ -314,12 +336,21 @@ fn entry(uid: &ArcStr, check: &Check, before: Option<Entry>) -> Option<Entry> {
             code: if let Answer::Http(code) = stats.answer { Some(code) } else { None },
             has_passed: stats.last_success.is_some() || before.is_some_and(|it| it.has_passed),
             components: components(check),
+            address: None,
             configured: None,
         }),
         (Status::Critical | Status::Unknown, _) => before,
         (Status::Passing | Status::Warning, _) if stats.probes == stats.inconclusive => before,
         (Status::Passing | Status::Warning | Status::Maintenance, _) => None,
     }
+}
+
+/// The entry for a peer that used to answer, and has fallen silent. That shows a dead node long before Kubernetes does. A
+/// peer that refuses connections is only being restarted.
+fn silence(node: &ArcStr, check: &Check, before: Option<Entry>) -> Option<Entry> {
+    let found = entry(&PEER.into(), check, before)?;
+    let is_silent = found.reason.as_deref().and_then(Reason::named).is_some_and(is_silence);
+    (is_silent && found.has_passed).then(|| Entry { check: node.clone(), ..found })
 }
 
 /// The names of those that the last response has called failing.

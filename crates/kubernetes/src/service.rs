@@ -62,6 +62,8 @@ pub(super) struct Shared {
     /// The only nodes from which it can be reached. Empty if that does not depend on the node.
     pub(super) nodes: BTreeSet<ArcStr>,
     pub(super) backends: Backends,
+    /// The address in the status of an Ingress.
+    pub(super) balancer: Option<ArcStr>,
     pub(super) created: Millis,
 }
 
@@ -83,7 +85,9 @@ impl Shared {
     }
 
     pub(super) fn of_ingress(ingress: &Ingress, config: &Config) -> Option<Self> {
-        Self::of(ingress, (Kind::Ingress, INGRESSES, "ing"), config, ingress::checks)
+        let shared = Self::of(ingress, (Kind::Ingress, INGRESSES, "ing"), config, ingress::checks)?;
+        let balancer = ingress::address(ingress).map(|host| host.to_string().into());
+        Some(Self { balancer, ..shared })
     }
 
     pub(super) fn of<K: Resource<DynamicType = ()>>(
@@ -127,6 +131,7 @@ impl Shared {
             problems,
             nodes: BTreeSet::new(),
             backends,
+            balancer: None,
             created: object.creation_timestamp().map_or(0, |it| it.0.as_millisecond()),
         })
     }

@@ -44,7 +44,10 @@ mod tests {
         let text = "no such table";
         assert_eq!([6, 7, 12, 13].map(|most| head(text, most)), ["no", "no such", "no such", text]);
         assert_eq!([9, 10, 13].map(|most| tail(text, most)), ["table", "such table", text]);
-        assert_eq!([shorten("größer als", 9), shorten("größer als", 10)], ["größer…", "größer als"]);
+        assert_eq!(
+            [shorten("größer als", 9), shorten("größer als", 10)],
+            ["größer…", "größer als"]
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Many operators may read Leases, so it has no text from targets but the names of components. Agents and hubs of
 //! different releases read each other's: a new field needs a default.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,9 @@ pub const MAX_AGE: Millis = 3 * 60_000;
 
 /// The [`Entry::uid`] of the checks that are a [`Path`].
 pub const OWN_NODE: &str = "(node)";
+
+/// The [`Entry::uid`] for the agent of another node that has fallen silent. The [`Entry::check`] is that node's name.
+pub const PEER: &str = "(peer)";
 
 /// Most components of an entry, and most bytes of the name of one.
 pub const MAX_COMPONENTS: usize = 3;
@@ -74,7 +77,7 @@ pub struct NodeReport {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// That of the pod, Service, Ingress or route; the id of a configured instance; or [`OWN_NODE`].
+    /// That of the pod, Service, Ingress or route; the id of a configured instance; [`OWN_NODE`]; or [`PEER`].
     pub uid: ArcStr,
     pub check: ArcStr,
     pub since: Millis,
@@ -90,6 +93,9 @@ pub struct Entry {
     /// Those that the response calls failing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub components: Vec<ArcStr>,
+    /// Where the host of an Ingress or a route has led.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<SocketAddr>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configured: Option<Configured>,
 }

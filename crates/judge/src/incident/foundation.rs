@@ -88,7 +88,7 @@ impl Foundation {
 
     /// Whether further users may be found to fail after the page of the first has opened.
     pub(super) const fn has_latecomers(&self) -> bool {
-        self.spreads_slowly() || self.is_likeness()
+        self.spreads_slowly() || self.is_likeness() || matches!(self, Self::Nodes)
     }
 
     pub(super) const fn is_likeness(&self) -> bool {

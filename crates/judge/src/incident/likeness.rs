@@ -17,7 +17,7 @@ use super::{
 use crate::page::timing::{SCHEDULED_PROBE, TOGETHER};
 
 /// What follows the name of a suspect in the summary of a common cause.
-pub(super) const IS_SUSPECT: &str = " is the likely cause";
+pub(crate) const IS_SUSPECT: &str = " is the likely cause";
 
 /// A way of failing that is no coincidence if several services begin with it at once.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

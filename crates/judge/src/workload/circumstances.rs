@@ -18,8 +18,8 @@ use crate::page::timing::RELAPSE;
 const ROLLOUT_WITHIN: Millis = 30 * MINUTE;
 const OUTAGE_WITHIN: Millis = 10 * MINUTE;
 
-/// How long after it an outage may be noticed that has caused it.
-const NOTICED_WITHIN: Millis = 15_000;
+/// How long after it an outage may be noticed that has caused it. Kubernetes needs almost a minute for a dead node.
+const NOTICED_WITHIN: Millis = 75_000;
 
 /// Times that differ by less are not told apart.
 const SAME_TIME: Millis = 1000;
@@ -34,6 +34,9 @@ pub(super) struct Circumstances {
     pub(super) rollout: Option<Rollout>,
     /// When its condition last became worse, unless it is fine.
     began: Option<Millis>,
+    /// For how long that had been withheld.
+    #[serde(default)]
+    withheld: Millis,
     /// What the cause says of an outage around that moment.
     need: Option<String>,
     /// What the cause says of a rollout before that moment.
@@ -59,13 +62,21 @@ pub struct Ties {
     pub group: Option<ArcStr>,
 }
 
-/// Something that a workload needs, and that is out: a Service that it names, DNS, or the path through Services.
+/// Something that a workload needs, and that is out: a Service or a host that it names, DNS, or the path through
+/// Services.
 #[derive(Debug, Clone)]
 pub struct Need {
     /// Such as `its REDIS_URL names redis.shop, which went down`.
     pub statement: String,
     pub link: Link,
     pub out_since: Millis,
+}
+
+impl Need {
+    /// Whether it is one outage with a failure at that time. An older one is only worth a mention.
+    pub const fn explains(&self, failed_at: Millis) -> bool {
+        failed_at - self.out_since <= RELAPSE
+    }
 }
 
 impl Circumstances {
@@ -99,11 +110,12 @@ impl Circumstances {
         self.images.clone_from(&newest.images);
     }
 
-    /// Notes that the condition has become worse, and words the rollout that came shortly before.
-    pub(super) fn worsen(&mut self, at: Millis) {
+    /// Notes that the condition has become worse, and words the rollout that came shortly before the failure.
+    pub(super) fn worsen(&mut self, at: Millis, failed_at: Millis) {
         self.began = Some(at);
+        self.withheld = at - failed_at;
         let Some(rollout) = &self.rollout else { return };
-        let age = at - rollout.at;
+        let age = failed_at - rollout.at;
         if (0..=ROLLOUT_WITHIN).contains(&age) {
             self.change = Some(format!("{} {}", rollout.what, earlier(age)));
         }
@@ -111,9 +123,15 @@ impl Circumstances {
 
     pub(super) fn recover(&mut self) {
         self.began = None;
+        self.withheld = 0;
         self.need = None;
         self.change = None;
         self.link = None;
+    }
+
+    /// When its condition was first due to become what it is, unless it is fine.
+    pub(super) fn failed_at(&self) -> Option<Millis> {
+        Some(self.began? - self.withheld)
     }
 
     pub(super) fn awaits_needs(&self, now: Millis) -> bool {
@@ -122,16 +140,16 @@ impl Circumstances {
 
     /// Takes the first of the needs that went down around the failure.
     pub(super) fn add_ties(&mut self, Ties { needs, group }: Ties) {
-        let Some(began) = self.began else { return };
+        let Some(began) = self.failed_at() else { return };
         if self.link.is_none() {
             self.link = group.map(|group| Link { group, summary: None });
         }
         let recent = needs.into_iter().filter(|need| began - need.out_since <= OUTAGE_WITHIN);
-        let Some(first) = recent.min_by_key(|need| need.out_since) else { return };
+        let first = recent.min_by_key(|need| (!need.explains(began), need.out_since));
+        let Some(first) = first else { return };
         let age = began - first.out_since;
         self.need = Some(format!("{} {}", first.statement, earlier(age)));
-        // An older outage is worth a mention, but is another incident.
-        if age <= RELAPSE {
+        if first.explains(began) {
             self.link = Some(first.link);
         }
     }

@@ -170,6 +170,11 @@ impl Nodes {
         self.effect_of(name) == Effect::Ready
     }
 
+    /// Since when a node is lost, if it is.
+    pub fn lost_since(&self, name: &str) -> Option<Millis> {
+        self.0.get(name).filter(|node| node.condition == Condition::Lost).map(|node| node.since)
+    }
+
     /// Since when a node that is ready has been so.
     pub(super) fn ready_since(&self, name: &str) -> Millis {
         self.0.get(name).map_or(Millis::MIN, |node| node.since)

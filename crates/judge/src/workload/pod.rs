@@ -17,7 +17,7 @@ const LOOP_RESTARTS: u32 = 2;
 pub(super) const LOOP_RUN: Millis = 10 * MINUTE;
 
 /// kubelet's longest wait before it restarts a container.
-const BACK_OFF: Millis = 5 * MINUTE;
+pub(super) const BACK_OFF: Millis = 5 * MINUTE;
 
 /// After so many restarts a crash loop has lasted for an hour.
 const HOUR_OF_RESTARTS: u32 = 17;

@@ -1,5 +1,7 @@
 //! What an agent has reported of a check, and how far it is believed.
 
+use std::net::SocketAddr;
+
 use arcstr::ArcStr;
 
 use rollcall_model::{Millis, Reason};
@@ -43,6 +45,8 @@ pub struct Failure {
     pub has_passed: bool,
     /// The names of the components that the response calls failing, separated by commas.
     pub components: ArcStr,
+    /// Where the host of an Ingress or a route has led.
+    pub address: Option<SocketAddr>,
 }
 
 /// Whether a network policy could cause this failure.
@@ -60,6 +64,16 @@ impl Failure {
         use Reason::{TimeoutConnect, TimeoutResponse, Unreachable};
         matches!(self.reason, Some(TimeoutConnect | TimeoutResponse | Unreachable))
             || matches!(self.code, Some(502 | 504))
+    }
+
+    /// Whether a proxy that has ceased to work would cause it, also behind a load balancer.
+    pub(super) fn may_be_proxys(&self) -> bool {
+        !self.has_responded() || matches!(self.code, Some(502..=504))
+    }
+
+    /// Its address, if no connection could be made there.
+    pub(super) fn dead_address(&self) -> Option<SocketAddr> {
+        self.address.filter(|_| self.reason.is_some_and(is_unconnected))
     }
 
     /// The failure that says most of a pod, among those that are believed.

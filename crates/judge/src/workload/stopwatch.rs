@@ -51,6 +51,11 @@ impl Stopwatch {
         self.ended
     }
 
+    /// Whether it has been so at any time since this moment.
+    pub(super) fn has_run_since(&self, at: Millis) -> bool {
+        self.is_running() || self.ended >= Some(at)
+    }
+
     /// Whether it has run for at least this `time`.
     pub(super) fn shows(&self, time: Millis, now: Millis) -> bool {
         self.since.is_some_and(|since| now - since >= time)

@@ -10,7 +10,7 @@ use rollcall_model::Millis;
 use super::{
     probe::{CONFIRMATION, Failure, REPORT_DELAY},
     timing::{MINUTE, STEADY},
-    verdict::{Condition, Evidence, Tally, Verdict},
+    verdict::{Condition, Evidence, Link, Tally, Verdict},
 };
 
 /// The longest wait for a workload to show the failure of a target that leads to it. Kubernetes needs
@@ -64,6 +64,8 @@ pub struct FailingCheck {
     pub failure: Failure,
     /// What the check's requests lead to, which may explain the failure.
     pub backend: Backend,
+    /// What they pass on the way, such as an ingress controller.
+    pub entrance: Backend,
 }
 
 /// The verdict on a target. A successor of the hub reads it: a new field needs a default.
@@ -98,6 +100,22 @@ impl Backend {
             _ if verdict.is_scaled_to_zero => Self::Starting,
             _ if verdict.pods.starting > 0 || verdict.is_exempt => Self::Starting,
             (Condition::Fine | Condition::Degraded, _) => Self::Unknown,
+        }
+    }
+}
+
+impl FailingCheck {
+    /// Of the entrance and the backend, the one for which the check has to wait.
+    fn suspect(&self) -> Backend {
+        use Backend::{Down, Serving, Starting, Unknown};
+        match (&self.entrance, &self.backend) {
+            (Down(_), _) => self.entrance.clone(),
+            (_, backend) if matches!(backend, Down(_)) || !self.failure.may_be_proxys() => {
+                backend.clone()
+            }
+            (Starting, _) | (Serving { .. }, Unknown) => self.entrance.clone(),
+            (Serving { lag }, Serving { lag: other }) => Serving { lag: *lag.max(other) },
+            (_, backend) => backend.clone(),
         }
     }
 }
@@ -142,9 +160,9 @@ impl Tracker {
             let last_wait = last_waits.remove(&check.failure.check);
             if self.follow_check(check, last_wait, target, now) {
                 first_own.get_or_insert(check);
-            } else if let Backend::Down(service) = &check.backend {
+            } else if let Backend::Down(service) = check.suspect() {
                 first_following.get_or_insert(check);
-                follows.push(service.clone());
+                follows.push(service);
             }
         }
         // With a failure of its own, the target does not merely join the incident of a workload.
@@ -165,7 +183,7 @@ impl Tracker {
         target: &Target,
         now: Millis,
     ) -> bool {
-        let FailingCheck { failure, backend } = check;
+        let (failure, backend) = (&check.failure, &check.suspect());
         let wait = last_wait.unwrap_or(Wait { since: now, explained: None });
         let wait = self.waits.entry(failure.check.clone()).or_insert(wait);
         wait.explained = wait.explained.max(target.outage_ended);
@@ -202,7 +220,10 @@ impl Tracker {
     /// Replaces the verdict, in which the target counts as one pod. `cause` is the check for which it is down, if any.
     fn conclude(&mut self, cause: Option<&FailingCheck>, target: &Target, now: Millis) {
         let was_fine = self.verdict.condition == Condition::Fine;
-        let since = if was_fine { now } else { self.verdict.since };
+        // The wait for what is behind it was part of the outage.
+        let waited = cause.and_then(|check| self.waits.get(&check.failure.check));
+        let began = waited.map_or(now, |wait| wait.since.min(now));
+        let since = if was_fine { began } else { self.verdict.since };
         let pods = Tally { wanted: 1, ..Tally::default() };
         if let Some(check) = cause {
             self.verdict = Verdict {
@@ -230,7 +251,18 @@ impl Tracker {
 }
 
 fn evidence(check: &FailingCheck) -> Evidence {
-    let FailingCheck { failure, backend } = check;
+    let FailingCheck { failure, backend, entrance } = check;
+    let dead_end = failure.dead_address().map(|address| format!("nothing answers at {address}"));
+    let in_front = match entrance {
+        Backend::Down(service) | Backend::DownWithoutPage(service) => {
+            Some(format!("{service} in front of it is down"))
+        }
+        Backend::ScaledToZero(service) => Some(format!("{service} in front of it wants no pod")),
+        Backend::NoEndpoints(service) => {
+            Some(format!("the Service {service} in front of it has no endpoints"))
+        }
+        Backend::Serving { .. } | Backend::Unknown | Backend::Starting => dead_end,
+    };
     let behind = match backend {
         Backend::Down(service) | Backend::DownWithoutPage(service) => {
             format!("; {service} behind it is down")
@@ -240,6 +272,12 @@ fn evidence(check: &FailingCheck) -> Evidence {
         Backend::Serving { .. } => "; pods behind it serve".to_owned(),
         Backend::Unknown | Backend::Starting => String::new(),
     };
-    let cause = failure.describe() + &behind;
-    Evidence { cause, failing: 1, is_reported: true, ..Evidence::default() }
+    let mut cause = failure.describe();
+    if let Some(in_front) = &in_front {
+        cause.extend(["; ", in_front]);
+    }
+    // Targets that cannot get past the same entrance are one outage.
+    let link =
+        in_front.map(|words| Link { group: words.as_str().into(), summary: Some(words.into()) });
+    Evidence { cause: cause + &behind, failing: 1, is_reported: true, link, ..Evidence::default() }
 }

@@ -1,14 +1,16 @@
 //! Draws the conclusion about a workload from the survey of its pods and from its last verdict.
 //!
 //! The condition is the worse of two: the one that the pods show at present, and what lasts of the previous verdict
-//! until a recovery is proved. `clocks` makes the survey.
+//! until a recovery is proved. `clocks` makes the survey, and `withholding` lets a verdict wait for other workloads.
 
 use serde::{Deserialize, Serialize};
 
 mod clocks;
+mod withholding;
 
 use rollcall_model::Millis;
 
+use self::withholding::Interruption;
 use super::{
     baseline::Baseline,
     cause,
@@ -19,11 +21,12 @@ use super::{
     stopwatch::Stopwatch,
     survey::{Classified, Survey},
     timing::{FAILED_JOB, LONG_AGO, MINUTE, PRECISION, ROUND, STEADY},
-    verdict::{Condition, Verdict},
+    verdict::{Condition, Tally, Verdict},
 };
 
 /// A verdict, with what the next one needs to know. A successor of the hub reads it: a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Tracker {
     pub verdict: Verdict,
     /// Whether a pod of it has ever served steadily.
@@ -60,6 +63,14 @@ pub struct Tracker {
     /// The last eviction since about the beginning of the shortfall.
     #[serde(default)]
     eviction: Option<Eviction>,
+    /// Whether its pods are meant to end.
+    #[serde(skip)]
+    is_batch: bool,
+    #[serde(skip)]
+    interruption: Option<Interruption>,
+    /// Since when a worse condition has been withheld, while its trouble lasts.
+    #[serde(skip)]
+    withheld_since: Option<Millis>,
 }
 
 impl Tracker {
@@ -69,6 +80,16 @@ impl Tracker {
         controller: &Controller,
         pods: &[&Pod],
         context: Context<'_>,
+    ) -> Self {
+        Self::next(last, controller, pods, context, false)
+    }
+
+    fn next(
+        last: Option<Self>,
+        controller: &Controller,
+        pods: &[&Pod],
+        context: Context<'_>,
+        is_withheld: bool,
     ) -> Self {
         let now = context.now;
         let is_new = last.is_none();
@@ -93,8 +114,14 @@ impl Tracker {
             // Installing the hub wakes nobody for old failures.
             tracker.is_old_news = true;
         }
-        tracker.conclude(&survey, since, context.nodes);
+        tracker.is_batch = survey.is_batch;
+        tracker.conclude(&survey, since, context.nodes, is_withheld);
         tracker
+    }
+
+    /// When its last pod ceased to serve, if none does. The stopwatch `out` also runs while it wants no pod.
+    fn lost_at(&self) -> Option<Millis> {
+        Some(self.out.since()?.max(self.shortfall.since()?))
     }
 
     /// Since when nothing of it serves, if that is so or has just been.
@@ -169,11 +196,18 @@ impl Tracker {
     }
 
     /// Replaces the verdict. If the condition has worsened, it did so at `since`.
-    fn conclude(&mut self, survey: &Survey<'_>, since: Millis, nodes: &Nodes) {
+    fn conclude(&mut self, survey: &Survey<'_>, since: Millis, nodes: &Nodes, is_withheld: bool) {
         let now = survey.now;
         let present = self.present_condition(survey, now);
-        let condition = present.max(self.lasting_condition(survey, now));
+        let mut condition = present.max(self.lasting_condition(survey, now));
         let is_exempt = self.is_exempt(survey, now);
+        self.follow_interruption(survey, condition, is_exempt);
+        if is_withheld {
+            condition = self.verdict.condition;
+            self.withheld_since.get_or_insert(since);
+        } else if !self.trouble.is_running() {
+            self.withheld_since = None;
+        }
         let serves_nothing = survey.tally.serving == 0 && !survey.is_batch;
         self.update_tolerated(survey, condition, now);
 
@@ -192,7 +226,15 @@ impl Tracker {
                 self.verdict.since = since;
             }
             if condition > self.verdict.condition {
-                self.circumstances.worsen(since);
+                let failed_at = self.withheld_since.take().unwrap_or(since);
+                self.circumstances.worsen(since, failed_at);
+                self.verdict.since = self.verdict.since.min(failed_at);
+                // The time in which new pods might have started was part of the outage.
+                if condition == Condition::Down
+                    && let Some(lost_at) = self.lost_at()
+                {
+                    self.verdict.since = self.verdict.since.min(lost_at);
+                }
             }
             self.verdict.condition = condition;
             self.verdict.is_recovering = present < condition;
@@ -203,6 +245,11 @@ impl Tracker {
             }
         }
         self.verdict.pods = survey.tally;
+        // So a target in front of it waits too.
+        if is_withheld && serves_nothing {
+            let starting = survey.tally.starting + survey.tally.troubled();
+            self.verdict.pods = Tally { starting, failing: 0, blocked: 0, ..survey.tally };
+        }
         self.verdict.is_exempt = is_exempt;
         self.verdict.is_interrupted =
             serves_nothing && !is_exempt && self.baseline.release.is_some();

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use rollcall_model::{Millis, closed_set};
 
 use super::warning::Inquiry;
+use crate::incident::IS_SUSPECT;
 
 closed_set! {
     /// How something is doing, from best to worst. Degraded is a ticket, and down a page.
@@ -36,7 +37,7 @@ pub struct Tally {
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Verdict {
     pub condition: Condition,
-    /// Since when it is not fine.
+    /// Since when it is not fine. An outage is dated from the loss of its pods, however long it was waited out.
     pub since: Millis,
     /// Why it is not, or why no pod serves. While it recovers, this stays as it was.
     pub evidence: Evidence,
@@ -113,6 +114,13 @@ pub struct Link {
     pub group: ArcStr,
     /// Such as `redis.shop went down`, if it only follows the others.
     pub summary: Option<ArcStr>,
+}
+
+impl Link {
+    /// The link of an outage that follows something of which only such outages are evidence.
+    pub fn suspecting(group: ArcStr, suspect: &str) -> Self {
+        Self { group, summary: Some(arcstr::format!("{suspect}{IS_SUSPECT}")) }
+    }
 }
 
 impl Tally {

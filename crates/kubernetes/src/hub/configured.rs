@@ -100,6 +100,7 @@ impl Service {
             let failing = failures.map(|failure| FailingCheck {
                 failure: failure.clone(),
                 backend: Backend::Unknown,
+                entrance: Backend::Unknown,
             });
             let target = Target {
                 failing: failing.collect(),

@@ -4,7 +4,7 @@
 //! their checks itself, except those of configured instances.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     mem,
     sync::Arc,
 };
@@ -20,7 +20,7 @@ use rollcall_judge::{
 };
 use rollcall_model::Reason;
 use rollcall_monitor::node_report::{
-    Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, Path, is_component,
+    Configured, Entry, Flaw, MAX_COMPONENTS, OWN_NODE, PEER, Path, is_component,
 };
 
 use super::{
@@ -67,7 +67,17 @@ struct Rejection<'a> {
 impl Inbox {
     /// Adds the reported failures to the pods and targets. Returns the flaws that are new, each once for a report.
     pub(super) fn deliver(&mut self, objects: &mut Objects, context: Context) -> Vec<Flaw> {
-        let Objects { pods, targets, leases, division, configured, network, .. } = objects;
+        let Objects {
+            pods,
+            targets,
+            leases,
+            division,
+            configured,
+            network,
+            silent_nodes,
+            agents,
+            ..
+        } = objects;
         let now = context.now;
         let mut rejections = Vec::new();
         let mut claims = self.read(leases, context, &mut rejections);
@@ -90,6 +100,8 @@ impl Inbox {
             };
             network.insert(NodePath { path, node: node.clone() }, entry.since.clamp(0, now));
         }
+        let of_peers = claims.remove(&ArcStr::from(PEER)).unwrap_or_default();
+        *silent_nodes = silent(&of_peers, agents.len(), now);
         // What is left names no object of the cluster, and so can only be about a configured instance.
         for (id, claims) in claims {
             if let Some(failing) =
@@ -182,6 +194,17 @@ impl Seen {
     }
 }
 
+/// Since when nodes are silent to their peers. It takes two of those if there are that many, since one may be cut off itself.
+fn silent(claims: &[Claim<'_>], agents: usize, now: Millis) -> BTreeMap<ArcStr, Millis> {
+    let mut witnesses = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for Claim { node, entry } in claims {
+        witnesses.entry(&entry.check).or_default().insert(node, entry.since.clamp(0, now));
+    }
+    let needed = if agents > 2 { 2 } else { 1 };
+    let agreed = witnesses.into_iter().filter(|(_, times)| times.len() >= needed);
+    agreed.filter_map(|(node, times)| Some((node.clone(), times.into_values().min()?))).collect()
+}
+
 fn add_to_target<'a>(
     target: &mut Probed,
     claims: Vec<Claim<'a>>,
@@ -268,5 +291,6 @@ fn failure(entry: &Entry, role: Role, interval: Millis, now: Millis) -> Failure 
         code: entry.code,
         has_passed: entry.has_passed,
         components: components.map(ArcStr::as_str).collect::<Vec<_>>().join(", ").into(),
+        address: entry.address,
     }
 }

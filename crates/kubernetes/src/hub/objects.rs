@@ -42,6 +42,8 @@ pub(super) struct Objects {
     pub(super) configured: BTreeMap<ArcStr, configured::Failing>,
     /// The failures of DNS and of the path through Services, once the reports have been read.
     pub(super) network: networks::Failures,
+    /// Since when the agent of a node does not answer its peers, once the reports have been read.
+    pub(super) silent_nodes: BTreeMap<ArcStr, Millis>,
     /// The answers to the inquiries of the last verdicts, by workload.
     pub(super) warnings: BTreeMap<Key, Warning>,
     pub(super) agents: Vec<Arc<Agent>>,

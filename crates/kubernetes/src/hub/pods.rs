@@ -24,7 +24,7 @@ use rollcall_source::kubernetes::Config;
 use self::probes::KubeletProbes;
 use super::{
     messages,
-    references::{self, Reference},
+    references::{self, NamedHost, Reference},
     services::Labels,
     summary::{Key, MAX_NAME, bounded, millis, millis_of},
 };
@@ -67,6 +67,7 @@ pub(super) struct Owned {
     pub(super) family: Option<u64>,
     pub(super) labels: Labels,
     pub(super) references: Box<[Reference]>,
+    pub(super) hosts: Box<[NamedHost]>,
     pub(super) checks: Box<[Expected]>,
     kubelet: KubeletProbes,
     pub(super) pod: Pod,
@@ -117,6 +118,7 @@ impl Owned {
         };
         let checks = Expected::all(spec, &annotations);
         let kubelet = KubeletProbes::of(spec, &checks);
+        let references = references::of(containers(spec), &namespace);
         Some(Self {
             uid: pod.uid().unwrap_or_default().into(),
             owner: owner(pod, &namespace),
@@ -130,7 +132,8 @@ impl Owned {
             active_replicas: annotations.active_replicas,
             family: family(pod.labels()),
             labels: Labels::of(pod.metadata.labels.as_ref()),
-            references: references::of(containers(spec), &namespace).into(),
+            references: references.services.into(),
+            hosts: references.hosts.into(),
             checks: checks.into(),
             kubelet,
             pod: summary,

@@ -1,8 +1,9 @@
-//! The Services that a pod may name in its `env` and its arguments.
+//! The Services and other hosts that a pod may name in its `env` and its arguments.
 //!
-//! A value may be a secret, so only a hash is kept of what looks like the name of a Service in it.
+//! A value may be a secret. So only a hash is kept of what may be the name of a Service in it, and only the name of what
+//! is sure to be a host.
 
-use std::sync::LazyLock;
+use std::{net::IpAddr, sync::LazyLock};
 
 use arcstr::ArcStr;
 use k8s_openapi::api::core::v1::Container;
@@ -32,6 +33,14 @@ static OF_HOST: LazyLock<Regex> = LazyLock::new(|| {
     regex("(?i-u)(?:host|hostname|addr|address|server|service|url|uri|endpoint|broker|upstream)s?$")
 });
 
+/// The names of variables that say where traces, metrics and errors go. No program fails without such a host, and often
+/// all name the same.
+static OF_TELEMETRY: LazyLock<Regex> = LazyLock::new(|| {
+    regex(
+        r"(?i-u)otel|otlp|jaeger|zipkin|sentry|statsd|datadog|^dd_|new_?relic|apm|trac(?:e|ing)|metrics|telemetry",
+    )
+});
+
 /// A place where a pod may name a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Reference {
@@ -39,6 +48,31 @@ pub(super) struct Reference {
     pub(super) variable: Option<ArcStr>,
     /// The [`service_key`] of the Service, which need not exist.
     pub(super) service: u64,
+}
+
+/// A host that a pod names, which may be outside the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct NamedHost {
+    /// The name of the variable; `None` for an argument.
+    pub(super) variable: Option<ArcStr>,
+    /// A name within the cluster is written as `NAME.NAMESPACE`.
+    pub(super) name: ArcStr,
+    /// The [`service_key`] of each Service that it may mean.
+    pub(super) services: [Option<u64>; 2],
+}
+
+/// The first reference of a pod to each Service and to each host.
+#[derive(Debug, Default)]
+pub(super) struct References {
+    pub(super) services: Vec<Reference>,
+    pub(super) hosts: Vec<NamedHost>,
+}
+
+/// A word of a value that looks like a host.
+struct Candidate<'a> {
+    host: &'a str,
+    /// Whether a scheme, a port or the name of its variable says that it is one. A token may have dots too.
+    is_certain: bool,
 }
 
 fn regex(pattern: &str) -> Regex {
@@ -49,12 +83,11 @@ pub(super) fn service_key(namespace: &str, name: &str) -> u64 {
     hash::check(namespace, name)
 }
 
-/// The first reference to each Service.
 pub(super) fn of<'a>(
     containers: impl Iterator<Item = &'a Container>,
     namespace: &str,
-) -> Vec<Reference> {
-    let mut all = Vec::<Reference>::new();
+) -> References {
+    let mut all = References::default();
     for container in containers {
         let env = container.env.iter().flatten();
         let env = env.filter_map(|variable| {
@@ -63,31 +96,66 @@ pub(super) fn of<'a>(
         let words = [&container.command, &container.args].into_iter().flatten().flatten();
         let values = env.chain(words.map(|word| (None, word.as_str())));
         for (variable, value) in values.filter(|(_, value)| value.len() <= MAX_VALUE) {
-            for service in services(variable, value, namespace) {
-                if all.len() < MAX_REFERENCES && all.iter().all(|known| known.service != service) {
-                    let variable = variable.map(|name| bounded(name, MAX_NAME));
-                    all.push(Reference { variable, service });
-                }
+            for candidate in candidates(variable, &CREDENTIALS.replace_all(value, "//")) {
+                all.add(&candidate, variable, namespace);
             }
         }
     }
     all
 }
 
-/// The keys of the Services that the hosts in a value may mean.
-fn services(variable: Option<&str>, value: &str, namespace: &str) -> Vec<u64> {
-    let value = CREDENTIALS.replace_all(value, "//");
+impl References {
+    fn add(&mut self, candidate: &Candidate<'_>, variable: Option<&str>, namespace: &str) {
+        let variable = variable.map(|name| bounded(name, MAX_NAME));
+        let services = meanings(candidate.host, namespace);
+        for service in services.into_iter().flatten() {
+            let is_new = self.services.iter().all(|known| known.service != service);
+            if is_new && self.services.len() < MAX_REFERENCES {
+                self.services.push(Reference { variable: variable.clone(), service });
+            }
+        }
+        if let Some(name) = candidate.name(namespace)
+            && variable.as_ref().is_none_or(|variable| !OF_TELEMETRY.is_match(variable))
+            && self.hosts.iter().all(|known| known.name != name)
+            && self.hosts.len() < MAX_REFERENCES
+        {
+            self.hosts.push(NamedHost { variable, name, services });
+        }
+    }
+}
+
+impl Candidate<'_> {
+    /// The same for all pods that mean the same host. `None` if it may be no host, or is the pod itself.
+    fn name(&self, namespace: &str) -> Option<ArcStr> {
+        let host = self.host.trim_end_matches('.');
+        let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
+        if !self.is_certain || host == "localhost" || host.parse().is_ok_and(is_own) {
+            return None;
+        }
+        let name =
+            match host.split_once(".svc.").map(|(name, _)| name).or(host.strip_suffix(".svc")) {
+                Some(name) => name.to_owned(),
+                None if host.contains('.') => host.to_owned(),
+                // Such a variable may also hold a switch or a number.
+                None if host.parse::<bool>().is_ok() || host.parse::<u64>().is_ok() => return None,
+                None => format!("{host}.{namespace}"),
+            };
+        Some(bounded(&name, MAX_NAME))
+    }
+}
+
+/// The hosts in a value that has no credentials.
+fn candidates<'a>(variable: Option<&str>, value: &'a str) -> Vec<Candidate<'a>> {
     let words = value.split([',', ';', ' ', '\n', '"', '\'']);
     let hosts = words.filter_map(|word| {
         let found = ADDRESS.captures(word)?;
         let host = found.name("host")?.as_str();
         let name = found.name("key").map(|key| key.as_str()).or(variable);
-        let is_host = found.name("scheme").or(found.name("port")).is_some()
-            || host.contains('.')
+        let is_certain = found.name("scheme").or(found.name("port")).is_some()
             || name.is_some_and(|name| OF_HOST.is_match(name));
-        is_host.then_some(host)
+        (is_certain || host.contains('.')).then_some(Candidate { host, is_certain })
     });
-    hosts.flat_map(|host| meanings(host, namespace)).flatten().collect()
+    hosts.collect()
 }
 
 /// The Services that a pod's resolver may find for a host. One of a headless Service's pods comes before its name.

@@ -37,6 +37,24 @@ pub(super) struct Service {
     pub(super) selects_primary: bool,
     /// Whether it leads to the cluster's DNS.
     pub(super) is_dns: bool,
+    /// The [`address_key`] of each of its addresses with each of its ports.
+    pub(super) addresses: Box<[u64]>,
+}
+
+/// A digest of an IP address or of the name of a load balancer, with a port.
+pub(super) fn address_key(host: &str, port: u16) -> u64 {
+    hash::check(host, &port.to_string())
+}
+
+fn addresses(service: &core::Service, spec: &core::ServiceSpec) -> Box<[u64]> {
+    let balancers = service.status.iter().flat_map(|status| &status.load_balancer);
+    let balancers = balancers.flat_map(|balancer| balancer.ingress.iter().flatten());
+    let outer = balancers.flat_map(|balancer| balancer.ip.iter().chain(&balancer.hostname));
+    // The first of `clusterIPs` is `clusterIP`.
+    let inner = spec.cluster_ip.iter().chain(spec.cluster_ips.iter().flatten().skip(1));
+    let hosts = inner.chain(spec.external_ips.iter().flatten()).chain(outer);
+    let ports = || spec.ports.iter().flatten().filter_map(|port| u16::try_from(port.port).ok());
+    hosts.flat_map(|host| ports().map(move |port| address_key(host, port))).collect()
 }
 
 impl Labels {
@@ -78,6 +96,7 @@ impl Service {
             profile: PartialProfile::of(&service.metadata, &annotations, config),
             selects_primary,
             is_dns,
+            addresses: addresses(service, spec),
         })
     }
 

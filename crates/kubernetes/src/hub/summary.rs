@@ -181,8 +181,7 @@ impl Owner {
     }
 
     pub(super) fn of_daemon_set(set: &DaemonSet, config: &Config) -> Option<Self> {
-        let mut owner =
-            Self::new(set, &set.spec.as_ref()?.template, config)?;
+        let mut owner = Self::new(set, &set.spec.as_ref()?.template, config)?;
         owner.controller.kind = Kind::PerNode;
         let wanted = set.status.as_ref().map_or(0, |status| status.desired_number_scheduled);
         Some(owner.wanting(wanted, config))

@@ -1,7 +1,8 @@
 //! Has the probed Services, Ingresses and routes judged, after the workloads behind them.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    cell::OnceCell,
+    collections::{BTreeMap, HashMap, HashSet},
     mem,
     sync::Arc,
 };
@@ -25,6 +26,7 @@ use super::{
     objects::{Context, Objects},
     references::service_key,
     selections::Selections,
+    services::{Service, address_key},
     summary::millis_of,
     workloads::Workloads,
 };
@@ -74,6 +76,8 @@ struct BackendFinder<'a> {
     fronts: BTreeMap<ServiceRef<'a>, Backend>,
     /// The services that never page.
     tickets: HashSet<ArcStr>,
+    /// The Services by each of their [addresses](Service::addresses). They are sorted only when a target fails.
+    by_address: OnceCell<HashMap<u64, &'a Service>>,
 }
 
 /// Names a Service, which need not exist.
@@ -149,6 +153,23 @@ impl BackendFinder<'_> {
             .unwrap_or_default()
     }
 
+    /// What is behind the Service at which a request has entered the cluster, unless that is also where it was to go. The
+    /// address that the agents have met may be that of a proxy outside, so the status of an Ingress counts too.
+    fn entrance(&self, probed: &Probed, subject: &Subject, failure: &Failure) -> Option<Backend> {
+        let met = failure.address?;
+        let by_address = self.by_address.get_or_init(|| {
+            let all = self.inputs.objects.services.iter().map(Arc::as_ref);
+            all.flat_map(|service| service.addresses.iter().map(move |key| (*key, service)))
+                .collect()
+        });
+        let at = |host: &str| by_address.get(&address_key(host, met.port()));
+        let Service { namespace, name, .. } =
+            at(&met.ip().to_string()).or_else(|| at(probed.shared.balancer.as_ref()?))?;
+        let mut backends = probed.shared.backends.get(failure.check.as_str()).into_iter().flatten();
+        let is_backend = backends.any(|backend| *namespace == backend.0 && *name == backend.1);
+        (!is_backend).then(|| self.behind_service(ServiceRef { namespace, name }, subject))
+    }
+
     /// What is behind a Service for the target with this subject, which may be that Service.
     fn behind_service(&self, service: ServiceRef<'_>, subject: &Subject) -> Backend {
         let Inputs { objects, selections, workloads, workload_trackers, .. } = *self.inputs;
@@ -202,7 +223,8 @@ pub(super) fn judge(
     let losses: Vec<_> = selections.reports(objects, workloads).collect();
     let tickets = earlier.iter().chain(&losses).filter(|report| report.subject.profile.never_pages);
     let tickets = tickets.map(|report| report.subject.service.shared()).collect();
-    let mut finder = BackendFinder { inputs, fronts: BTreeMap::new(), tickets };
+    let mut finder =
+        BackendFinder { inputs, fronts: BTreeMap::new(), tickets, by_address: OnceCell::new() };
     // Services come first, since they are behind the others.
     let (services, others): (Vec<_>, Vec<_>) =
         objects.targets.iter().partition(|probed| is_service(&probed.subject));
@@ -218,6 +240,7 @@ pub(super) fn judge(
             let failing = probed.failures.iter().map(|failure| FailingCheck {
                 failure: failure.clone(),
                 backend: finder.behind_check(probed, &subject, failure),
+                entrance: finder.entrance(probed, &subject, failure).unwrap_or_default(),
             });
             target = Target {
                 failing: failing.collect(),
@@ -250,8 +273,9 @@ fn is_service(subject: &Subject) -> bool {
 fn report_on(subject: Subject, tracker: &Tracker) -> Report {
     let mut verdict = tracker.verdict.clone();
     // Workloads that name a Service may follow its outage.
-    verdict.evidence.link = (is_service(&subject) && verdict.condition == Condition::Down)
-        .then(|| Link { group: subject.service.shared(), summary: None });
+    if is_service(&subject) && verdict.condition == Condition::Down {
+        verdict.evidence.link = Some(Link { group: subject.service.shared(), summary: None });
+    }
     Report { follows: tracker.follows.clone(), ..Report::new(Arc::new(subject), verdict) }
 }
 

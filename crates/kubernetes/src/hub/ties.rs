@@ -1,4 +1,6 @@
 //! Finds what a workload that has just failed needs, and whether others need it.
+//!
+//! `excuses` and `hosts` may have its verdict wait: for a dependency that is starting, or for others that name the same host.
 
 use std::{
     cell::OnceCell,
@@ -7,9 +9,13 @@ use std::{
 
 use arcstr::ArcStr;
 
-use rollcall_judge::workload::{Condition, Link, Need, Ties, Tracker};
+mod excuses;
+mod hosts;
+
+use rollcall_judge::workload::{Condition, Link, Need, Ties, Tracker, node::Nodes};
 use rollcall_model::Millis;
 
+use self::hosts::Hosts;
 use super::{
     networks::{self, Networks},
     references::Reference,
@@ -28,8 +34,18 @@ pub(super) struct Surroundings<'a> {
     pub(super) targets: &'a targets::Trackers,
     pub(super) selections: &'a Selections,
     pub(super) networks: &'a Networks,
-    /// The workloads that others name. They are looked for only when a workload has just failed.
-    pub(super) named: OnceCell<HashSet<&'a Key>>,
+    pub(super) nodes: &'a Nodes,
+    /// Since when the agent of a node does not answer its peers.
+    pub(super) silent_nodes: &'a BTreeMap<ArcStr, Millis>,
+    pub(super) index: Index<'a>,
+}
+
+/// Who names what. That is looked for only when a workload has just failed.
+#[derive(Default)]
+pub(super) struct Index<'a> {
+    /// The workloads that others name.
+    named: OnceCell<HashSet<&'a Key>>,
+    hosts: OnceCell<Hosts<'a>>,
 }
 
 /// The outage of something that a workload may need.
@@ -37,6 +53,13 @@ pub(super) struct Outage {
     /// The service of the workload or the Service that is out.
     pub(super) service: ArcStr,
     since: Millis,
+}
+
+/// A node that is lost, or does not answer its peers.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Silence<'a> {
+    since: Millis,
+    node: &'a ArcStr,
 }
 
 /// A Service that exists, with the place where a pod names it.
@@ -52,12 +75,45 @@ impl<'a> Surroundings<'a> {
         if self.dns().any(|dns| dns == key) {
             return Ties { needs: Vec::new(), group: Some(networks::GROUP) };
         }
+        let mut needs = self.needs_in_cluster(key, workload);
+        needs.extend(self.hosts().need(key));
+        let is_tied = !self.mentions_of_others(key, workload).is_empty()
+            || self.named().contains(key)
+            || self.hosts().is_shared_by(key);
+        Ties { needs, group: is_tied.then(|| key.service().into()) }
+    }
+
+    /// Whether the worse condition that a workload has just been found in has to wait.
+    pub(super) fn withholds(&self, key: &'a Key, now: Millis) -> bool {
+        self.is_excused(key, now) || self.hosts().is_gathering(key, now)
+    }
+
+    fn tracker(&self, key: &Key) -> Option<&'a Tracker> {
+        self.trackers.get(&*key.id())
+    }
+
+    fn hosts(&self) -> &Hosts<'a> {
+        self.index.hosts.get_or_init(|| Hosts::of(self))
+    }
+
+    /// Whether an outage in the cluster explains that a workload has failed at that time.
+    fn is_explained(&self, key: &Key, failed_at: Millis) -> bool {
+        let needs = self.workloads.all.get(key).map(|own| self.needs_in_cluster(key, own));
+        needs.iter().flatten().any(|need| need.explains(failed_at))
+    }
+
+    fn mentions_of_others(&self, key: &Key, workload: &Workload<'a>) -> Vec<Mention<'a>> {
         let mut mentions: Vec<_> = self.mentions_by(workload).collect();
         // A workload does not follow the Service that leads to itself.
         mentions.retain(|mention| {
             self.workloads.behind(mention.reference.service).all(|(behind, _)| behind != key)
         });
-        let mut needs: Vec<_> = mentions.iter().filter_map(|mention| self.need(mention)).collect();
+        mentions
+    }
+
+    fn needs_in_cluster(&self, key: &Key, workload: &Workload<'a>) -> Vec<Need> {
+        let mentions = self.mentions_of_others(key, workload);
+        let mut needs: Vec<_> = mentions.iter().flat_map(|mention| self.needs(mention)).collect();
         let failing = workload
             .pods
             .iter()
@@ -71,8 +127,7 @@ impl<'a> Surroundings<'a> {
             let link = Link { group: networks::GROUP, summary: Some(statement.into()) };
             needs.push(Need { statement: statement.to_owned(), link, out_since: outage.since });
         }
-        let is_tied = !mentions.is_empty() || self.named().contains(key);
-        Ties { needs, group: is_tied.then(|| key.service().into()) }
+        needs
     }
 
     /// The outage of the workloads behind the cluster's DNS, while nothing of them serves.
@@ -89,8 +144,7 @@ impl<'a> Surroundings<'a> {
     /// The Services that the newest pod of a workload names.
     fn mentions_by(&self, workload: &Workload<'a>) -> impl Iterator<Item = Mention<'a>> + use<'a> {
         let workloads = self.workloads;
-        let newest = workload.pods.iter().max_by_key(|owned| owned.pod.created);
-        let references = newest.copied().into_iter().flat_map(|owned| &owned.references);
+        let references = workload.newest_pod().into_iter().flat_map(|owned| &owned.references);
         references.filter_map(move |reference| {
             Some(Mention { reference, service: workloads.service(reference.service)? })
         })
@@ -98,7 +152,7 @@ impl<'a> Surroundings<'a> {
 
     /// The workloads behind a Service that another workload names.
     fn named(&self) -> &HashSet<&'a Key> {
-        self.named.get_or_init(|| {
+        self.index.named.get_or_init(|| {
             let mut namers = BTreeMap::<u64, Vec<&Key>>::new();
             for (key, workload) in &self.workloads.all {
                 for mention in self.mentions_by(workload) {
@@ -117,25 +171,51 @@ impl<'a> Surroundings<'a> {
         })
     }
 
-    /// `None` unless the Service is out: by the workloads behind it, or else by itself.
-    fn need(&self, mention: &Mention<'_>) -> Option<Need> {
+    /// What is out of a Service: the node of its pods, the workloads behind it, or else itself.
+    fn needs(&self, mention: &Mention<'_>) -> Vec<Need> {
         let Mention { reference, service } = *mention;
         let name = format!("{}.{}", service.name, service.namespace);
+        let by = place_of(reference.variable.as_ref());
         let behind = self.workloads.behind(reference.service).map(|(key, _)| key);
-        let outage =
-            self.outage_of(behind).or_else(|| self.own_outage(reference.service, &name))?;
-        let by = match &reference.variable {
-            Some(variable) => format!("its {variable}"),
-            None => "an argument".to_owned(),
-        };
-        Some(Need {
+        let outage = self.outage_of(behind).or_else(|| self.own_outage(reference.service, &name));
+        let of_node = self.silent_node_of(service).map(|Silence { since, node }| {
+            // The workload may serve on, as when it has lost only its primary.
+            let group = match &outage {
+                Some(outage) => outage.service.clone(),
+                None => arcstr::format!("{node}.node"),
+            };
+            let summary = arcstr::format!("{name} went down with node {node}");
+            Need {
+                statement: format!("{by} names {name}, whose node {node} fell silent"),
+                link: Link { group, summary: Some(summary) },
+                out_since: since,
+            }
+        });
+        let own = outage.map(|outage| Need {
             statement: format!("{by} names {name}, which went down"),
             link: Link {
                 group: outage.service,
                 summary: Some(arcstr::format!("{name} went down")),
             },
             out_since: outage.since,
-        })
+        });
+        of_node.into_iter().chain(own).collect()
+    }
+
+    /// The first node with a pod of the Service that is lost or does not answer; `None` if a pod elsewhere is ready.
+    fn silent_node_of(&self, service: &Service) -> Option<Silence<'a>> {
+        let pods = self.workloads.behind(service.key()).flat_map(|(_, workload)| &workload.pods);
+        let mut silences = Vec::new();
+        for owned in pods.filter(|owned| service.selects(&owned.labels) && !owned.has_ended) {
+            let Some(node) = &owned.pod.node else { continue };
+            let noticed = [self.silent_nodes.get(node).copied(), self.nodes.lost_since(node)];
+            match noticed.into_iter().flatten().min() {
+                Some(since) => silences.push(Silence { since, node }),
+                None if owned.is_ready() => return None,
+                None => {}
+            }
+        }
+        silences.into_iter().min()
     }
 
     /// The outage of a Service that has lost its pods, or that fails its probes although no workload explains that.
@@ -152,10 +232,15 @@ impl<'a> Surroundings<'a> {
     fn outage_of<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Option<Outage> {
         let mut last: Option<(Millis, &Key)> = None;
         for key in keys {
-            let since = self.trackers.get(&*key.id())?.out_since()?;
+            let since = self.tracker(key)?.out_since()?;
             last = last.max(Some((since, key)));
         }
         let (since, key) = last?;
         Some(Outage { service: key.service().into(), since })
     }
+}
+
+/// The words for the place where a pod names something.
+fn place_of(variable: Option<&ArcStr>) -> String {
+    variable.map_or_else(|| "an argument".to_owned(), |variable| format!("its {variable}"))
 }

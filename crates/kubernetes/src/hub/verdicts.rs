@@ -4,7 +4,6 @@
 //! objects or a node change, and while all are settled the hub judges nothing.
 
 use std::{
-    cell::OnceCell,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, HashSet},
     mem,
@@ -32,7 +31,7 @@ use super::{
     selections::Selections,
     summary::{Key, Machine},
     targets,
-    ties::Surroundings,
+    ties::{Index, Surroundings},
     workloads::{Workloads, is_listed, kind_of},
 };
 
@@ -169,10 +168,10 @@ impl Verdicts {
         }
         let mut reports = self.judge_nodes(objects, context);
         let workloads = Workloads::sort(objects, &awaited, context.sees_all);
-        let changed = self.judge_workloads(&workloads, context);
+        let changed = self.judge_workloads(objects, &workloads, context);
         self.selections.judge(objects, &workloads, &changed, now);
         self.networks.judge(objects, &self.nodes, context);
-        reports.extend(self.explain(&workloads, now));
+        reports.extend(self.explain(objects, &workloads, now));
         let inputs = targets::Inputs {
             objects,
             selections: &self.selections,
@@ -232,7 +231,12 @@ impl Verdicts {
     }
 
     /// Returns the workloads whose objects have changed, or are gone.
-    fn judge_workloads(&mut self, workloads: &Workloads<'_>, context: Context) -> BTreeSet<Key> {
+    fn judge_workloads(
+        &mut self,
+        objects: &Objects,
+        workloads: &Workloads<'_>,
+        context: Context,
+    ) -> BTreeSet<Key> {
         let Context { grace, outage_ended, now, .. } = context;
         let nodes = &self.nodes;
         let is_installation = self.is_installation;
@@ -240,6 +244,8 @@ impl Verdicts {
         let gone = self.judged.extract_if(.., |key, _| !workloads.all.contains_key(key));
         let mut changed: BTreeSet<_> = gone.map(|(key, _)| key).collect();
         let mut ids = HashSet::new();
+        // The workloads that may have to wait, each with its last tracker.
+        let mut worsened = Vec::new();
         for (&key, workload) in &workloads.all {
             let controller = &workload.controller;
             let last = self.judged.get(key);
@@ -262,7 +268,10 @@ impl Verdicts {
             }
             let pods: Vec<_> = workload.pods.iter().map(|owned| &owned.pod).collect();
             let last_tracker = self.workloads.remove(subject.id.as_str());
-            let tracker = Tracker::judge(last_tracker, controller, &pods, at(now));
+            let tracker = Tracker::judge(last_tracker.clone(), controller, &pods, at(now));
+            if tracker.may_be_withheld(last_tracker.as_ref()) {
+                worsened.push((key, last_tracker));
+            }
             let is_settled = !tracker.awaits_needs(now)
                 && Tracker::judge(Some(tracker.clone()), controller, &pods, at(FAR_FUTURE))
                     == tracker;
@@ -276,19 +285,46 @@ impl Verdicts {
             self.judged.insert(key.clone(), judged);
         }
         self.workloads.retain(|id, _| ids.contains(id));
+
+        // Only now is it known how all that they need is doing, so the order of their names does not matter.
+        let surroundings = self.surroundings(objects, workloads);
+        worsened.retain(|(key, _)| surroundings.withholds(key, now));
+        drop(surroundings);
+        for (key, last) in worsened {
+            let Some(judged) = self.judged.get_mut(key) else { continue };
+            let pods: Vec<_> = judged.pods.iter().map(|owned| &owned.pod).collect();
+            let tracker = Tracker::withhold(last, &judged.controller, &pods, at(now));
+            self.workloads.insert(judged.subject.id.shared(), tracker);
+            judged.is_settled = false;
+        }
         changed
     }
 
-    /// The reports on all workloads and networks. The cause of one may name the outage of another.
-    fn explain(&mut self, workloads: &Workloads<'_>, now: Millis) -> Vec<Report> {
-        let surroundings = Surroundings {
+    fn surroundings<'a>(
+        &'a self,
+        objects: &'a Objects,
+        workloads: &'a Workloads<'a>,
+    ) -> Surroundings<'a> {
+        Surroundings {
             workloads,
             trackers: &self.workloads,
             targets: &self.targets,
             selections: &self.selections,
             networks: &self.networks,
-            named: OnceCell::new(),
-        };
+            nodes: &self.nodes,
+            silent_nodes: &objects.silent_nodes,
+            index: Index::default(),
+        }
+    }
+
+    /// The reports on all workloads and networks. The cause of one may name the outage of another.
+    fn explain(
+        &mut self,
+        objects: &Objects,
+        workloads: &Workloads<'_>,
+        now: Millis,
+    ) -> Vec<Report> {
+        let surroundings = self.surroundings(objects, workloads);
         // Finding ties reads all trackers, so it has to end before the first is changed.
         let mut ties = BTreeMap::new();
         for (key, Judged { subject, is_settled, .. }) in &self.judged {
@@ -300,6 +336,7 @@ impl Verdicts {
             }
         }
         let dns = surroundings.dns_outage().map(|outage| outage.service);
+        drop(surroundings);
         let mut reports: Vec<_> = self.networks.reports(dns.as_deref()).collect();
         for (key, Judged { subject, .. }) in &self.judged {
             let Some(tracker) = self.workloads.get_mut(subject.id.as_str()) else { continue };

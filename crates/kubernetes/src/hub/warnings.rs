@@ -134,7 +134,9 @@ impl Warnings {
     ) -> bool {
         self.failed.retain(|_, at| (now - *at).abs() < MINUTE);
         let is_due = |(key, entry): &(&Key, &Entry)| {
-            entry.is_due(now) && !self.asked.contains(key) && !self.failed.contains_key(&key.namespace)
+            entry.is_due(now)
+                && !self.asked.contains(key)
+                && !self.failed.contains_key(&key.namespace)
         };
         let mut due: Vec<_> = self.entries.iter().filter(is_due).collect();
         due.sort_by_key(|(_, entry)| (entry.answered.is_some(), !entry.is_down));
@@ -149,7 +151,8 @@ impl Warnings {
                 has_first |= entry.answered.is_none();
                 self.asked.insert(key.clone());
                 let request = list(key.clone(), inquiry.clone());
-                self.requests.push(request.map(move |listed| Answer { key, inquiry, listed }).boxed());
+                self.requests
+                    .push(request.map(move |listed| Answer { key, inquiry, listed }).boxed());
             }
         }
         has_first

@@ -63,6 +63,10 @@ impl<'a> Workload<'a> {
         }
     }
 
+    pub(super) fn newest_pod(&self) -> Option<&'a Owned> {
+        self.pods.iter().copied().max_by_key(|owned| owned.pod.created).map(Arc::as_ref)
+    }
+
     /// Whether a Service selects its template.
     pub(super) fn is_selected_by(&self, service: &Service) -> bool {
         self.labels.is_some_and(|labels| service.selects(labels))
@@ -269,7 +273,7 @@ impl<'a> Workloads<'a> {
         // Unlike `behind`, it does not look at every pod.
         let found = self.from(namespace, "").find(|(key, workload)| {
             let labels = workload.labels.or(workload.pods.first().map(|pod| &pod.labels));
-            kind_of(key) != Kind::Job && labels.is_some_and(|labels| service.selects(labels))
+            !is_job(key) && labels.is_some_and(|labels| service.selects(labels))
         });
         let workload = match found {
             Some((_, workload)) => workload,
@@ -294,7 +298,7 @@ impl<'a> Workloads<'a> {
         self.services.get(&service).into_iter().flat_map(|service| {
             self.from(&service.namespace, "").filter(|(key, workload)| {
                 let of_pods = workload.pods.iter().map(|pod| &pod.labels);
-                kind_of(key) != Kind::Job
+                !is_job(key)
                     && workload
                         .labels
                         .into_iter()
@@ -321,6 +325,16 @@ impl<'a> Workloads<'a> {
             }
         }
         Some(resolved.join(","))
+    }
+
+    /// The workloads that one declares as its dependencies.
+    pub(super) fn declared_by(&self, workload: &Workload<'_>) -> Vec<&Key> {
+        let resolved = self.resolve(workload.depends_on.map(String::as_str)).unwrap_or_default();
+        let each = resolved.split(',').filter_map(|service| {
+            let (name, namespace) = service.rsplit_once('.')?;
+            self.from(namespace, name).next().map(|(key, _)| key).filter(|key| key.name == name)
+        });
+        each.collect()
     }
 
     /// What is behind a Service. The `trackers` of the workloads are by the id of the instance.
@@ -366,6 +380,10 @@ fn emptied(objects: &Objects) -> HashSet<&ArcStr> {
 /// Whether the hub would have the owner of this workload if it existed.
 pub(super) fn is_listed(key: &Key) -> bool {
     ["Deployment", "StatefulSet"].contains(&&*key.kind)
+}
+
+pub(super) fn is_job(key: &Key) -> bool {
+    kind_of(key) == Kind::Job
 }
 
 pub(super) fn kind_of(key: &Key) -> Kind {

@@ -54,7 +54,7 @@ impl Outside {
     }
 }
 
-const fn is_silence(reason: Reason) -> bool {
+pub(super) const fn is_silence(reason: Reason) -> bool {
     use Reason::{Dns, TimeoutConnect, TimeoutResponse, TimeoutTls, Unreachable};
     matches!(reason, Dns | Unreachable | TimeoutConnect | TimeoutTls | TimeoutResponse)
 }

@@ -65,6 +65,7 @@ fn a_target_that_only_some_nodes_reach_is_probed_from_one_of_them() {
                 instance: None,
                 checks: Vec::new(),
                 problems: None,
+                balancer: None,
                 nodes,
                 backends: [].into(),
                 created: 0,

@@ -146,7 +146,7 @@ families! {
     WORKLOAD_CONDITION = "rollcall_workload_condition_timestamp_seconds" Gauge Check ["service_name", "target_namespace", "workload_kind", "condition", "cause", "pods", "hint"]
         "Since when a workload, Service, Ingress or route is not fine, whether it is degraded or down, why, and where to look next; otherwise absent. At most 10,000 series.";
     WORKLOAD_INCIDENT = "rollcall_workload_incident" Gauge Check ["service_name", "incident"]
-        "1 while the page of a workload may be [one page with others](rules.md#one-page-for-an-incident); otherwise absent.";
+        "1 while the page of a workload or a node may be [one page with others](rules.md#one-page-for-an-incident); otherwise absent.";
     WORKLOAD_PODS = "rollcall_workload_pods" Gauge Check ["service_name", "target_namespace", "workload_kind", "state"]
         "Pods that are serving, starting, failing or blocked, with those that are missing; absent for a workload that is fine and whose pods all serve. A Service, Ingress or route counts as one pod.";
     NODES = "rollcall_nodes" Gauge Process ["condition"]

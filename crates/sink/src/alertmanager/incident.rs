@@ -98,12 +98,12 @@ impl Context<'_> {
     }
 
     /// Gives the pages of services with a common cause the label that groups them. A further page of a service
-    /// joins its first. Lost nodes have a route of their own.
+    /// joins its first.
     fn label_pages(&self, findings: &mut Findings) {
         let first = self.ledger.pages(self.name).next();
         let incident = first.map_or(&self.service.state.firing.group, |page| &page.incident);
         let pages = findings.firing.iter_mut().filter(|alert| alert.is_page());
-        for page in pages.filter(|page| label(&page.labels, "alertname") == CHECK_DOWN) {
+        for page in pages {
             page.incident.clone_from(incident);
         }
     }

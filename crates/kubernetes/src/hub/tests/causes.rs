@@ -1,5 +1,7 @@
 //! The causes that nobody has declared.
 
+use rollcall_monitor::node_report::PEER;
+
 use super::{cluster::Cluster, *};
 use crate::hub::references::{self, service_key};
 
@@ -12,7 +14,7 @@ fn a_service_is_named_where_a_value_has_its_host() {
         let env = json!({ "name": "web", "env": [{ "name": variable, "value": value }] });
         let container = object(if variable.is_empty() { words } else { env }, &json!({}));
         let found = references::of([&container].into_iter(), "shop");
-        found.iter().any(|it| it.service == service_key("shop", "redis"))
+        found.services.iter().any(|it| it.service == service_key("shop", "redis"))
     };
     for (variable, value) in [
         ("URL", "redis://redis"),
@@ -54,12 +56,12 @@ fn with_redis() -> Cluster {
 }
 
 #[test]
-fn a_service_that_has_just_gone_down_is_named_before_it_pages_and_withholds_nothing() {
+fn a_workload_waits_for_the_verdict_on_a_service_that_has_just_gone_down_and_names_it() {
     let mut cluster = with_redis();
     cluster.set_ready("redis-0", false).wait(4).fail("web-0", "deep", &json!({}));
     let cause = format!("{FAILS}; its REDIS_URL names redis.shop, which went down 4 s earlier");
-    assert_eq!(cluster.stays(&["web.shop"], 1).cause("web.shop"), cause);
-    cluster.until(&["redis.shop", "web.shop"], 99).unwrap();
+    assert_eq!(cluster.until(&["redis.shop", "web.shop"], 99), Some(9));
+    assert_eq!(cluster.cause("web.shop"), cause);
     assert_eq!(cluster.link("redis.shop"), Some(("redis.shop", "")));
     cluster.set_ready("redis-0", true).fail_over().wait(60);
     assert_eq!(cluster.link("web.shop"), Some(("redis.shop", "redis.shop went down")));
@@ -77,8 +79,8 @@ fn one_that_serves_or_went_down_at_another_time_is_not() {
         ready(&mut cluster, false);
         cluster.cause("web.shop").strip_prefix(FAILS).unwrap().to_owned()
     };
-    assert_eq!([after(601, 1), after(0, 20)], ["", ""]);
-    assert!(after(0, 10).ends_with("which went down at about the same time"));
+    assert_eq!([after(601, 1), after(0, 80)], ["", ""]);
+    assert!(after(0, 60).ends_with("which went down at about the same time"));
 }
 
 #[test]
@@ -98,6 +100,83 @@ fn a_service_that_has_lost_its_pods_is_followed_too() {
     cluster.wait(4).fail("web-0", "deep", &json!({})).wait(12);
     assert_eq!(cluster.link("web.shop"), Some(("redis.shop.svc", "redis.shop went down")));
     assert_eq!(cluster.link("redis.shop.svc"), Some(("redis.shop.svc", "")));
+}
+
+#[test]
+fn a_workload_that_outlasts_the_restart_of_what_it_needs_pages_a_minute_later() {
+    let paged_after = |fail: fn(&mut Cluster)| {
+        let mut cluster = with_redis();
+        cluster.renew("redis-0", &json!({ "reason": "ContainerCreating" })).wait(1);
+        fail(&mut cluster);
+        cluster.stays(&[], 40).set_ready("redis-0", true).until(&["web.shop"], 400)
+    };
+    assert_eq!(paged_after(|all| _ = all.fail("web-0", "deep", &json!({}))), Some(60));
+    assert_eq!(paged_after(|all| _ = all.crash("web-0", &json!({}))), Some(100), "it backs off");
+    let no_image = |all: &mut Cluster| _ = all.renew("web-0", &json!({ "reason": "ErrImagePull" }));
+    assert_eq!(paged_after(no_image), Some(21), "a problem of its own is not excused");
+}
+
+#[test]
+fn a_declared_dependency_excuses_too_and_so_does_no_second_restart() {
+    let mut cluster = Cluster::of(1);
+    cluster.deployments.get_mut("web").unwrap()["metadata"]["annotations"] =
+        json!({ "rollcall.dev/depends-on": "redis" });
+    let creating = json!({ "reason": "ContainerCreating" });
+    cluster.deploy("redis", 1).wait(1).renew("redis-0", &creating).fail(
+        "web-0",
+        "deep",
+        &json!({}),
+    );
+    cluster.stays(&[], 40).set_ready("redis-0", true).stays(&[], 30).renew("redis-0", &creating);
+    assert_eq!(cluster.until(&["web.shop"], 400), Some(1));
+}
+
+#[test]
+fn workloads_that_name_each_other_do_not_excuse_each_other() {
+    let mut cluster = with_redis();
+    cluster.serve("web", "10.96.0.1").set_env("redis", &[("HOOK_URL", "http://web")]).wait(1);
+    cluster.set_ready("web-0", false).wait(5).set_ready("redis-0", false);
+    assert_eq!(cluster.until(&["redis.shop", "web.shop"], 400), Some(13));
+}
+
+#[test]
+fn a_node_is_blamed_when_two_of_its_peers_miss_it_and_no_pod_of_the_service_is_elsewhere() {
+    let cause = |replicas, witnesses: &[&str]| {
+        let mut cluster = with_redis();
+        cluster.deploy("redis", replicas).pod("redis-0")["spec"]["nodeName"] = "node2".into();
+        for witness in witnesses {
+            cluster.claim(witness, PEER, "node2", &json!({ "reason": "timeout_connect" }));
+        }
+        cluster.wait(4).fail("web-0", "deep", &json!({})).stays(&["web.shop"], 1);
+        assert_eq!(cluster.flaws, []);
+        cluster.cause("web.shop").strip_prefix(FAILS).unwrap().to_owned()
+    };
+    let blamed = "; its REDIS_URL names redis.shop, whose node node2 fell silent 5 s earlier";
+    assert_eq!(cause(1, &["node0", "node1"]), blamed);
+    assert_eq!([cause(1, &["node0"]), cause(2, &["node0", "node1"])], ["", ""]);
+}
+
+#[test]
+fn only_what_is_sure_to_be_a_host_is_kept_by_its_name() {
+    let hosts = |variable: &str, value: &str| {
+        let container = json!({ "name": "web", "env": [{ "name": variable, "value": value }] });
+        let found = references::of([&object(container, &json!({}))].into_iter(), "shop");
+        found.hosts.iter().map(|host| host.name.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(hosts("X", "mysql://me:a.b@db.eu.example.org.:3306/a"), ["db.eu.example.org"]);
+    assert_eq!(hosts("DB_HOST", "db,db.shop.svc.cluster.local,10.0.0.5"), ["db.shop", "10.0.0.5"]);
+    assert_eq!(hosts("TOKEN", "abc.def.ghi"), [""; 0]);
+    assert_eq!(hosts("OTEL_EXPORTER_OTLP_ENDPOINT", "https://traces.example.org"), [""; 0]);
+    assert_eq!(hosts("HOST", "localhost 0.0.0.0 127.0.0.1:80 true 8080"), [""; 0]);
+}
+
+#[test]
+fn an_outage_is_dated_from_the_loss_of_the_last_pod() {
+    let mut cluster = Cluster::of(1);
+    let lost = cluster.now + 1000;
+    cluster.renew("web-0", &json!({ "reason": "ContainerCreating" }));
+    assert_eq!(cluster.until(&["web.shop"], 400), Some(301));
+    assert_eq!(cluster.report("web.shop").verdict.since, lost);
 }
 
 /// What the cause says of a rollout so many seconds before the failure.

@@ -250,9 +250,8 @@ async fn a_leader_that_was_frozen_sends_nothing_more_of_that_term() {
         let both = replicas();
         let (contact, mut first) =
             (&both[0].election.contact, Box::pin(both[0].election.run(|| true)));
-        let mut run = async |millis| {
-            tokio::time::timeout(Duration::from_millis(millis), &mut first).await.unwrap_err()
-        };
+        let mut run =
+            async |millis| timeout(Duration::from_millis(millis), &mut first).await.unwrap_err();
         run(5000).await;
         let fence = || Contact::fence(contact.subscribe(), contact.borrow().term);
         let old = fence();

@@ -167,5 +167,5 @@ fn verdicts_are_settled_unless_a_wait_is_running() {
     let mut cluster = exposed(&json!({}));
     assert!(cluster.verdicts.is_settled());
     assert!(!cluster.set_ready("web-0", false).wait(70).verdicts.is_settled());
-    assert!(cluster.wait(30).verdicts.is_settled(), "with its ticket");
+    assert!(cluster.wait(80).verdicts.is_settled(), "with its ticket");
 }

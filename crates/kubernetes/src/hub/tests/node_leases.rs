@@ -69,7 +69,7 @@ async fn writes(nodes: usize, role: Role, seconds: u64) -> Vec<String> {
         plan.send_replace(with("second"));
     };
     let both = async { tokio::join!(Box::pin(writer.run()), script) };
-    tokio::time::timeout(Duration::from_secs(seconds), both).await.unwrap_err();
+    timeout(Duration::from_secs(seconds), both).await.unwrap_err();
     std::mem::take(&mut log.lock())
 }
 

@@ -4,22 +4,11 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use rollcall_model::{clock::played, hash};
-use rollcall_monitor::{
-    checks,
-    hub::Workloads,
-    incidents::Incidents,
-    services::{Local, Services},
-};
-use rollcall_runtime::metrics::Daemon;
-use rollcall_sink::{
-    observed::Observed,
-    testing::{self, run_receivers},
-};
-use rollcall_source::feed::Source as _;
+use rollcall_model::hash;
 
 use super::{
     cluster::{Cluster, NODES},
+    receivers::{Notification, Publisher, hear},
     *,
 };
 
@@ -31,26 +20,16 @@ const NOTICED: u32 = 30;
 struct World {
     cluster: Cluster,
     dice: u64,
-    check_table: Arc<CheckTable>,
-    published: Handle,
     /// For how many seconds in a row each service has been down, and the most that it ever has.
     down_for: BTreeMap<String, u32>,
     longest: BTreeMap<String, u32>,
 }
 
-struct Notification {
-    at: Millis,
-    receiver: &'static str,
-    body: Value,
-}
-
 impl World {
-    fn new(seed: u64, check_table: Arc<CheckTable>) -> Self {
+    fn new(seed: u64) -> Self {
         let mut world = Self {
             cluster: Cluster::of(1),
             dice: seed << 32,
-            published: Handle::new(Arc::clone(&check_table)),
-            check_table,
             down_for: BTreeMap::new(),
             longest: BTreeMap::new(),
         };
@@ -60,10 +39,7 @@ impl World {
         }
         for (user, provider) in [("api", "db"), ("web", "api")] {
             world.cluster.expose(provider, provider);
-            let env = json!([{ "name": "URL", "value": format!("http://{provider}:80") }]);
-            for pod in world.pods_of(user) {
-                world.cluster.pod(&pod)["spec"]["containers"][0]["env"] = env.clone();
-            }
+            world.cluster.set_env(user, &[("URL", &format!("http://{provider}:80"))]);
             if world.roll(0..4) == 0 {
                 world.cluster.deployments.get_mut(user).unwrap()["metadata"]["annotations"] =
                     json!({ "rollcall.dev/depends-on": provider });
@@ -83,23 +59,11 @@ impl World {
         matching.map(|(name, _)| name.clone()).collect()
     }
 
-    fn pods_of(&self, workload: &str) -> Vec<String> {
-        self.pods_where("/metadata/labels/app", workload)
-    }
-
-    /// Lets some of these seconds pass, and publishes the verdicts of each as the hub does.
-    async fn wait(&mut self, seconds: Range<usize>) {
+    /// Lets some of these seconds pass.
+    async fn wait(&mut self, publisher: &Publisher, seconds: Range<usize>) {
         for _ in 0..self.roll(seconds) {
-            sleep(Duration::from_secs(1)).await;
-            let reports = Arc::new(self.cluster.wait(1).reports.clone());
-            let subjects = reports.values().flatten().map(|report| Arc::clone(&report.subject));
-            let unknown =
-                subjects.filter(|subject| self.check_table.instance(subject.id.as_str()).is_none());
-            for found in Instances::new(watch::channel(unknown.collect()).1).instances(&()) {
-                self.check_table.put(found.registration, checks::Source::Config);
-            }
-            self.published.change(|hub| hub.reports = Some(Arc::clone(&reports)));
-            for (service, own) in &*reports {
+            publisher.tick(&mut self.cluster).await;
+            for (service, own) in &self.cluster.reports {
                 let seconds = self.down_for.entry(service.to_string()).or_default();
                 *seconds =
                     if own[0].verdict.condition == Condition::Down { *seconds + 1 } else { 0 };
@@ -120,7 +84,7 @@ impl World {
             return;
         }
         let workload = WORKLOADS[self.roll(0..WORKLOADS.len())];
-        let mut pods = self.pods_of(workload);
+        let mut pods = self.cluster.pods_of(workload);
         if kind == 2 {
             pods.truncate(self.roll(1..3));
         }
@@ -141,53 +105,27 @@ impl World {
         }
     }
 
-    async fn live(&mut self) {
-        self.wait(61..62).await;
+    async fn live(&mut self, publisher: &Publisher) {
+        self.wait(publisher, 61..62).await;
         for _ in 0..self.roll(1..6) {
             self.break_something();
             let longest_pause = [2, 12, 90][self.roll(0..3)];
-            self.wait(0..longest_pause).await;
+            self.wait(publisher, 0..longest_pause).await;
         }
-        self.wait(40..100).await;
+        self.wait(publisher, 40..100).await;
         self.mend();
-        self.wait(150..151).await;
+        self.wait(publisher, 150..151).await;
     }
-}
-
-/// Returns the longest outage of each service in seconds, and the notifications.
-async fn play(seed: u64) -> (BTreeMap<String, u32>, Vec<Notification>) {
-    let check_table = Arc::clone(&testing::World::new(&[], None).observed.check_table);
-    let mut world = World::new(seed, Arc::clone(&check_table));
-    let hub = world.published.clone();
-    hub.change(|hub| hub.id = "hub".into());
-    let _clock = played::begin(Timestamp::from_millis(world.cluster.now));
-    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-    let (services, incidents) = (Arc::new(Services::default()), Incidents::default());
-    let population =
-        Arc::new(Workloads { local: Local::new(Arc::clone(&check_table)), hub: hub.clone() });
-    let observed = Observed::new(check_table, None).with_authority(Some(Arc::new(hub)));
-    let (metrics, heard) = (Daemon::new(), Mutex::new(Vec::new()));
-    let post = |receiver, body| {
-        heard.lock().push(Notification { at: clock::now().millis() - NOW, receiver, body });
-    };
-    tokio::select! {
-        biased;
-        () = world.live() => {}
-        () = services.follow(population, &incidents, &metrics.incidents) => {}
-        () = Box::pin(run_receivers(observed, &incidents, folder.path(), post)) => {}
-    }
-    (world.longest, std::mem::take(&mut *heard.lock()))
 }
 
 #[test]
 fn a_pager_and_alertmanager_hear_of_every_outage_and_of_its_end() {
     let worlds = std::env::var("WORLD_SEEDS").map(|count| count.parse().unwrap());
     for seed in 0..worlds.unwrap_or_else(|_| rollcall_testing::size(3, 30)) {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-        let (longest, heard) = runtime.block_on(Box::pin(play(seed)));
-        let line = |sent: &Notification| format!("{} {} {}", sent.at, sent.receiver, sent.body);
-        let record: Vec<_> = heard.iter().map(line).collect();
+        let mut world = World::new(seed);
+        let heard = hear(world.cluster.now, async |publisher| world.live(publisher).await);
+        let longest = world.longest;
+        let record: Vec<_> = heard.iter().map(Notification::line).collect();
         rollcall_testing::record::write(&format!("hub-{seed}"), &record);
 
         let story = format!("seed {seed}: {longest:?}\n{}", record.join("\n"));

@@ -62,7 +62,8 @@ impl Probes {
         let query = Arc::new(query_for(&format!("kubernetes.default.{domain}"))?);
         let at = |server| Endpoint::new(Host::Ip(IpAddr::from(server)), DNS_PORT);
         let servers = config.nameservers.iter().take(MAX_NAME_SERVERS);
-        let dns: Vec<_> = servers.map(|server| Target::new(Arc::clone(&query), at(server))).collect();
+        let dns: Vec<_> =
+            servers.map(|server| Target::new(Arc::clone(&query), at(server))).collect();
         if dns.is_empty() {
             return None;
         }

@@ -63,5 +63,6 @@ async fn services_are_not_blamed_while_no_other_node_answers() {
         rig.lose(Path::Services, 0, 60).await;
         rig.observe("p", Outcome::Success, 1).await;
     };
-    assert_eq!(rig.run(script).await, ["61:(node)"]);
+    // The peer is reported meanwhile.
+    assert_eq!(rig.run(script).await, ["1:(peer)", "61:(node)"]);
 }

@@ -1,0 +1,49 @@
+//! Finds out whether a workload only fails because something that it needs is starting.
+
+use std::collections::HashSet;
+
+use rollcall_model::Millis;
+
+use super::Surroundings;
+use crate::hub::summary::Key;
+
+/// How much later than its dependents a workload may be found to fail: an interval, and the time to confirm a failure.
+const LAG: Millis = 15_000;
+
+/// Most workloads that are looked at for one failure.
+const MAX_VISITED: usize = 64;
+
+impl<'a> Surroundings<'a> {
+    /// Whether a workload that it needs excuses it: directly, or through others that have failed too, or may yet be found to.
+    pub(super) fn is_excused(&self, key: &'a Key, now: Millis) -> bool {
+        let Some(own) = self.tracker(key) else { return false };
+        let is_fresh = own.failed_at().is_some_and(|at| (now - at).abs() < LAG);
+        let mut seen = HashSet::from([key]);
+        let mut pending = vec![key];
+        while let Some(dependent) = pending.pop()
+            && seen.len() <= MAX_VISITED
+        {
+            for providers in self.needs_of(dependent) {
+                let mut trackers = providers.iter().filter_map(|key| self.tracker(key));
+                // One workload that has served all along is enough for a Service.
+                let has_faltered = trackers.clone().all(|tracker| tracker.has_faltered(now));
+                if has_faltered && trackers.any(|tracker| tracker.excuses(own, now)) {
+                    return true;
+                }
+                if has_faltered || is_fresh {
+                    pending.extend(providers.into_iter().filter(|key| seen.insert(key)));
+                }
+            }
+        }
+        false
+    }
+
+    /// For each Service that a workload names, the workloads behind that; and each workload that it declares.
+    fn needs_of(&self, key: &Key) -> Vec<Vec<&'a Key>> {
+        let workloads = self.workloads;
+        let Some(workload) = workloads.all.get(key) else { return Vec::new() };
+        let behind = |service| workloads.behind(service).map(|(key, _)| key).collect();
+        let named = self.mentions_by(workload).map(|mention| behind(mention.reference.service));
+        named.chain(workloads.declared_by(workload).into_iter().map(|key| vec![key])).collect()
+    }
+}
