@@ -36,13 +36,14 @@ route:
       repeat_interval: 50s
     # The daemon has confirmed the failure. The wait only gathers alerts that are sent together.
     # Services that fail for a common cause, such as a dead host, have the same `incident`, and
-    # are one page for each receiver, whatever their namespaces.
+    # are one page for each receiver, whatever their namespaces. So have lost nodes and the
+    # workloads that they take down.
     - matchers:
-        - alertname="RollcallCheckDown"
+        - alertname=~"RollcallCheckDown|RollcallNodeLost"
         - severity="critical"
         - incident=~".+"
       receiver: page
-      group_by: [alertname, incident]
+      group_by: [incident]
       group_wait: 2s
       # An alert about a service has the service's labels, and in Kubernetes its namespace. Add a
       # route by either for each team. Alerts about nodes and agents have neither.
@@ -62,8 +63,8 @@ route:
       group_by: [alertname, namespace, service_name, rollcall_test]
       group_wait: 2s
       routes: *teams
-    # Nodes that are lost together are one page. Kubernetes notices each by its own heartbeat, up to
-    # 15 s apart.
+    # Nodes that are lost together are one page even without an `incident`, as from a hub of an
+    # earlier release. Kubernetes notices each by its own heartbeat, up to 15 s apart.
     - matchers:
         - alertname="RollcallNodeLost"
       receiver: page

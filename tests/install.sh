@@ -37,7 +37,7 @@ needs() {
         control-plane)
             echo "$network" openssl conda:{control-plane,helm} pypi:PyYAML
             ;;
-        agents | hub | hub-workloads | hub-reports | hub-nodes | upgrade-hub)
+        agents | hub | hub-workloads | hub-reports | hub-nodes | hub-spanning | upgrade-hub)
             echo "$(needs control-plane)" git jq nft iptables "$monitoring" conda:prometheus script:nodes
             ;;
         drill | drill-smoke) echo "$network $monitoring" python3 etcd faketime redis-server nginx nft ;;

@@ -364,17 +364,19 @@ AVAILABLE = {"check": "available", "protocol": "kubernetes"}
 
 def workloads() -> None:
     """A ticket that a page replaces does not end as a recovery."""
-    why, team = "1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
+    why, team = "till.shop: 1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
     hint = "Pod till-1 is on n1. See kubectl -n shop logs till-1 -c till --previous"
     said = {"cause": why, "pods": "till-1, till-2", "hint": hint}
     ticket = ("RollcallWorkloadDegraded", "warning", "till.shop", team)
     post([of_hub(*ticket, **said)])
-    expect("[warning] shop/till.shop is degraded", "Why: 1 of 3 pods", "Pods: ", "till-1, till-2")
+    expect("[warning] till.shop is degraded", f"Why: {why}", "Pods: ", "till-1, till-2")
     down = of_hub("RollcallCheckDown", "critical", "till.shop", team | AVAILABLE, **said)
     post([down, ended(of_hub(*ticket, closed_by="page", **said), 60)])
-    got = expect("[critical] shop/till.shop is down", f"Why: {why}", "till-1, till-2", hint)
+    got = expect("[critical] till.shop is down", f"Why: {why}", "till-1, till-2", hint)
     require(got["slack"].title.endswith("is down"), "the hub's only check is in the title")
-    got = expect("[escalated] shop/till.shop was degraded for 1m0s")
+    news = "[critical] till.shop is down: container till is in a crash loop"
+    require(got["pagerduty"].title == news, f"PagerDuty's summary is not {news}")
+    got = expect("[escalated] till.shop was degraded for 1m0s")
     require(got["slack"].level == "warning", "a page has the colour of a recovery")
     require(all(hint not in it.text for it in got.values()), "an end says where to look")
 
@@ -398,6 +400,12 @@ def nodes() -> None:
     post([*lost, *others])
     expect("[critical] 2 nodes are lost", "n1", "n2")
     expect("[critical] n2: RollcallNodeUnreachable")
+
+    same = {"incident": "5be1c07a94"}
+    node = of_hub("RollcallNodeLost", "critical", "n3.node", {"node": "n3"} | same)
+    down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same) for it in ("api.a", "db.a")]
+    post([node, *down])
+    expect("[critical] node n3 is lost, and with it 2 services", "api.a", "db.a")
     post([of_hub("RollcallNodeLost", "warning", "n0.node", {"node": "n0"})])
     expect("[warning] node n0 is lost")
     require(all("RollcallAbstaining" not in it.title for it in messages), "an agent is not muted")

@@ -69,6 +69,7 @@ kubernetes    2 hub             build  the hub's notifications for workloads tha
 hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
 hub-reports   1 hub-reports     build  every scene of the agents' reports, with direct alerts and without
 hub-nodes     1 hub-nodes       build  the hub through lost nodes and fail-over
+hub-spanning  1 hub-spanning    build  outages that span workloads: one ring each, and its root
 upgrade       1 upgrade-hub     build  from the last release's chart and image
 upgrade       2 upgrade-cluster build  a rolling upgrade of a cluster on etcd, from the last release
 faults        1 faults          build  long rounds of kills, power cuts and faults in a cluster
@@ -399,6 +400,8 @@ stage_hub-workloads() { stage_hub --workloads; }
 stage_hub-reports() { stage_hub --reports; }
 
 stage_hub-nodes() { stage_hub --nodes; }
+
+stage_hub-spanning() { stage_hub --spanning; }
 
 # --- Releases -----------------------------------------------------------------------------
 

@@ -124,7 +124,7 @@ class Receiver:
 
 def describe(notification):
     """The alert's name, and `resolved` or what it is about according to whom."""
-    name, parts = notification["groupLabels"]["alertname"], []
+    name, parts = notification["commonLabels"]["alertname"], []
     if notification["status"] == "resolved":
         closed_by = notification["commonAnnotations"].get("closed_by")
         return f"{name} closed by {closed_by}" if closed_by else f"{name} resolved"

@@ -7,18 +7,20 @@
 #   tests/kubernetes/hub.sh BINARY --workloads  workloads, Services and certificates that fail or change; teams
 #   tests/kubernetes/hub.sh BINARY --reports    agents that are restarted, cut off, forged or without a hub
 #   tests/kubernetes/hub.sh BINARY --nodes      lost DNS, nodes and hubs, a lost API server; the dashboard
+#   tests/kubernetes/hub.sh BINARY --spanning   outages that span workloads, each of which must ring once
 #   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/previous.sh builds
 #   tests/kubernetes/hub.sh BINARY SCENE...     these functions of hub_stage.py's modules
 #
 # All but the first also play to a second release, which leaves its alerts to the rules. The scene
 # `teams` plays only to a release of values-teams.yaml.
 # PREVIOUS_BINARY names the last release's binary. KEEP_CLUSTER=1 leaves the cluster running. Logs
-# are in target/kubernetes/STAGE: hub, hub-workloads, hub-reports, hub-nodes or upgrade-hub.
+# are in target/kubernetes/STAGE: hub, hub-workloads, hub-reports, hub-nodes, hub-spanning or
+# upgrade-hub.
 set -euo pipefail
 export LC_ALL=C
 
 usage() {
-    echo "usage: $0 BINARY [--workloads | --reports | --nodes | --upgrade | SCENE...]" >&2
+    echo "usage: $0 BINARY [--workloads | --reports | --nodes | --spanning | --upgrade | SCENE...]" >&2
     exit 2
 }
 
@@ -26,7 +28,7 @@ usage() {
 binary=$(readlink -m -- "$1")
 shift
 case $* in
-    --workloads | --reports | --nodes) stage=hub-${1#--} ;;
+    --workloads | --reports | --nodes | --spanning) stage=hub-${1#--} ;;
     --upgrade) stage=upgrade-hub ;;
     *-*) usage ;;
     *) stage=hub ;;

@@ -215,14 +215,14 @@ def new_image():
     mend(pod, "deep")
 
 
-def client(name, server, env=(), annotations=None):
+def client(name, server, env=(), **more):
     """It is ready for as long as it reaches the Service `server`. kubelet adds its address."""
     address = f"${server.upper().replace('-', '_')}_SERVICE_HOST"
     check = f"timeout 3 wget -q -O /dev/null http://{address}/"
     loop = f"while sleep 2; do {check} && echo ok >/www/healthz || rm -f /www/healthz; done &"
     env = [*container()["env"], *({"name": key, "value": it} for key, it in env)]
     command = ["sh", "-c", f"{loop}\n{SERVER}"]
-    deploy(name, annotations=annotations, command=command, env=env)
+    deploy(name, command=command, env=env, **more)
 
 
 def await_clients(*names):

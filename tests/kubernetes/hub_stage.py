@@ -12,6 +12,7 @@ import dashboard
 import hub_networks
 import hub_nodes
 import hub_reports
+import hub_spanning
 import hub_teams
 import hub_workloads
 import monitoring
@@ -43,7 +44,7 @@ AT_ONCE = 3
 # The scenes of a round run side by side. Their workloads are cleared away before the next.
 ROUNDS = hub_workloads.ALL, hub_reports.SIDE_BY_SIDE
 SIDE_BY_SIDE = tuple(scene for scenes in ROUNDS for scene in scenes)
-ALONE = *hub_reports.ALONE, *hub_networks.SCENES, *hub_nodes.SCENES
+ALONE = *hub_reports.ALONE, *hub_networks.SCENES, *hub_nodes.SCENES, *hub_spanning.SCENES
 SHORT = *hub_workloads.SHORT, *hub_reports.SHORT
 
 # The workload whose page is open throughout the upgrade, and the seconds between its chat's reminders.
@@ -70,6 +71,11 @@ def chats():
     return [it | {"format": "template", "template": told.TEMPLATE} for it in hooks]
 
 
+def pager():
+    hook = {"format": "pagerduty", "url": told.PAGER_URL, "routing_key": "0" * 32}
+    return hook | {"services": ["span-*", "node3.node"]}
+
+
 def values_of(release):
     config = {"kubernetes": {"namespaces": ["shop"]}}
     config["services"] = [hub_reports.external_service()]
@@ -81,7 +87,7 @@ def values_of(release):
     variable = {"name": "SSL_CERT_FILE", "value": "/secrets/authority/ca.crt"}
     values |= {"secrets": ["authority"], "extraEnv": [variable]}
     if release == DIRECT:
-        config |= {"alertmanagers": [f"http://{ADDRESS}:9093"], "webhooks": chats()}
+        config |= {"alertmanagers": [f"http://{ADDRESS}:9093"], "webhooks": [*chats(), pager()]}
         values |= {"secrets": ["authority", "chat"], "dashboards": {"enabled": True}}
     return values
 
@@ -261,6 +267,7 @@ def choose(arguments):
         "--workloads": (*SIDE_BY_SIDE, hub_teams.teams),
         "--reports": hub_reports.ALONE,
         "--nodes": (*hub_networks.SCENES, *hub_nodes.SCENES),
+        "--spanning": hub_spanning.SCENES,
         # The upgraded hub must page, by what kubelet says and by the agents' reports.
         "--upgrade": (upgrade, hub_workloads.all_fail, hub_reports.new_image),
     }

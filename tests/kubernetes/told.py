@@ -3,17 +3,19 @@
 import base64
 import gzip
 import json
+import re
 import threading
 import time
 from contextlib import contextmanager
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from lab import ADDRESS, WORK, expect, fetch, until
+from lab import ADDRESS, WORK, call, expect, fetch, path, until
 from monitoring import ALERTMANAGER, messages
 
 PAGE, TICKET, NODE = "RollcallCheckDown", "RollcallWorkloadDegraded", "RollcallNodeLost"
 CHAT_PORT = 9100
+PAGER_URL = f"http://{ADDRESS}:{CHAT_PORT}/pager"
 TEMPLATE = (
     '{"event": {{ event }}, "title": {{ title }}, "text": {{ text }}, "key": {{ key }},'
     ' "node": {{ node }}}'
@@ -31,10 +33,14 @@ due_direct = set()
 # By chat, the services that fail with the first one. An update may name those that were found later.
 followers = {}
 chats = []
+# The events that the stand-in for PagerDuty has got.
+pager = []
 # The names of all chats.
 chat_names = set()
 # When each alert has reached the Alertmanager of the direct release, by its fingerprint.
 arrivals = {}
+# When the hubs of the direct release were last seen not to call each service down, before they did.
+verdicts = {}
 # Until when `keep_firing_for` holds an alert whose cause has gone.
 held_until = 0
 
@@ -43,10 +49,13 @@ class Chat(BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         name = self.path.strip("/")
-        # Every chat hears of that, beside the outage of its own scene.
-        if "the Kubernetes API server" in message["title"]:
-            name = about_api_server(name)
-        chats.append(message | {"at": time.time(), "chat": name})
+        if name == "pager":
+            pager.append(message | {"at": time.time()})
+        else:
+            # Every chat hears of that, beside the outage of its own scene.
+            if "the Kubernetes API server" in message["title"]:
+                name = about_api_server(name)
+            chats.append(message | {"at": time.time(), "chat": name})
         self.send_response(200)
         self.end_headers()
 
@@ -63,9 +72,34 @@ def note_arrivals():
         time.sleep(1)
 
 
+def hub_addresses():
+    status, text = call("GET", path("pods", DIRECT))
+    pods = json.loads(text)["items"] if status == 200 else []
+    hubs = (it for it in pods if it["metadata"]["name"].startswith("rollcall-hub-"))
+    return [it["status"]["podIP"] for it in hubs if "podIP" in it["status"]]
+
+
+def note_verdicts():
+    """The annotation `since` dates an outage from the loss, so the time of the verdict has to be watched."""
+    down = re.compile(r'^rollcall_workload_condition\S*service_name="([^"]+)".*condition="down"', re.MULTILINE)
+    leader, looked = None, time.time()
+    while True:
+        began = time.time()
+        for address in [leader] if leader else hub_addresses():
+            _, text = fetch(f"http://{address}:9850/metrics")
+            leader = address if "rollcall_hub_leader 1" in text else None
+            if leader:
+                for service in down.findall(text):
+                    verdicts.setdefault(service, looked)
+                looked = began
+                break
+        time.sleep(0.5 if leader else 2)
+
+
 @contextmanager
 def listening():
-    threading.Thread(target=note_arrivals, daemon=True).start()
+    for watcher in note_arrivals, note_verdicts:
+        threading.Thread(target=watcher, daemon=True).start()
     with ThreadingHTTPServer((ADDRESS, CHAT_PORT), Chat) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
@@ -154,15 +188,16 @@ def message(name, *words, events=("opened", "ended")):
 
 
 def delays(page, first_message):
-    """Seconds from the verdict to both. The time of the verdict is cut to a whole second.
+    """Seconds from the verdict to both. The verdict is taken to be as early as it can have been.
 
     Alertmanager keeps an alert that joins an open page for its `group_interval`, so its arrival there counts.
     """
-    since = datetime.fromisoformat(page["annotations"]["since"])
+    service = page["labels"]["service_name"]
+    since = until(f"the verdict on {service}", lambda: verdicts.get(service))
     at = page["at"]
     if page["joins"]:
         at = min(at, arrivals.get(page["fingerprint"], at))
-    return [round(each - since.timestamp(), 1) for each in (at, first_message["at"])]
+    return [round(each - since, 1) for each in (at, first_message["at"])]
 
 
 def states():

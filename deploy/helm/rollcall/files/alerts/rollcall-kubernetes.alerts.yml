@@ -412,16 +412,24 @@ groups:
             $labels.job $labels.service_name | query }}{{ first . | label "runbook_url" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallWorkloadDegraded.md'
 
-      # It ends 90 s after the node has returned or was deleted, since the alerts that it mutes end later.
+      # It ends 90 s after the node has returned or was deleted, since the alerts that it mutes end later. It gets its
+      # `incident` as the page of a workload does.
       - alert: RollcallNodeLost
         expr: |
-          group by (job, service_name, node) (
+          group by (job, service_name, node, incident) (
             label_replace(
               service:rollcall_hub_due:group{condition="lost"}
               or
               max_over_time(service:rollcall_hub_verdict:group{condition="lost"}[90s])
               and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"},
             "node", "$1", "target_node", "(.+)")
+            * on (job, service_name) group_left (incident)
+            topk by (job, service_name) (1,
+              ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"}
+              or on (job, service_name) rollcall_workload_incident * on (job, instance) group_left () rollcall_hub_leader
+              or on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="critical"}
+              or on (job, service_name) service:rollcall_hub_due:group
+            )
             or
             max_over_time(ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"}[125s])
             unless on (job, node) ALERTS{alertname="RollcallNodeLost", severity="critical"}
