@@ -66,13 +66,14 @@ def chats():
     ]
     hooks[-1]["remind_every"] = f"{REMINDERS}s"
     from_secret = hooks[names.index("all-fail")]
-    create_secret(DIRECT, "chat", {"url": from_secret.pop("url")})
+    create_secret(DIRECT, "chat", {"url": from_secret.pop("url"), "key": "0" * 32})
     from_secret["url_file"] = "/secrets/chat/url"
     return [it | {"format": "template", "template": told.TEMPLATE} for it in hooks]
 
 
 def pager():
-    hook = {"format": "pagerduty", "url": told.PAGER_URL, "routing_key": "0" * 32}
+    hook = {"format": "pagerduty", "url": told.PAGER_URL}
+    hook["routing_key_file"] = "/secrets/chat/key"
     return hook | {"services": ["span-*", "node3.node"]}
 
 

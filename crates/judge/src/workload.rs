@@ -28,7 +28,7 @@ pub mod warning;
 pub use self::{
     circumstances::{Need, Ties},
     input::{Context, Controller, Demand, Kind, ReplicaFailure, Run},
-    timing::{FAILED_JOB, MINUTE, STEADY},
+    timing::{FAILED_JOB, LAG, MINUTE, STEADY},
     tracker::Tracker,
     verdict::{Condition, Evidence, Example, Link, Log, Tally, Verdict},
 };

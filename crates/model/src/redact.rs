@@ -22,24 +22,39 @@ static QUOTATION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("it is valid")
 });
 
-/// The forms in which logs have credentials. In each, the only group is the secret.
-static CREDENTIAL: LazyLock<Regex> = LazyLock::new(|| {
-    let name = "(?i-u:pass(?:word|wd)?|pwd|secret|token|(?:api|access|secret|account)[_-]?key|sig(?:nature)?)";
-    let forms = [
-        // The password in a URL may have any character, since such a mistake is a reason to log the URL.
-        r"://[^ \t\r\n:/@]*:([^ \t\r\n]+)@",
-        r"://([A-Za-z0-9_.~-]{16,})@",
-        r#":([^ \t\r\n"']+)@(?:tcp|unix)\("#,
-        &format!(r#"{name}=(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#),
-        &format!(r#"{name}["'] ?: ?["']([^"']+)"#),
-        "(?:Bearer|Basic) ([A-Za-z0-9+/._=-]{16,})",
-    ];
-    Regex::new(&forms.join("|")).expect("it is valid")
+/// The forms in which logs have passwords. In each, the only group is the secret.
+static PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
+    // The password in a URL may have any character, since such a mistake is a reason to log the URL.
+    let in_address = [r"://[^ \t\r\n:/@]*:([^ \t\r\n]+)@", r#":([^ \t\r\n"']+)@(?:tcp|unix)\("#];
+    forms("pass(?:word|wd)?|pwd", &in_address)
 });
 
+/// The same for keys and tokens.
+static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+    let bare = ["://([A-Za-z0-9_.~-]{16,})@", "(?:Bearer|Basic) ([A-Za-z0-9+/._=-]{16,})"];
+    forms("secret|token|(?:api|access|secret|account)[_-]?key|sig(?:nature)?", &bare)
+});
+
+/// Matches the `others`, and the value of a setting or of a JSON key whose name ends in one of the `names`.
+fn forms(names: &str, others: &[&str]) -> Regex {
+    let assigned = format!(r#"(?i-u:{names})=(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#);
+    let in_json = format!(r#"(?i-u:{names})["'] ?: ?["']([^"']+)"#);
+    Regex::new(&[&others.join("|"), &assigned, &in_json].map(String::as_str).join("|"))
+        .expect("it is valid")
+}
+
 /// Another program's text, without the credentials that can be told by their form. Call it before the text is cut.
-pub fn credentials(text: &str) -> Cow<'_, str> {
-    CREDENTIAL.replace_all(text, |found: &Captures<'_>| {
+pub fn credentials(text: &str) -> String {
+    hide(&TOKEN, &passwords(text)).into_owned()
+}
+
+/// The same, but only for passwords.
+pub fn passwords(text: &str) -> Cow<'_, str> {
+    hide(&PASSWORD, text)
+}
+
+fn hide<'a>(forms: &Regex, text: &'a str) -> Cow<'a, str> {
+    forms.replace_all(text, |found: &Captures<'_>| {
         let mut groups = found.iter().flatten();
         let (Some(whole), Some(secret)) = (groups.next(), groups.next()) else {
             return found[0].to_owned();
@@ -121,7 +136,7 @@ mod tests {
         ] {
             for secret in ["hunter2", "p@s/s:w0rd"] {
                 let logged = form.replace("SECRET", secret);
-                let shown = credentials(&logged).into_owned();
+                let shown = credentials(&logged);
                 assert!(!shown.contains("w0rd") && !shown.contains("hunter"), "{shown}");
             }
             assert_eq!(credentials(&form.replace("SECRET", "a1")), form.replace("SECRET", HIDDEN));

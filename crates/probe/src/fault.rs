@@ -215,10 +215,10 @@ pub(super) fn printable(bytes: &[u8], limit: usize) -> String {
     shown
 }
 
-/// The same for a target's own explanation of its failure, which may show the credentials of what it depends on.
+/// The same for a target's own explanation of its failure, which may show the password of what it depends on.
 pub(super) fn quotable(bytes: &[u8], limit: usize) -> String {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4 * (limit + 1))]);
-    printable(rollcall_model::redact::credentials(&text).as_bytes(), limit)
+    printable(rollcall_model::redact::passwords(&text).as_bytes(), limit)
 }
 
 /// Replaces characters that a terminal would interpret or a reader would not see. A replacement

@@ -298,6 +298,9 @@ fn shorten(said: &str) -> String {
 /// A detail without what was probed, what was expected, and markup.
 fn of_detail(detail: &str) -> String {
     let (own, _) = split_at_quotation(detail);
+    if let Some(words) = words_in_binary(own) {
+        return format!("unexpected response: {words}");
+    }
 
     // An error speaks for itself, but `200 OK` does not.
     let is_error = own.starts_with(['4', '5']);
@@ -320,6 +323,13 @@ fn of_detail(detail: &str) -> String {
         Some(said) if said.contains(own) => said.to_owned(),
         Some(said) => format!("{own}: {said}"),
     }
+}
+
+/// The longest phrase in a binary response that is not the expected one. Its other bytes are shown as question marks.
+fn words_in_binary(finding: &str) -> Option<&str> {
+    let (_, response) = finding.split_once("; got \"").filter(|(_, got)| got.contains("??"))?;
+    let phrases = response.trim_end_matches('"').split('?').filter(|piece| piece.contains(' '));
+    phrases.max_by_key(|phrase| phrase.len())
 }
 
 /// A detail without what was probed at its beginning, such as `GET http://10.0.0.1/` or `TCP 10.0.0.1:80`.
@@ -369,6 +379,11 @@ mod tests {
             ),
             (status, "GET http://a/: 200 OK; expected 401; no body".into(), "200 OK; expected 401"),
             (None, "disk full: /var".into(), "disk full: /var"),
+            (
+                body,
+                "TCP a:1: it is wrong; expected /^R/; got \"E???U?C53300?too many clients?Fproc.c\"".into(),
+                "unexpected response: too many clients",
+            ),
             (Some(Reason::TimeoutConnect), "TCP a:1: timed out".into(), "connection timed out"),
             (
                 Some(Reason::TlsExpired),

@@ -10,6 +10,9 @@ pub const STEADY: Millis = 10_000;
 /// How long agents take to probe all pods of a workload: a default interval, and its jitter.
 pub(super) const ROUND: Millis = 11_000;
 
+/// How much later than its dependents a workload may be found to fail: an interval, and the time to confirm a failure.
+pub const LAG: Millis = 15_000;
+
 /// For how long a Job that has failed is degraded.
 pub const FAILED_JOB: Millis = 60 * MINUTE;
 

@@ -114,10 +114,11 @@ impl Owner {
         let meta = object.meta();
         let namespace = meta.namespace.as_deref().filter(|namespace| config.selects(namespace))?;
         let none = BTreeMap::new();
-        let on_template = template.metadata.as_ref().and_then(|meta| meta.annotations.as_ref());
-        let on_template = on_template.unwrap_or(&none);
-        let mut own = Annotations::of_controller(object.annotations(), on_template);
-        let of_pods = Annotations::read(annotations::Kind::Pod, on_template);
+        let template_annotations =
+            template.metadata.as_ref().and_then(|meta| meta.annotations.as_ref());
+        let template_annotations = template_annotations.unwrap_or(&none);
+        let mut own = Annotations::of_controller(object.annotations(), template_annotations);
+        let of_pods = Annotations::read(annotations::Kind::Pod, template_annotations);
         let problems = Problems::of(object, annotations::Kind::Pod, mem::take(&mut own.problems));
         let key = Key::new(namespace, meta.name.as_deref()?, &K::kind(&()));
         let labels = template.metadata.as_ref().and_then(|meta| meta.labels.as_ref());

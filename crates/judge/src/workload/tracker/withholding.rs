@@ -10,7 +10,7 @@ use crate::workload::{
     input::{Context, Controller},
     pod::{BACK_OFF, Pod},
     survey::Survey,
-    timing::MINUTE,
+    timing::{LAG, MINUTE},
     verdict::Condition,
 };
 
@@ -60,7 +60,7 @@ impl Tracker {
         let example = dependent.verdict.evidence.example.as_ref();
         let crashes = example.is_some_and(|example| example.log.is_some());
         let back_off = if crashes { (seen - since).min(BACK_OFF) } else { 0 };
-        since <= failed_at && (now - seen).abs() < AFTERMATH + back_off
+        since <= failed_at + LAG && (now - seen).abs() < AFTERMATH + back_off
     }
 
     /// Whether pods of it have been out so recently that a dependent may still suffer from that.

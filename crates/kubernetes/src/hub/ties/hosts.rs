@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::HashMap};
 
 use arcstr::ArcStr;
 
-use rollcall_judge::workload::{Link, MINUTE, Need};
+use rollcall_judge::workload::{Link, MINUTE, Need, Tracker};
 use rollcall_model::Millis;
 
 use super::{Surroundings, place_of};
@@ -68,7 +68,7 @@ impl<'a> Hosts<'a> {
             if named.is_empty() {
                 continue;
             }
-            let failed_at = surroundings.tracker(key).and_then(|tracker| tracker.failed_at());
+            let failed_at = surroundings.tracker(key).and_then(Tracker::failed_at);
             let failed_at = failed_at.filter(|at| !surroundings.is_explained(key, *at));
             for host in &named {
                 let namers = hosts.namers.entry(&host.name).or_default();
