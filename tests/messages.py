@@ -406,6 +406,8 @@ def nodes() -> None:
     down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same) for it in ("api.a", "db.a")]
     post([node, *down])
     expect("[critical] node n3 is lost, and with it 2 services", "api.a", "db.a")
+    post([ended(node, 60)])
+    expect("[critical] 2 services are down", "api.a", "db.a")
     post([of_hub("RollcallNodeLost", "warning", "n0.node", {"node": "n0"})])
     expect("[warning] node n0 is lost")
     require(all("RollcallAbstaining" not in it.title for it in messages), "an agent is not muted")

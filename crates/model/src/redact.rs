@@ -25,7 +25,7 @@ static QUOTATION: LazyLock<Regex> = LazyLock::new(|| {
 /// The forms in which logs have passwords. In each, the only group is the secret.
 static PASSWORD: LazyLock<Regex> = LazyLock::new(|| {
     // The password in a URL may have any character, since such a mistake is a reason to log the URL.
-    let in_address = [r"://[^ \t\r\n:/@]*:([^ \t\r\n]+)@", r#":([^ \t\r\n"']+)@(?:tcp|unix)\("#];
+    let in_address = [r"://[^ \t\r\n:/]*:([^ \t\r\n]+)@", r#":([^ \t\r\n"']+)@(?:tcp|unix)\("#];
     forms("pass(?:word|wd)?|pwd", &in_address)
 });
 
@@ -127,6 +127,7 @@ mod tests {
         for form in [
             "cannot connect to postgres://app:SECRET@db:5432/shop: refused",
             "redis://:SECRET@redis",
+            "smtp://me@example.org:SECRET@smtp.example.org",
             "dial app:SECRET@tcp(db:3306)/shop",
             "host=db password=SECRET dbname=shop",
             "Server=db;Pwd=SECRET;User=app",

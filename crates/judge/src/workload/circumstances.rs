@@ -18,7 +18,9 @@ use crate::page::timing::RELAPSE;
 const ROLLOUT_WITHIN: Millis = 30 * MINUTE;
 const OUTAGE_WITHIN: Millis = 10 * MINUTE;
 
-/// How long after it an outage may be noticed that has caused it. Kubernetes needs almost a minute for a dead node.
+/// How long after it an outage may be noticed that has caused it. kubelet needs three probes for a pod, and Kubernetes
+/// almost a minute for a dead node.
+const POD_NOTICED_WITHIN: Millis = 40_000;
 const NOTICED_WITHIN: Millis = 75_000;
 
 /// Times that differ by less are not told apart.
@@ -70,12 +72,20 @@ pub struct Need {
     pub statement: String,
     pub link: Link,
     pub out_since: Millis,
+    /// Whether it has gone with a node.
+    pub is_of_node: bool,
 }
 
 impl Need {
     /// Whether it is one outage with a failure at that time. An older one is only worth a mention.
     pub const fn explains(&self, failed_at: Millis) -> bool {
-        failed_at - self.out_since <= RELAPSE
+        failed_at - self.out_since <= RELAPSE && !self.is_later_than(failed_at)
+    }
+
+    /// Whether it is too late to have caused a failure at that time. It may be a restart that was meant as a remedy.
+    const fn is_later_than(&self, failed_at: Millis) -> bool {
+        let lag = if self.is_of_node { NOTICED_WITHIN } else { POD_NOTICED_WITHIN };
+        self.out_since - failed_at > lag
     }
 }
 
@@ -134,6 +144,12 @@ impl Circumstances {
         Some(self.began? - self.withheld)
     }
 
+    /// Whether a failure at that time has closely followed a rollout, or has been tied to a known outage.
+    pub(super) fn explain(&self, failed_at: Millis) -> bool {
+        self.rollout.as_ref().is_some_and(|rollout| failed_at - rollout.at <= RELAPSE)
+            || self.link.as_ref().is_some_and(Link::follows_known_outage)
+    }
+
     pub(super) fn awaits_needs(&self, now: Millis) -> bool {
         self.began.is_some_and(|began| (now - began).abs() <= NOTICED_WITHIN)
     }
@@ -144,7 +160,9 @@ impl Circumstances {
         if self.link.is_none() {
             self.link = group.map(|group| Link { group, summary: None });
         }
-        let recent = needs.into_iter().filter(|need| began - need.out_since <= OUTAGE_WITHIN);
+        let recent = needs
+            .into_iter()
+            .filter(|need| began - need.out_since <= OUTAGE_WITHIN && !need.is_later_than(began));
         let first = recent.min_by_key(|need| (!need.explains(began), need.out_since));
         let Some(first) = first else { return };
         let age = began - first.out_since;

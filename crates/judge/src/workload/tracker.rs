@@ -68,7 +68,7 @@ pub struct Tracker {
     is_batch: bool,
     #[serde(skip)]
     interruption: Option<Interruption>,
-    /// Since when a worse condition has been withheld, while its trouble lasts.
+    /// Since when a worse condition has been withheld, until it has recovered from that.
     #[serde(skip)]
     withheld_since: Option<Millis>,
 }
@@ -205,7 +205,9 @@ impl Tracker {
         if is_withheld {
             condition = self.verdict.condition;
             self.withheld_since.get_or_insert(since);
-        } else if !self.trouble.is_running() {
+        } else if condition <= self.verdict.condition
+            && (survey.is_up_again() || !self.trouble.is_running())
+        {
             self.withheld_since = None;
         }
         let serves_nothing = survey.tally.serving == 0 && !survey.is_batch;

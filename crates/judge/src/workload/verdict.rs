@@ -121,6 +121,10 @@ impl Link {
     pub fn suspecting(group: ArcStr, suspect: &str) -> Self {
         Self { group, summary: Some(arcstr::format!("{suspect}{IS_SUSPECT}")) }
     }
+
+    pub(super) fn follows_known_outage(&self) -> bool {
+        self.summary.as_ref().is_some_and(|summary| !summary.ends_with(IS_SUSPECT))
+    }
 }
 
 impl Tally {

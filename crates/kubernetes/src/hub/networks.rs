@@ -224,7 +224,7 @@ impl Networks {
             let whose = if is_wide { "the cluster" } else { node };
             let statement = format!("{whose}'s {} went down", words(path).name);
             let link = Link { group: GROUP, summary: Some(statement.as_str().into()) };
-            Some(Need { statement, link, out_since: first.since })
+            Some(Need { statement, link, out_since: first.since, is_of_node: false })
         })
     }
 

@@ -33,11 +33,13 @@ static OF_HOST: LazyLock<Regex> = LazyLock::new(|| {
     regex("(?i-u)(?:host|hostname|addr|address|server|service|url|uri|endpoint|broker|upstream)s?$")
 });
 
+static OF_SECRET: LazyLock<Regex> = LazyLock::new(|| regex("(?i-u)pass|pwd|secret|token|key"));
+
 /// The names of variables that say where traces, metrics and errors go. No program fails without such a host, and often
 /// all name the same.
 static OF_TELEMETRY: LazyLock<Regex> = LazyLock::new(|| {
     regex(
-        r"(?i-u)otel|otlp|jaeger|zipkin|sentry|statsd|datadog|^dd_|new_?relic|apm|trac(?:e|ing)|metrics|telemetry",
+        r"(?i-u)otel|otlp|jaeger|zipkin|sentry|statsd|datadog|^dd_|new_?relic|(?:^|_)apm_|trac(?:e|ing)|metrics|telemetry",
     )
 });
 
@@ -79,6 +81,10 @@ fn regex(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a valid pattern")
 }
 
+pub(super) fn is_for_telemetry(variable: Option<&ArcStr>) -> bool {
+    variable.is_some_and(|variable| OF_TELEMETRY.is_match(variable))
+}
+
 pub(super) fn service_key(namespace: &str, name: &str) -> u64 {
     hash::check(namespace, name)
 }
@@ -115,7 +121,7 @@ impl References {
             }
         }
         if let Some(name) = candidate.name(namespace)
-            && variable.as_ref().is_none_or(|variable| !OF_TELEMETRY.is_match(variable))
+            && !is_for_telemetry(variable.as_ref())
             && self.hosts.iter().all(|known| known.name != name)
             && self.hosts.len() < MAX_REFERENCES
         {
@@ -146,14 +152,27 @@ impl Candidate<'_> {
 
 /// The hosts in a value that has no credentials.
 fn candidates<'a>(variable: Option<&str>, value: &'a str) -> Vec<Candidate<'a>> {
+    // The name of a variable says nothing about the single words of a connection string.
+    let is_plain = !value.contains(['=', '"', '\'', '/']);
     let words = value.split([',', ';', ' ', '\n', '"', '\'']);
     let hosts = words.filter_map(|word| {
         let found = ADDRESS.captures(word)?;
         let host = found.name("host")?.as_str();
         let name = found.name("key").map(|key| key.as_str()).or(variable);
-        let is_certain = found.name("scheme").or(found.name("port")).is_some()
-            || name.is_some_and(|name| OF_HOST.is_match(name));
-        (is_certain || host.contains('.')).then_some(Candidate { host, is_certain })
+        let scheme = found.name("scheme").map(|scheme| scheme.as_str());
+        let has_port = found.name("port").is_some();
+        let is_for_host = name.is_some_and(|name| OF_HOST.is_match(name));
+        if !(scheme.is_some() || has_port || is_for_host || host.contains('.')) {
+            return None;
+        }
+        // A bare `//` stands where credentials have been cut off, and what follows may be the rest of a password.
+        let is_certain = if is_for_host && (found.name("key").is_some() || is_plain) {
+            true
+        } else {
+            (has_port || scheme.is_some_and(|scheme| scheme != "//"))
+                && name.is_none_or(|name| is_for_host || !OF_SECRET.is_match(name))
+        };
+        Some(Candidate { host, is_certain })
     });
     hosts.collect()
 }

@@ -3,8 +3,8 @@
 //! `excuses` and `hosts` may have its verdict wait: for a dependency that is starting, or for others that name the same host.
 
 use std::{
-    cell::OnceCell,
-    collections::{BTreeMap, BTreeSet, HashSet},
+    cell::{OnceCell, RefCell},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
 };
 
 use arcstr::ArcStr;
@@ -46,6 +46,8 @@ pub(super) struct Index<'a> {
     /// The workloads that others name.
     named: OnceCell<HashSet<&'a Key>>,
     hosts: OnceCell<Hosts<'a>>,
+    /// The workloads behind each Service. Finding them takes a look at all pods of its namespace.
+    behind: RefCell<HashMap<u64, Vec<&'a Key>>>,
 }
 
 /// The outage of something that a workload may need.
@@ -92,22 +94,29 @@ impl<'a> Surroundings<'a> {
         self.trackers.get(&*key.id())
     }
 
+    fn behind(&self, service: u64) -> Vec<&'a Key> {
+        let workloads = self.workloads;
+        let found = || workloads.behind(service).map(|(key, _)| key).collect();
+        self.index.behind.borrow_mut().entry(service).or_insert_with(found).clone()
+    }
+
     fn hosts(&self) -> &Hosts<'a> {
         self.index.hosts.get_or_init(|| Hosts::of(self))
     }
 
-    /// Whether an outage in the cluster explains that a workload has failed at that time.
-    fn is_explained(&self, key: &Key, failed_at: Millis) -> bool {
-        let needs = self.workloads.all.get(key).map(|own| self.needs_in_cluster(key, own));
-        needs.iter().flatten().any(|need| need.explains(failed_at))
+    /// Whether a rollout or an outage in the cluster explains that a workload has failed at that time.
+    fn is_explained(&self, key: &Key, workload: &Workload<'a>, failed_at: Millis) -> bool {
+        let declared = self.workloads.declared_by(workload);
+        let mut declared = declared.into_iter().filter_map(|key| self.tracker(key));
+        self.tracker(key).is_some_and(|own| own.has_explanation(failed_at))
+            || declared.any(|tracker| tracker.has_faltered(failed_at))
+            || self.needs_in_cluster(key, workload).iter().any(|need| need.explains(failed_at))
     }
 
     fn mentions_of_others(&self, key: &Key, workload: &Workload<'a>) -> Vec<Mention<'a>> {
         let mut mentions: Vec<_> = self.mentions_by(workload).collect();
         // A workload does not follow the Service that leads to itself.
-        mentions.retain(|mention| {
-            self.workloads.behind(mention.reference.service).all(|(behind, _)| behind != key)
-        });
+        mentions.retain(|mention| !self.behind(mention.reference.service).contains(&key));
         mentions
     }
 
@@ -125,7 +134,12 @@ impl<'a> Surroundings<'a> {
         if let Some(outage) = self.dns_outage() {
             let statement = "the cluster's DNS went down";
             let link = Link { group: networks::GROUP, summary: Some(statement.into()) };
-            needs.push(Need { statement: statement.to_owned(), link, out_since: outage.since });
+            needs.push(Need {
+                statement: statement.to_owned(),
+                link,
+                out_since: outage.since,
+                is_of_node: false,
+            });
         }
         needs
     }
@@ -137,8 +151,7 @@ impl<'a> Surroundings<'a> {
 
     /// The workloads behind the cluster's DNS.
     fn dns(&self) -> impl Iterator<Item = &'a Key> {
-        let workloads = self.workloads;
-        workloads.dns.iter().flat_map(move |service| workloads.behind(*service)).map(|(key, _)| key)
+        self.workloads.dns.iter().flat_map(|service| self.behind(*service))
     }
 
     /// The Services that the newest pod of a workload names.
@@ -161,7 +174,7 @@ impl<'a> Surroundings<'a> {
             }
             let mut named = HashSet::new();
             for (service, namers) in &namers {
-                for (key, _) in self.workloads.behind(*service) {
+                for key in self.behind(*service) {
                     if namers.iter().any(|namer| *namer != key) {
                         named.insert(key);
                     }
@@ -176,7 +189,7 @@ impl<'a> Surroundings<'a> {
         let Mention { reference, service } = *mention;
         let name = format!("{}.{}", service.name, service.namespace);
         let by = place_of(reference.variable.as_ref());
-        let behind = self.workloads.behind(reference.service).map(|(key, _)| key);
+        let behind = self.behind(reference.service).into_iter();
         let outage = self.outage_of(behind).or_else(|| self.own_outage(reference.service, &name));
         let of_node = self.silent_node_of(service).map(|Silence { since, node }| {
             // The workload may serve on, as when it has lost only its primary.
@@ -189,6 +202,7 @@ impl<'a> Surroundings<'a> {
                 statement: format!("{by} names {name}, whose node {node} fell silent"),
                 link: Link { group, summary: Some(summary) },
                 out_since: since,
+                is_of_node: true,
             }
         });
         let own = outage.map(|outage| Need {
@@ -198,13 +212,15 @@ impl<'a> Surroundings<'a> {
                 summary: Some(arcstr::format!("{name} went down")),
             },
             out_since: outage.since,
+            is_of_node: false,
         });
         of_node.into_iter().chain(own).collect()
     }
 
     /// The first node with a pod of the Service that is lost or does not answer; `None` if a pod elsewhere is ready.
     fn silent_node_of(&self, service: &Service) -> Option<Silence<'a>> {
-        let pods = self.workloads.behind(service.key()).flat_map(|(_, workload)| &workload.pods);
+        let workloads = self.workloads;
+        let pods = self.behind(service.key()).into_iter().flat_map(|key| &workloads.all[key].pods);
         let mut silences = Vec::new();
         for owned in pods.filter(|owned| service.selects(&owned.labels) && !owned.has_ended) {
             let Some(node) = &owned.pod.node else { continue };

@@ -49,6 +49,11 @@ impl Tracker {
         self.withheld_since.or(self.circumstances.failed_at().filter(|_| may_follow))
     }
 
+    /// Whether its own past explains a failure at that time.
+    pub fn has_explanation(&self, failed_at: Millis) -> bool {
+        self.circumstances.explain(failed_at)
+    }
+
     /// Whether its last interruption explains that the condition of a `dependent` has just become worse.
     pub fn excuses(&self, dependent: &Self, now: Millis) -> bool {
         let (Some(Interruption { since, seen }), Some(failed_at)) =
@@ -60,7 +65,9 @@ impl Tracker {
         let example = dependent.verdict.evidence.example.as_ref();
         let crashes = example.is_some_and(|example| example.log.is_some());
         let back_off = if crashes { (seen - since).min(BACK_OFF) } else { 0 };
-        since <= failed_at + LAG && (now - seen).abs() < AFTERMATH + back_off
+        // A dependent may be found to fail a little before the interruption, and may need a second crash after it.
+        (since - LAG..=seen + 2 * LAG).contains(&failed_at)
+            && (now - seen).abs() < AFTERMATH + back_off
     }
 
     /// Whether pods of it have been out so recently that a dependent may still suffer from that.

@@ -79,8 +79,8 @@ fn one_that_serves_or_went_down_at_another_time_is_not() {
         ready(&mut cluster, false);
         cluster.cause("web.shop").strip_prefix(FAILS).unwrap().to_owned()
     };
-    assert_eq!([after(601, 1), after(0, 80)], ["", ""]);
-    assert!(after(0, 60).ends_with("which went down at about the same time"));
+    assert_eq!([after(601, 1), after(0, 45)], ["", ""]);
+    assert!(after(0, 35).ends_with("which went down at about the same time"));
 }
 
 #[test]
@@ -132,6 +132,51 @@ fn a_declared_dependency_excuses_too_and_so_does_no_second_restart() {
 }
 
 #[test]
+fn neither_a_collector_of_traces_nor_a_restart_that_is_over_excuses_a_failure() {
+    let creating = json!({ "reason": "ContainerCreating" });
+    let mut cluster = with_redis();
+    cluster.set_env("web", &[("OTEL_ENDPOINT", "http://redis")]).renew("redis-0", &creating);
+    cluster.wait(5).crash("web-0", &json!({})).stays(&["web.shop"], 1);
+    let mut cluster = with_redis();
+    cluster.renew("redis-0", &creating).wait(100).set_ready("redis-0", true).wait(40);
+    cluster.crash("web-0", &json!({})).stays(&["web.shop"], 1);
+}
+
+#[test]
+fn a_degraded_workload_is_excused_at_each_restart_of_what_it_needs() {
+    let mut cluster = with_redis();
+    cluster.deploy("web", 3).set_env("web", &[("URL", "http://redis")]).wait(1);
+    cluster.set_ready("web-2", false).wait(80);
+    for _ in 0..2 {
+        cluster.renew("redis-0", &json!({ "reason": "ContainerCreating" }));
+        cluster.fail("web-0", "deep", &json!({})).fail("web-1", "deep", &json!({})).stays(&[], 30);
+        cluster.set_ready("redis-0", true).mend("web-0").mend("web-1").stays(&[], 90);
+    }
+}
+
+/// The summary of the link of `web`, 70 s after it and `worker` have failed. Both name `redis` and a host outside.
+fn suspect(before: fn(&mut Cluster), after: fn(&mut Cluster)) -> String {
+    let mut cluster = with_redis();
+    let env = [("URL", "http://redis"), ("PAY_URL", "https://pay.example.org")];
+    before(cluster.deploy("worker", 1).set_env("web", &env).set_env("worker", &env).wait(1));
+    after(cluster.fail("web-0", "deep", &json!({})).fail("worker-0", "deep", &json!({})).wait(5));
+    cluster.wait(65).link("web.shop").unwrap().1.to_owned()
+}
+
+#[test]
+fn a_host_is_not_suspected_after_a_rollout_or_an_outage_in_the_cluster() {
+    assert_eq!(suspect(|_| {}, |_| {}), "pay.example.org is the likely cause");
+    let roll_out = |all: &mut Cluster| {
+        for pod in ["web-0", "worker-0"] {
+            all.pod(pod)["spec"]["containers"][0]["image"] = "web:1.8".into();
+        }
+    };
+    assert_eq!(suspect(roll_out, |_| {}), "");
+    let crash = |all: &mut Cluster| _ = all.fail("redis-0", "deep", &json!({}));
+    assert_eq!(suspect(crash, |all| _ = all.mend("redis-0")), "redis.shop went down");
+}
+
+#[test]
 fn workloads_that_name_each_other_do_not_excuse_each_other() {
     let mut cluster = with_redis();
     cluster.serve("web", "10.96.0.1").set_env("redis", &[("HOOK_URL", "http://web")]).wait(1);
@@ -165,7 +210,17 @@ fn only_what_is_sure_to_be_a_host_is_kept_by_its_name() {
     };
     assert_eq!(hosts("X", "mysql://me:a.b@db.eu.example.org.:3306/a"), ["db.eu.example.org"]);
     assert_eq!(hosts("DB_HOST", "db,db.shop.svc.cluster.local,10.0.0.5"), ["db.shop", "10.0.0.5"]);
-    assert_eq!(hosts("TOKEN", "abc.def.ghi"), [""; 0]);
+    for (variable, value) in [
+        ("TOKEN", "abc.def.ghi"),
+        ("DB_PASSWORD", "P@ssw0rd"),
+        ("X", "P@ssw0rd"),
+        ("DB_PASSWORD", "abc:123"),
+        ("ADMIN_ADDRESS", "ops@example.org"),
+    ] {
+        assert_eq!(hosts(variable, value), [""; 0], "{variable}={value}");
+    }
+    assert_eq!(hosts("DATABASE_URL", "host=db password='s3cret'"), ["db.shop"]);
+    assert_eq!(hosts("TOKEN_URL", "https://login.example.org/a"), ["login.example.org"]);
     assert_eq!(hosts("OTEL_EXPORTER_OTLP_ENDPOINT", "https://traces.example.org"), [""; 0]);
     assert_eq!(hosts("HOST", "localhost 0.0.0.0 127.0.0.1:80 true 8080"), [""; 0]);
 }

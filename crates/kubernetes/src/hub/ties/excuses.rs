@@ -6,7 +6,7 @@ use rollcall_judge::{page::timing::RELAPSE, workload::LAG};
 use rollcall_model::Millis;
 
 use super::Surroundings;
-use crate::hub::summary::Key;
+use crate::hub::{references::is_for_telemetry, summary::Key};
 
 /// Most workloads that are looked at for one failure.
 const MAX_VISITED: usize = 64;
@@ -54,8 +54,9 @@ impl<'a> Surroundings<'a> {
     fn needs_of(&self, key: &Key) -> Vec<Vec<&'a Key>> {
         let workloads = self.workloads;
         let Some(workload) = workloads.all.get(key) else { return Vec::new() };
-        let behind = |service| workloads.behind(service).map(|(key, _)| key).collect();
-        let named = self.mentions_by(workload).map(|mention| behind(mention.reference.service));
+        let references = self.mentions_by(workload).map(|mention| mention.reference);
+        let vital = references.filter(|reference| !is_for_telemetry(reference.variable.as_ref()));
+        let named = vital.map(|reference| self.behind(reference.service));
         named.chain(workloads.declared_by(workload).into_iter().map(|key| vec![key])).collect()
     }
 }

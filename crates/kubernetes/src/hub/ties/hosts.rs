@@ -69,7 +69,7 @@ impl<'a> Hosts<'a> {
                 continue;
             }
             let failed_at = surroundings.tracker(key).and_then(Tracker::failed_at);
-            let failed_at = failed_at.filter(|at| !surroundings.is_explained(key, *at));
+            let failed_at = failed_at.filter(|at| !surroundings.is_explained(key, workload, *at));
             for host in &named {
                 let namers = hosts.namers.entry(&host.name).or_default();
                 namers.count += 1;
@@ -126,6 +126,7 @@ impl<'a> Hosts<'a> {
             ),
             link: Link::suspecting(name.clone(), &names.join(" or ")),
             out_since: self.failures[key],
+            is_of_node: false,
         })
     }
 
