@@ -17,8 +17,9 @@ use super::summary::{MAX_NAME, bounded};
 const MAX_REFERENCES: usize = 64;
 const MAX_VALUE: usize = 4096;
 
-/// The user and the password of a URL, or of a data source name.
-static CREDENTIALS: LazyLock<Regex> = LazyLock::new(|| regex(r"//\S*@|^[^\s=]*@"));
+/// The user and the password of a URL with its scheme, or of a data source name.
+static CREDENTIALS: LazyLock<Regex> =
+    LazyLock::new(|| regex(r"(?<scheme>[A-Za-z0-9:+.-]*)//\S*@|^[^\s=]*@"));
 
 /// One address of a list, which may be the value of an option.
 static ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
@@ -102,7 +103,7 @@ pub(super) fn of<'a>(
         let words = [&container.command, &container.args].into_iter().flatten().flatten();
         let values = env.chain(words.map(|word| (None, word.as_str())));
         for (variable, value) in values.filter(|(_, value)| value.len() <= MAX_VALUE) {
-            for candidate in candidates(variable, &CREDENTIALS.replace_all(value, "//")) {
+            for candidate in candidates(variable, &CREDENTIALS.replace_all(value, "${scheme}//")) {
                 all.add(&candidate, variable, namespace);
             }
         }
@@ -169,7 +170,7 @@ fn candidates<'a>(variable: Option<&str>, value: &'a str) -> Vec<Candidate<'a>> 
         let is_certain = if is_for_host && (found.name("key").is_some() || is_plain) {
             true
         } else {
-            (has_port || scheme.is_some_and(|scheme| scheme != "//"))
+            (has_port || scheme.is_some_and(|scheme| scheme.ends_with("://")))
                 && name.is_none_or(|name| is_for_host || !OF_SECRET.is_match(name))
         };
         Some(Candidate { host, is_certain })

@@ -220,6 +220,7 @@ fn only_what_is_sure_to_be_a_host_is_kept_by_its_name() {
         assert_eq!(hosts(variable, value), [""; 0], "{variable}={value}");
     }
     assert_eq!(hosts("DATABASE_URL", "host=db password='s3cret'"), ["db.shop"]);
+    assert_eq!(hosts("X", "postgres://app:hunter2@db.example.org/orders"), ["db.example.org"]);
     assert_eq!(hosts("TOKEN_URL", "https://login.example.org/a"), ["login.example.org"]);
     assert_eq!(hosts("OTEL_EXPORTER_OTLP_ENDPOINT", "https://traces.example.org"), [""; 0]);
     assert_eq!(hosts("HOST", "localhost 0.0.0.0 127.0.0.1:80 true 8080"), [""; 0]);
