@@ -371,11 +371,16 @@ fn pager_duty(message: &Message, routing_key: &str) -> Value {
 /// The title, with what else somebody has to know who only gets a call or a text message.
 fn pager_duty_summary(message: &Message) -> String {
     let mut parts = vec![message.title.clone()];
-    // The first line may be a statement of the cause, such as that only the new version fails.
+    let is_of_node = message.services.first().is_some_and(|service| service.is_node);
+    let affected =
+        || message.services.iter().skip(1).filter(|service| is_of_node || service.is_affected);
+    // The first line may be a statement of the cause, such as that only the new version fails. One about an affected
+    // service only repeats the title.
     if message.kind == Kind::Incident
         && !message.is_test
         && let Some(first_line) = message.lines().into_iter().next()
         && message.cause.contains(&first_line)
+        && !affected().any(|service| first_line.starts_with(&format!("{}: ", service.name)))
     {
         // The title has the name of a lone service, and how much of it fails.
         let name = if let [only] = &message.services[..] { Some(&only.name) } else { None };

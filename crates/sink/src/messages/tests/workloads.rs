@@ -39,6 +39,13 @@ impl Rig {
     }
 }
 
+fn pager_summary(rig: &Rig) -> String {
+    let pager = Format::PagerDuty { routing_key: String::new() };
+    let body = pager.render(rig.last(), &Urgency::default());
+    let event: Value = serde_json::from_str(&body).unwrap();
+    event["payload"]["summary"].as_str().unwrap().to_owned()
+}
+
 #[test]
 fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
     let mut rig = Rig::new(World::default());
@@ -55,6 +62,7 @@ fn a_lost_node_and_the_workloads_that_it_takes_down_are_one_incident() {
         (rig.last().severity, &rig.last().cause[..]),
         (Severity::Critical, &cause.map(String::from)[..])
     );
+    assert_eq!(pager_summary(&rig), "n3.node is down: n3 is silent (affects db)");
     assert_eq!(rig.world.failure("db").follows, None, "its own page is not withheld");
     rig.is_silent_for(60);
     rig.judge("web", Degraded, 2, "n3 is lost");
