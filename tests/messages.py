@@ -403,11 +403,11 @@ def nodes() -> None:
 
     same = {"incident": "5be1c07a94"}
     node = of_hub("RollcallNodeLost", "critical", "n3.node", {"node": "n3"} | same)
-    down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same) for it in ("api.a", "db.a")]
+    down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same) for it in ("api.a", "db.a", "mq.a", "web.a")]
     post([node, *down])
-    expect("[critical] node n3 is lost, and with it 2 services", "api.a", "db.a")
+    expect("[critical] node n3 is lost, and with it 4 services", "api.a", "db.a")
     post([ended(node, 60)])
-    expect("[critical] 2 services are down", "api.a", "db.a")
+    expect("[critical] 4 services are down", "api.a", "db.a")
     post([of_hub("RollcallNodeLost", "warning", "n0.node", {"node": "n0"})])
     expect("[warning] node n0 is lost")
     require(all("RollcallAbstaining" not in it.title for it in messages), "an agent is not muted")

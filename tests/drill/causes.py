@@ -93,24 +93,12 @@ CAUSES = [
         tuple(replace(service, depends_on=()) for service in SHOP),
         [
             *REDIS_OUTAGE,
-            opens(
-                Opening(
-                    "redis is down: connection refused",
-                    true=(REDIS_REFUSES,),
-                    wrong=("api", "web", "assets", *NO_PATTERN),
-                ),
-                *(
-                    Opening(
-                        f"{name} is down: redis: Unable to connect to Redis",
-                        true=(all_three(name, NO_REDIS),),
-                        wrong=(other, "assets", "depends", "needs", "affects", *COMPONENTS, *NO_PATTERN),
-                    )
-                    for name, other in (("api", "web"), ("web", "api"))
-                ),
-            ),
+            # Whichever is found first rings, and the answers of the applications tie the others to it.
+            opens(Opening("*redis*", true=(), wrong=("assets", "depends", "needs", *NO_PATTERN))),
+            has_named("api and web"),
             NO_UPDATE,
             start("redis"),
-            *resolved("redis was down", "api was down", "web was down"),
+            *resolved(REDIS_WAS_DOWN),
         ],
     ),
     scene(

@@ -57,6 +57,7 @@ impl Member {
         } else {
             self.describe_instances(service, failing, health);
         }
+        self.description.is_affected |= failing.is_affected();
     }
 
     /// Keeps the intermittent errors that are `found`. The time of their last failure is renewed only once a minute.

@@ -2,7 +2,7 @@
 //!
 //! A [`Likeness`] is a foundation that stands for whatever that is. If the services declare the same dependency, or their
 //! answers name a service, that is the *suspect*, whatever its own checks say: a database that has run out of
-//! connections still has its port open.
+//! connections still has its port open. If the service that an answer names pages too, one such answer is enough to join them.
 
 use arcstr::ArcStr;
 
@@ -37,14 +37,27 @@ impl Sample {
         // A stated verdict says itself what its service rests on.
         let counted = paging.filter(|(_, failing)| failing.stated_cause.is_none());
         let found: Vec<_> =
-            counted.map(|(name, failing)| (name.clone(), self.likenesses(name, failing))).collect();
-        for (name, likenesses) in found {
-            let Some(failing) = self.failing.get_mut(&name) else { continue };
-            failing.rests_on.extend(likenesses.into_iter().map(|likeness| Reliance {
-                foundation: Foundation::Likeness(likeness),
-                role: Role::User { summary: None },
-            }));
+            counted.map(|(name, failing)| (name.clone(), self.reliances(name, failing))).collect();
+        for (name, reliances) in found {
+            if let Some(failing) = self.failing.get_mut(&name) {
+                failing.rests_on.extend(reliances);
+            }
         }
+    }
+
+    fn reliances(&self, service: &ArcStr, failing: &Failing) -> Vec<Reliance> {
+        let mut all = Vec::new();
+        for likeness in self.likenesses(service, failing) {
+            if let Some(name) =
+                likeness.named(self).find(|name| *name != service && self.pages(name))
+            {
+                let role = Role::User { summary: Some(arcstr::format!("{name} fails")) };
+                all.push(Reliance { foundation: Foundation::Service(name.clone()), role });
+            }
+            let role = Role::User { summary: None };
+            all.push(Reliance { foundation: Foundation::Likeness(likeness), role });
+        }
+        all
     }
 
     fn likenesses(&self, service: &str, failing: &Failing) -> Vec<Likeness> {
@@ -101,6 +114,18 @@ fn possible_names(answer: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Likeness {
+    /// The services that its words name.
+    fn named<'a>(&self, sample: &'a Sample) -> impl Iterator<Item = &'a ArcStr> {
+        let words = match self {
+            Self::Words(words) => words.as_str(),
+            Self::Silence | Self::Finding { .. } => "",
+        };
+        possible_names(words).filter_map(|word| {
+            let known = |name: &str| sample.services.get_key_value(name).map(|(name, _)| name);
+            known(word).or_else(|| known(&word.to_lowercase()))
+        })
+    }
+
     /// The service to blame for the failures of these `services`, which are in the order of their names: the one that their
     /// answers name, or else the only dependency that all declare.
     pub(super) fn suspect<'a>(
@@ -116,15 +141,8 @@ impl Likeness {
         };
         let common: Vec<_> =
             declared(services.first()?).into_iter().flatten().filter(is_common).collect();
-        let words = match self {
-            Self::Words(words) => words.as_str(),
-            Self::Silence | Self::Finding { .. } => "",
-        };
-        let named = possible_names(words)
-            .filter_map(|word| {
-                let known = |name: &str| sample.services.get_key_value(name).map(|(name, _)| name);
-                known(word).or_else(|| known(&word.to_lowercase()))
-            })
+        let named = self
+            .named(sample)
             .filter(|name| services.binary_search(name).is_err())
             .min_by_key(|name| !common.contains(name));
         match common[..] {

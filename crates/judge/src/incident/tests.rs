@@ -612,6 +612,15 @@ fn services_that_begin_to_fail_together_and_in_the_same_way_are_one_incident() {
 }
 
 #[test]
+fn a_service_that_an_answer_names_leads_the_page_if_it_fails_too() {
+    let mut world = World::of(&["api-1", "mail-1", "redis-1"]);
+    world.say("api", "Unable to connect to Redis").wait(8).crash("redis mail").wait(1);
+    assert_eq!(world.shown(), ["api redis", "mail"]);
+    let follows = |name: &str| world.incidents()[0].services[name].follows_another();
+    assert_eq!([follows("api"), follows("redis")], [true, false]);
+}
+
+#[test]
 fn the_likely_cause_is_the_service_that_their_answers_name_or_the_dependency_of_all() {
     let suspect = |needs: &str, body: &str| {
         let lines = [format!("a-1 needs={needs}"), format!("b-1 needs={needs}")];
