@@ -27,6 +27,7 @@ lose_hosts, has_just_probed = step(Shop.lose_hosts), step(Shop.has_just_probed)
 mute, silence_in_the_window = step(Shop.mute), step(Shop.silence_in_the_window)
 restart_in_turn, crash_every = step(Shop.restart_in_turn), step(Shop.crash_every)
 errors, scale, has_named = step(Shop.errors), step(Shop.scale), step(Shop.has_named)
+has_said = step(Shop.has_said)
 
 redis = Service("redis", REDIS, 6379, hosts=(9,))
 api = Service("api", SPRING, 8081, uses=redis, depends_on=("redis",))
@@ -96,6 +97,13 @@ CAUSES = [
             # Whichever is found first rings, and the answers of the applications tie the others to it.
             opens(Opening("*redis*", true=(), wrong=("assets", "depends", "needs", *NO_PATTERN))),
             has_named("api and web"),
+            has_said(
+                Opening(
+                    REDIS_AND_DEPENDENTS.title,
+                    true=(REDIS_REFUSES, all_three("api", NO_REDIS), all_three("web", NO_REDIS)),
+                    wrong=("assets", "depends", "needs", *COMPONENTS, *NO_PATTERN),
+                )
+            ),
             NO_UPDATE,
             start("redis"),
             *resolved(REDIS_WAS_DOWN),

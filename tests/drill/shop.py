@@ -219,6 +219,13 @@ class Shop(Lab):
         if not self.receiver.chat.messages[-1].title.endswith(f"(affects {affected})"):
             self.told(f"chat: Update: * (affects {affected})")
 
+    def has_said(self, expected):
+        """The chat's last message is this one, be it the first or an update."""
+        message = self.receiver.chat.messages[-1]
+        if message.title.removeprefix("Update: ") != expected.title:
+            raise Failure(f"expected {expected}, not {message.title!r}")
+        expected.check(message)
+
     def page_names(self, cause, within, count=1):
         """The last page has this cause, a link, and a `since` within so many seconds of the kill."""
         alert, *others = self.receiver.last_page["alerts"]
