@@ -106,6 +106,9 @@ fn casualties_by_foundation<'a>(
             if reliance.foundation.is_likeness() {
                 casualty.since = failing.tipped_at();
                 casualty.window = lag_of(failing);
+            } else if reliance.foundation.place().is_some() && failing.errors.is_some() {
+                // The place is that of the critical instances, and the errors of another may be much older.
+                casualty.since = failing.suspects_since;
             }
             all.entry(&reliance.foundation).or_default().push(casualty);
         }

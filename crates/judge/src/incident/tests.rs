@@ -533,7 +533,7 @@ fn errors_at_one_instance_do_not_date_a_later_outage() {
 fn errors_at_one_instance_do_not_keep_the_others_out_of_the_page_for_their_host() {
     let mut world = World::of(&["a-1 host=g", "a-2 host=h", "b-1 host=h", "c-1 host=h"]);
     world.err("a").errors[0].targets = 1;
-    assert_eq!(world.wait(10).fail("a-2 b c").wait(5).shown(), ["a b c"]);
+    assert_eq!(world.wait(600).fail("a-2 b c").wait(5).shown(), ["a b c"]);
 }
 
 #[test]
