@@ -55,6 +55,8 @@ pub struct ServiceState {
     pub starting_since: Option<Millis>,
     /// Whether its probes fail now and then.
     pub has_suspected_errors: bool,
+    /// Whether they also have among the latest results. Errors at one of several instances often pause for longer.
+    pub has_recent_errors: bool,
     /// A check whose further results will show whether it has intermittent errors, or still has them.
     pub undecided_check: Option<ArcStr>,
     /// Whether further results will show that it has caused the errors of a dependent, or has not.
@@ -179,8 +181,9 @@ impl ServiceStates {
             state.is_in_maintenance = health.verdict().condition == Condition::Maintenance;
             state.recovered = state.recovered.max(tracker.recovered()).max(closed_with_root);
             state.is_recovery_in_doubt |= tracker.is_recovery_in_doubt();
-            state.has_suspected_errors =
-                sample.suspected.get(name).is_some_and(|errors| errors.is_recent);
+            let suspected = sample.suspected.get(name);
+            state.has_suspected_errors = suspected.is_some();
+            state.has_recent_errors = suspected.is_some_and(|errors| errors.is_recent);
             // A dependent only repeats the crash loop of its dependency.
             let is_crash_loop = tracker.is_crash_loop() && member.dependency.is_none();
             if page.is_firing() && (member.errors.is_some() || is_crash_loop) {

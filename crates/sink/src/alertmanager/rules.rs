@@ -8,11 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use rollcall_judge::{
-    alarm::Alarm,
-    incident::ServiceState,
-    page::timing::{RELAPSE, duration},
-};
+use rollcall_judge::{alarm::Alarm, incident::ServiceState};
 use rollcall_model::{CheckKey, Status, clock::Timestamp};
 use rollcall_monitor::{
     checks::{Check, InstanceView, Part, discovered},
@@ -30,6 +26,10 @@ use crate::{
     AlertingConfig,
     observed::{Condition, Evidence, Snapshot, notices},
 };
+
+/// While a service has errors, the alert about one of its targets ends only after so many passes in a row. A target that
+/// fails a fifth of its probes has such a run once in a hundred.
+const PASSES_AFTER_ERRORS: i32 = 20;
 
 /// The rules with their settings.
 #[derive(Debug)]
@@ -156,11 +156,12 @@ impl Rules {
             ..Findings::default()
         };
         let mut checks = BTreeMap::<_, Targets<'_>>::new();
-        let failure = service.state.failure.as_ref();
-        let has_errors = failure.is_some_and(|failure| failure.health.errors().is_some());
+        let state = service.state;
+        // An alert that outlasted a page would no longer be inhibited by it. Errors that count end before their page.
+        let has_errors = state.failure.as_ref().is_some_and(|it| it.health.errors().is_some())
+            || (state.has_suspected_errors && !state.page.is_firing());
         let may_relapse = |check: &Check| {
-            let is_recent = |changed| now.since(changed) < duration(RELAPSE);
-            has_errors && check.slot.read_numbers().changed.is_some_and(is_recent)
+            has_errors && check.slot.read_numbers().streak.signed() < PASSES_AFTER_ERRORS
         };
         let views = instances.iter().filter(|view| view.instance.service.as_str() != self.exempt);
         for check in views.flat_map(|view| &view.checks).filter(|check| !is_judged_elsewhere(check))

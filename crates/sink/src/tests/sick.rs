@@ -1,6 +1,8 @@
 //! Worlds in which one service is sick, and takes its dependents along: its errors rise and fall, or its latency rises
 //! through the timeout. The oracle asks for one ring, the right root, the right share and the end in time.
 
+use std::collections::BTreeSet;
+
 use super::{
     play::Page,
     script::{SECOND, Span},
@@ -155,16 +157,20 @@ fn a_sick_service_is_one_page_of_three_daemons() {
 
 #[test]
 fn one_sick_instance_of_three_is_a_ticket() {
-    for seed in seeds(2, 20) {
+    let faults = find(seeds(2, 20), |seed| {
         let mut script = Script { noise: 5, ..Script::only("assets", seed, 20 * MINUTE) };
         script.fail(&[0], MINUTE..script.length, Fault::Errs(600));
         let heard = play(&script);
         assert!(heard.pages.is_empty() && !heard.chat.is_empty(), "{seed}: {:?}", heard.log);
-        // Once the errors are found, the alert about the instance stays while that passes a probe.
-        let last_end = heard.record.iter().rev().find_map(|line| line.split_once(" alert-end "));
-        let ended: Ms = last_end.map_or(0, |(at, _)| at.parse().unwrap());
-        assert!(ended < 15 * MINUTE, "{seed}: an alert ends after {ended} ms");
-    }
+        // The instance recovers about fifteen times. Only a run of failures that looks like a restart or an outage ends
+        // its alert, and only the first ends its ticket. An end is sent several times.
+        let sent = heard.record.iter().filter_map(|line| line.split_once(" alert-end "));
+        let alert_ends: BTreeSet<_> = sent.map(|(_, alert)| alert).collect();
+        let is_steady = alert_ends.len() <= 3 && heard.resolved.len() <= 1;
+        (!is_steady)
+            .then(|| format!("WORLD_SEED={seed}: {alert_ends:#?}\n{}", heard.log.join("\n")))
+    });
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
 #[test]

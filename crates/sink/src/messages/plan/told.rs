@@ -118,14 +118,15 @@ impl Told {
     fn is_end_due(&self, view: &View<'_>, ended: Millis) -> bool {
         let mut states = view.incident.services.keys().filter_map(|name| view.states.get(name));
         let is_in_doubt = self.last.bookkeeping.is_relapse
-            || states.any(|state| state.has_suspected_errors)
+            || states.clone().any(|state| state.has_recent_errors)
             || view.trackers().any(Tracker::is_recovery_in_doubt);
         // A relapse would ring a pager again, so only a chat hears of a recovery before the page has closed.
         if view.is_firing() && (is_in_doubt || view.audience.is_pager) {
             return false;
         }
         // A warning has no page that would keep it from flapping.
-        let is_flapping = is_in_doubt && self.last.severity == Severity::Warning;
+        let is_flapping = self.last.severity == Severity::Warning
+            && (is_in_doubt || states.any(|state| state.has_suspected_errors));
         let wait = if is_flapping { RELAPSE } else { RECOVERY };
         // A page does not wait for the last of the dependents.
         let is_page = view.audience.is_pager && self.last.severity == Severity::Critical;
