@@ -205,14 +205,22 @@ inhibit_rules:
       - alertname="RollcallReadinessGateUpdatesFailing"
     equal: [job]
 
-  # Without any daemon, all else that rollcall says is out of date. A hub needs no agents.
+  # While no daemon can be scraped, the alerts of the rules are out of date. A daemon or a hub may still be
+  # alive, so none is muted that one of them may have sent: it has the label `daemon`, or one of these names.
   - source_matchers:
       - alertname="RollcallDown"
     target_matchers:
       - alertname=~"Rollcall.*"
-      - alertname!~"RollcallWatchdog|RollcallDown|RollcallNodeLost|RollcallWorkloadDegraded"
-      - protocol!="kubernetes"
+      - alertname!~"Rollcall(Watchdog|Down|CheckDown|TargetDown|CertificateExpiry|NodeLost|WorkloadDegraded)"
+      - daemon=""
     equal: [job]
+
+  # The alerts of a daemon that has died expire. That must not be told as a recovery.
+  - source_matchers:
+      - alertname="RollcallAlertUnconfirmed"
+    target_matchers:
+      - alertname=~"Rollcall(CheckDown|TargetDown|ServiceWarning|CertificateExpiry)"
+    equal: [job, service_name, check, protocol, target]
 
 receivers:
   # Settings for Slack, PagerDuty and mail, which the receivers below can take over:

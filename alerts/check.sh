@@ -113,6 +113,15 @@ check_understood() {
     [[ $theirs == "$ours" ]] || { echo "promtool finds $theirs rules, this script $ours"; return 1; }
 }
 
+# Mimir refuses a larger group by default.
+check_group_sizes() {
+    complain_if "$(awk '
+        /^  - name:/                 { group = $3 }
+        /^      - (alert|record):/   { size[group]++ }
+        END { for (group in size) if (size[group] > 20) print group ": " size[group] " rules" }
+    ' "${rule_files[@]}")"
+}
+
 check_severity() {
     complain_if "$(awk -F'|' '$2 !~ /^(critical|warning|info|none)$/ {
         print $1 ": severity \"" $2 "\" is none of critical, warning, info, none" }' <<<"$alerts")"
@@ -132,7 +141,7 @@ check_annotations() {
 # Scrapes may be a minute apart, and late. A range must hold one of them, or two to show a change.
 check_ranges() {
     complain_if "$(cat "${rule_files[@]}" | grep -v '^ *#' | tr -d '\n' |
-        grep -oE '\b[a-z_]+\( *[A-Za-z_:0-9]+(\{[^}]*\})?\[[0-9]+[sm]\]' | awk -F'[[(]' '
+        grep -oE '\b[a-z_]+\( *[A-Za-z_:0-9]+(\{[^}]*\})?\[[0-9]+(s|m|m1s)\]' | awk -F'[[(]' '
         { seconds = $NF * ($NF ~ /m/ ? 60 : 1) }
         seconds < ($1 ~ /_over_time$/ ? 60 : 150) { print "too short: " $0 }
         END { if (NR == 0) print "no ranges found" }')"
@@ -244,6 +253,7 @@ for file in "${test_files[@]}"; do
 done
 
 step "every rule is understood by this script" check_understood
+step "no group has more than 20 rules" check_group_sizes
 step "every alert has a known severity" check_severity
 step "every alert has its three annotations" check_annotations
 step "every range suits a scrape interval of a minute" check_ranges

@@ -69,3 +69,17 @@ install_packages() (
     done
     ((status == 0)) || fail "$@"
 )
+
+# unpack_from_testing PACKAGE FOLDER: the newest version that Debian has of a program that needs nothing else of its
+# suite. It comes from the machine's own mirror, with lists of its own, so the machine's packages stay as they are.
+unpack_from_testing() (
+    work=$(mktemp -d)
+    trap 'rm -r "$work"' EXIT
+    mkdir -p "$work/lists/partial" "$2"
+    # shellcheck disable=SC2016 # a format of apt
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror testing main" >"$work/sources.list"
+    apt=(apt-get -q -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=-)
+    apt+=(-o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work" -o Acquire::Languages=none)
+    "${apt[@]}" update && (cd "$work" && "${apt[@]}" download "$1/testing") && dpkg-deb --extract "$work"/*.deb "$2"
+)

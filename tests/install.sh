@@ -31,6 +31,7 @@ needs() {
         mutants) echo git patch ;;
         runner) echo python3 git ;;
         rules | rules-long) echo promtool amtool ;;
+        rules-newest) echo amtool script:newest_promtool ;;
         dashboards) echo python3 promtool ;;
         unit | worlds) echo "$network" openssl ;;
         integration | full-size | timed) echo "$network" nft openssl curl haproxy script conda:grpcurl ;;
@@ -205,6 +206,11 @@ musl() {
     target=$(uname -m)-unknown-linux-musl
     [[ -d $(rustc --print sysroot)/lib/rustlib/$target ]] || rustup target add "$target" ||
         fail "Rust's target for musl could not be installed. Run: rustup target add $target"
+}
+
+newest_promtool() {
+    [[ -x target/debian/promtool/usr/bin/promtool ]] || unpack_from_testing promtool target/debian/promtool ||
+        fail "promtool could not be fetched from Debian's suite testing. Run apt-get update, and try again."
 }
 
 # Where the machine cannot run nodes, the stage says why.

@@ -421,6 +421,29 @@ def nodes() -> None:
         expect(title)
 
 
+def without_scrapes() -> None:
+    """While Prometheus sees no daemon, a new direct alert is told, and the expiry of an older one is not."""
+
+    def of_job(alert: Json) -> Json:
+        return alert | {"labels": alert["labels"] | {"job": "unscraped"}}
+
+    older, new, shared = (of_job(direct(service)) for service in ("older", "new", "shared"))
+    del shared["labels"]["daemon"]
+    post([older])
+    expect("[critical] older is down")
+    unconfirmed = older["labels"] | {"alertname": "RollcallAlertUnconfirmed", "severity": "info"}
+    down = {"alertname": "RollcallDown", "job": "unscraped", "severity": "critical"}
+    stale = down | {"alertname": "RollcallProbesStalled", "service_name": "stale"}
+    post([{"labels": labels} for labels in (unconfirmed, down, stale)])
+    post([ended_now(older), new, shared])
+    expect("[critical] new is down")
+    expect("[critical] shared is down")
+    post([ended_now(new)])
+    expect("[resolved] new was down")
+    for muted in ("older was down", "stale"):
+        require(all(muted not in it.title for it in messages), f"{muted!r} is not muted")
+
+
 def rules() -> None:
     """Every shipped rule, with the link that Prometheus would give it."""
     expected = {}
@@ -543,7 +566,7 @@ def main() -> int:
         return 77
     inbox.serve(HTTP, {"/slack": (slack_attachment, 200, {}), "/v2/enqueue": (pagerduty, 202, {})})
     threading.Thread(target=SmtpServer(("127.0.0.1", SMTP), Smtp).serve_forever, daemon=True).start()
-    pages = (page, cause, checks, incidents, teams, intermittent, workloads, nodes)
+    pages = (page, cause, checks, incidents, teams, intermittent, workloads, nodes, without_scrapes)
     small = (*pages, tickets, rules, sparse, markup, longest, longest_profile)
     try:
         # To inhibit, Alertmanager compares every ticket with every page. With the short waits here, it

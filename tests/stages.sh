@@ -53,7 +53,8 @@ pages         4 live            build  real targets, proxies, collectors and Ale
 pages         4 browser         build  the web page in Chromium
 pages         4 manual          build  every walk through the manual
 pages         5 demo            build  deploy/demo
-pages         5 rules-long      -      the rules again, with their longest unit tests
+pages         6 rules-long      -      the rules again, with their longest unit tests
+pages         6 rules-newest    -      the same with Debian's newest promtool, which is of Prometheus 3
 stores        1 cluster         build  three etcd members and five daemons under faults
 stores        1 etcd            build  etcd as a target, a source and a store; members; shared checks
 stores        2 consul          build  Consul's clients, and a real Consul
@@ -192,6 +193,12 @@ stage_integration() {
 stage_rules() { alerts/check.sh --quick; }
 
 stage_rules-long() { alerts/check.sh; }
+
+stage_rules-newest() {
+    local programs=$PWD/target/debian/promtool/usr/bin
+    "$programs/promtool" --version
+    PATH=$programs:$PATH alerts/check.sh
+}
 
 stage_dashboards() { python3 dashboards/check.py && python3 dashboards/test_queries.py; }
 

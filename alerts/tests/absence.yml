@@ -9,6 +9,7 @@ evaluation_interval: 1m
 group_eval_order:
   - rollcall-checks.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: they go on until the daemon is back and has seen the recovery
@@ -109,3 +110,58 @@ tests:
       - expr: count(ALERTS{alertname=~"Rollcall(Check|Target)Down", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 2 }]
+
+  - name: a direct alert is unconfirmed from five to twenty minutes after the last daemon was scraped
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x9 0x30
+      - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCheckDown", service_name="web", check="http", protocol="http"}
+        values: 1x9 stale
+      # This one had ended before.
+      - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCheckDown", service_name="db", check="tcp", protocol="tcp"}
+        values: 1x5 stale
+      # A hub needs no agents, and goes on with its own alerts.
+      - series: up{job="rollcall", instance="hub:8500"}
+        values: 1x40
+      - series: rollcall_hub_ready{job="rollcall", instance="hub:8500"}
+        values: 1x40
+      - series: rollcall_alert_delivered{job="rollcall", instance="hub:8500", alert="RollcallCheckDown", service_name="api.shop", check="available", protocol="kubernetes"}
+        values: 1x40
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: RollcallAlertUnconfirmed
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: RollcallAlertUnconfirmed
+        exp_alerts: &unconfirmed
+          - exp_labels:
+              severity: info
+              job: rollcall
+              service_name: web
+              check: http
+              protocol: http
+            exp_annotations:
+              summary: Nobody knows whether an alert still holds.
+              description: rollcall had an alert about service web when Prometheus last scraped it. If that alert ends now, it may only have expired.
+              runbook_url: docs/runbooks/RollcallAlertUnconfirmed.md
+      - eval_time: 28m
+        alertname: RollcallAlertUnconfirmed
+        exp_alerts: *unconfirmed
+      - eval_time: 30m
+        alertname: RollcallAlertUnconfirmed
+        exp_alerts: []
+
+  - name: no alert is unconfirmed while another daemon is scraped
+    interval: 1m
+    input_series:
+      - series: up{job="rollcall", instance="a:8500"}
+        values: 1x9 0x10
+      - series: up{job="rollcall", instance="b:8500"}
+        values: 1x20
+      - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCheckDown", service_name="web", check="http", protocol="http"}
+        values: 1x9 stale
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: RollcallAlertUnconfirmed
+        exp_alerts: []

@@ -11,6 +11,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: check down, while a same-named check of another service is well

@@ -10,6 +10,7 @@ group_eval_order:
   - rollcall-checks.rules
   - rollcall-slo.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: unknown twice is not unknown throughout, and the alert ends with the state

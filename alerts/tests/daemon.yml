@@ -11,6 +11,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: one of two daemons cannot be scraped
@@ -384,6 +385,7 @@ tests:
         exp_alerts:
           - exp_labels: &watchdog
               severity: none
+              namespace: _watchdog
             exp_annotations: &watchdog_text
               summary: The alerting path works.
               description: "This alert always fires. It is meant for a dead man's switch outside this Prometheus and Alertmanager, which must raise the alarm when it stops arriving."

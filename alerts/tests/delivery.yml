@@ -9,6 +9,7 @@ evaluation_interval: 15s
 group_eval_order:
   - rollcall-checks.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: a rule stands down for the alert that was delivered, and for no other

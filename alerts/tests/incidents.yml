@@ -9,6 +9,7 @@ evaluation_interval: 1m
 group_eval_order:
   - rollcall-checks.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: a dependent is silent while it follows, and pages if it stays down

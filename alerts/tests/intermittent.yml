@@ -12,6 +12,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: one page, under the check with the most failed probes, for as long as the series lasts (15 s)

@@ -13,9 +13,13 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-peers.rules
   - rollcall-kubernetes.alerts
+  - rollcall-agents.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: a workload is down from minute 2 to 6 and again for 30 s, while its cause changes

@@ -9,8 +9,12 @@ evaluation_interval: 4m
 group_eval_order:
   - rollcall-slo.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
+  - rollcall-peers.rules
   - rollcall-kubernetes.alerts
+  - rollcall-agents.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: the agents take over a day after minute 12, when the hub was last scraped

@@ -9,8 +9,12 @@ evaluation_interval: 10m
 group_eval_order:
   - rollcall-slo.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
+  - rollcall-peers.rules
   - rollcall-kubernetes.alerts
+  - rollcall-agents.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: the agents page only for the outage that the hub had not delivered when it was last scraped

@@ -12,9 +12,13 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-peers.rules
   - rollcall-kubernetes.alerts
+  - rollcall-agents.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: an alert that has ended is pending once, which stops the repeats of its end, and does not fire again

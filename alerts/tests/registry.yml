@@ -11,6 +11,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: commits that fail

@@ -17,6 +17,7 @@ tests:
         exp_alerts:
           - exp_labels:
               severity: none
+              namespace: _watchdog
             exp_annotations:
               summary: The alerting path works.
               description: >-

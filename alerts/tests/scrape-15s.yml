@@ -15,7 +15,9 @@ group_eval_order:
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: checks that are probed on time

@@ -14,7 +14,9 @@ group_eval_order:
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: three instances that each fail another check page once, after a minute and without a break (15 s)

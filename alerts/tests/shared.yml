@@ -12,7 +12,9 @@ group_eval_order:
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   # d1 is outvoted as an owner and as a voter; d2 only for a moment.

@@ -13,9 +13,13 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-peers.rules
   - rollcall-kubernetes.alerts
+  - rollcall-agents.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
   - rollcall-daemon.alerts
+  - rollcall-operation.alerts
 
 tests:
   - name: labels that change, appear, vanish or are disputed leave an alert and its times alone

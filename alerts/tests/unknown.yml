@@ -9,6 +9,7 @@ evaluation_interval: 1m
 group_eval_order:
   - rollcall-checks.rules
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: stale at once, unknown if probes are inconclusive or after ten minutes

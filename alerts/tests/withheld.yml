@@ -12,6 +12,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo.alerts
   - rollcall-checks.alerts
+  - rollcall-trends.alerts
 
 tests:
   - name: one dead instance of three pages only for an objective that the user has set

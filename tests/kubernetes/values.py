@@ -226,6 +226,22 @@ def disabled_alerts():
     expect("recording rules stay", found == [it for it in every if "record" in it])
 
 
+def namespace_of_alerts():
+    """the rules' alerts without a namespace get the one in alerting.labels, as direct alerts do"""
+
+    def namespaces(**labels):
+        config = {"alerting": {"labels": labels}}
+        objects = rendered(prometheusRule={"enabled": True}, config=config)
+        groups = only("PrometheusRule", objects)["spec"]["groups"]
+        rules = [rule for group in groups for rule in group["rules"]]
+        return {(rule.get("alert") is not None, rule.get("labels", {}).get("namespace")) for rule in rules}
+
+    others = {(False, None), (True, "_watchdog")}
+    expect("without the label", namespaces(cluster="eu"), others | {(True, None)})
+    fallback = '{{ or $labels.namespace "monitoring" }}'
+    expect("with the label", namespaces(namespace="monitoring"), others | {(True, fallback)})
+
+
 def hub_on_and_off():
     """the hub is on unless it is turned off, would lack its permissions, or there is a cluster"""
     on, no_rbac = {"hub": {"enabled": True}}, {"rbac": {"create": False}}
@@ -716,6 +732,7 @@ SCENARIOS = (
     image_and_arguments,
     network_policy,
     disabled_alerts,
+    namespace_of_alerts,
     hub_on_and_off,
     reports_on_and_off,
     leases_of_nodes,

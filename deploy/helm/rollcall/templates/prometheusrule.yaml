@@ -11,6 +11,8 @@
   {{- end -}}
   {{- $names = append $names $name -}}
 {{- end -}}
+{{- /* As in direct alerts, this is the namespace of each alert that has none of its own. */ -}}
+{{- $namespace := (((.Values.config | default dict).alerting | default dict).labels | default dict).namespace -}}
 {{- range $path, $_ := .Files.Glob "files/alerts/{rollcall,blackbox}*.yml" -}}
   {{- $text := $.Files.Get $path -}}
   {{- with $.Values.prometheusRule.runbookBase -}}
@@ -23,6 +25,9 @@
     {{- $rules := list -}}
     {{- range $rule := $group.rules -}}
       {{- $alerts = append $alerts $rule.alert -}}
+      {{- if and $rule.alert $namespace (not $rule.labels.namespace) -}}
+        {{- $_ := set $rule.labels "namespace" (printf "{{ or $labels.namespace %q }}" (toString $namespace)) -}}
+      {{- end -}}
       {{- if not (and $rule.alert (get $disabled (toString $rule.alert))) -}}
         {{- $rules = append $rules $rule -}}
       {{- end -}}

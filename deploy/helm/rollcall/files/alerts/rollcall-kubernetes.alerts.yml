@@ -10,6 +10,52 @@
 # That term is never true in two evaluations in a row, and thus cannot fire as long as the rule has a `for`.
 
 groups:
+  # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
+  # as no hub tells them. These rules set such probes aside.
+  - name: rollcall-peers.rules
+    rules:
+      # The address at which Prometheus has last scraped each node's agent.
+      - record: target_address:rollcall_hub_agent_scraped:group
+        expr: |
+          group by (job, target, address) (
+            label_replace(label_replace(
+              topk by (job, node) (1,
+                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
+              ),
+            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
+          )
+
+      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
+      - record: job:rollcall_hub_scraped_as_probed:group
+        expr: |
+          group by (job) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      - record: instance_target:rollcall_hub_peer_outdated:group
+        expr: |
+          group by (job, instance, target) (
+            rollcall_target_info{service_name="rollcall-peers"}
+            and on (job, target) target_address:rollcall_hub_agent_scraped:group
+            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
+            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
+          )
+
+      # The other probes between agents.
+      - record: path:rollcall_peer_healthy:max
+        expr: |
+          max by (job, instance, source_node, target) (
+            rollcall_target_healthy{service_name="rollcall-peers"}
+            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
+          )
+
+      # The agents that have only old addresses. They reach no peer, but need not be cut off.
+      - record: instance:rollcall_hub_peers_outdated:group
+        expr: |
+          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
+          unless on (job, instance) path:rollcall_peer_healthy:max
+
   # The recording rules are in this group, so that they are never an evaluation behind the hub's alerts.
   - name: rollcall-kubernetes.alerts
     rules:
@@ -26,7 +72,7 @@ groups:
 
       # A hub is ready, or was within five minutes. Older verdicts only keep alerts going.
       - record: job:rollcall_hub_recent:group
-        expr: group by (job) (max_over_time(rollcall_hub_ready[5m]) == 1)
+        expr: group by (job) (max_over_time(rollcall_hub_ready[5m1s]) == 1)
 
       # No hub is ready, and the last verdicts stand. They do so for 24 hours, like the direct alerts, but
       # only for five minutes if the hub was turned off: agents are scraped, and none expects it.
@@ -100,20 +146,20 @@ groups:
             )
             and on (job, instance) instance:rollcall_hub_believed:group
             or
-            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m])
+            last_over_time(rollcall_alert_delivered{alert="RollcallCheckDown", protocol="kubernetes"}[2m1s])
             or
-            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m])
+            last_over_time(rollcall_alert_delivered{alert="RollcallNodeLost"}[2m1s])
             or
-            last_over_time(service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}[2m])
+            last_over_time(service:rollcall_hub_last_said:group{alert=~"RollcallCheckDown|RollcallNodeLost"}[2m1s])
           )
           unless
           (
             service:rollcall_hub_verdict:group{condition="degraded"}
             and on (job, service_name)
             (
-              last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m])
+              last_over_time(rollcall_alert_delivered{alert="RollcallWorkloadDegraded"}[2m1s])
               or
-              last_over_time(service:rollcall_hub_last_said:group{alert!=""}[2m])
+              last_over_time(service:rollcall_hub_last_said:group{alert!=""}[2m1s])
             )
           )
           and on (job) instance:rollcall_hub_believed:group
@@ -181,22 +227,6 @@ groups:
           or
           service:rollcall_hub_labels:timestamp and on (job) job:rollcall_hub_away:group
 
-      # 1 for a service whose outages the hub makes tickets. 0 for one that it knows and would page for: it is unwell, or
-      # has pods about which only agents say so. It stands in the same way. The hub's own page needs no such condition,
-      # since a hub calls none of the former down.
-      - record: service:rollcall_hub_never_pages:bool
-        expr: |
-          max by (job, service_name) (
-            (rollcall_service_never_pages or 0 * rollcall_workload_pods)
-            and on (job, instance) instance:rollcall_hub_believed:group
-            or
-            0 * rollcall_service_never_pages
-            and on (job, service_name) rollcall_targets{target_node!=""}
-            and on (job) instance:rollcall_hub_believed:group
-          )
-          or
-          service:rollcall_hub_never_pages:bool and on (job) job:rollcall_hub_away:group
-
       # Frozen counts are left out, or a pod that was starting would excuse its workload for as long as
       # the API server is away.
       - record: service_state:rollcall_hub_pods:max
@@ -222,7 +252,7 @@ groups:
         expr: |
           group by (job, node) (
             label_replace(
-              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m])
+              max_over_time(service:rollcall_hub_verdict:group{target_node!=""}[2m1s])
               and on (job) job:rollcall_hub_recent:group
               or
               service:rollcall_hub_told:group{target_node!=""},
@@ -230,59 +260,15 @@ groups:
             )
           )
 
-      # Agents that get their peers from the hub keep the old address of one that is replaced, for as long
-      # as no hub tells them. The next five rules set such probes aside. Each address here is the one
-      # at which Prometheus has last scraped a node's agent.
-      - record: target_address:rollcall_hub_agent_scraped:group
-        expr: |
-          group by (job, target, address) (
-            label_replace(label_replace(
-              topk by (job, node) (1,
-                timestamp(rollcall_discovery_up{source="kubernetes-work", instance=~"([0-9.]+|\\[.+\\]):[0-9]+"})
-              ),
-            "address", "$1", "instance", "(.+)"), "target", "$1.peer", "node", "(.+)")
-          )
-
-      # The jobs that leave `instance` as the pod's address. In any other, every address would look old.
-      - record: job:rollcall_hub_scraped_as_probed:group
-        expr: |
-          group by (job) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target, address) target_address:rollcall_hub_agent_scraped:group
-          )
-
-      - record: instance_target:rollcall_hub_peer_outdated:group
-        expr: |
-          group by (job, instance, target) (
-            rollcall_target_info{service_name="rollcall-peers"}
-            and on (job, target) target_address:rollcall_hub_agent_scraped:group
-            and on (job) last_over_time(job:rollcall_hub_scraped_as_probed:group[1w])
-            unless on (job, target, address) target_address:rollcall_hub_agent_scraped:group
-          )
-
-      # The other probes between agents.
-      - record: path:rollcall_peer_healthy:max
-        expr: |
-          max by (job, instance, source_node, target) (
-            rollcall_target_healthy{service_name="rollcall-peers"}
-            unless on (job, instance, target) instance_target:rollcall_hub_peer_outdated:group
-          )
-
-      # The agents that have only old addresses. They reach no peer, but need not be cut off.
-      - record: instance:rollcall_hub_peers_outdated:group
-        expr: |
-          group by (job, instance) (instance_target:rollcall_hub_peer_outdated:group)
-          unless on (job, instance) path:rollcall_peer_healthy:max
-
       # A pod that kubelet has only just called unready is starting.
       - record: service:rollcall_tickets_left_to_hub:group
         expr: |
           group by (job, service_name) (
-            max_over_time(service:rollcall_hub_failing:group[2m])
+            max_over_time(service:rollcall_hub_failing:group[2m1s])
             or
-            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m]) > 0
+            max_over_time(service_state:rollcall_hub_pods:max{state="starting"}[2m1s]) > 0
             or
-            max_over_time(rollcall_service_left_to_hub[2m]) and on (job) rollcall_hub_ready == 1
+            max_over_time(rollcall_service_left_to_hub[2m1s]) and on (job) rollcall_hub_ready == 1
           )
           and on (job) job:rollcall_hub_recent:group
           or
@@ -296,7 +282,7 @@ groups:
             group by (job, target_namespace, service_name) (
               service:rollcall_hub_due:group{condition="down"}
               or
-              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              max_over_time(service:rollcall_hub_verdict:group{condition="down"}[91s])
               and on (job, service_name)
               ALERTS{alertname="RollcallCheckDown", protocol="kubernetes", alertstate="firing"}
             )
@@ -359,7 +345,7 @@ groups:
           label_replace(
             group by (job, target_namespace, service_name) (
               service:rollcall_hub_due:group{condition="degraded"}
-              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[90s])
+              unless on (job, service_name) max_over_time(service:rollcall_hub_verdict:group{condition="down"}[91s])
               or
               service:rollcall_hub_verdict:group{condition=~"degraded|down"}
               and on (job, service_name) ALERTS{alertname="RollcallWorkloadDegraded", alertstate="firing"}
@@ -420,7 +406,7 @@ groups:
             label_replace(
               service:rollcall_hub_due:group{condition="lost"}
               or
-              max_over_time(service:rollcall_hub_verdict:group{condition="lost"}[90s])
+              max_over_time(service:rollcall_hub_verdict:group{condition="lost"}[91s])
               and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="critical", alertstate="firing"},
             "node", "$1", "target_node", "(.+)")
             * on (job, service_name) group_left (incident)
@@ -458,7 +444,7 @@ groups:
             label_replace(
               service:rollcall_hub_due:group{condition="long_lost"}
               or
-              max_over_time(service:rollcall_hub_verdict:group{condition="long_lost"}[90s])
+              max_over_time(service:rollcall_hub_verdict:group{condition="long_lost"}[91s])
               and on (job, service_name) ALERTS{alertname="RollcallNodeLost", severity="warning", alertstate="firing"},
             "node", "$1", "target_node", "(.+)")
             or
@@ -482,18 +468,6 @@ groups:
             {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeLost.md'
-
-      - alert: RollcallHubAbsent
-        expr: group by (job) (rollcall_hub_expected == 1) unless on (job) rollcall_hub_ready == 1
-        for: 2m
-        labels:
-          severity: warning
-        annotations:
-          summary: No hub is ready.
-          description: >-
-            The rollcall agents expect a hub, but Prometheus has seen none ready for 2 minutes. Missing
-            images, failing exec probes and other failures that only the hub sees may go unnoticed.
-          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallHubAbsent.md'
 
       # Each agent is the target NODE.peer of a few others; `source_node` is who probes. A node is
       # named if all of them fail. An agent that is cut off sees all its peers down, so one of the
@@ -548,7 +522,7 @@ groups:
               )
               or
               label_replace(
-                max by (job, target) (max_over_time(rollcall_target_healthy{service_name="rollcall-peers"}[1m])) == 1,
+                max by (job, target) (max_over_time(rollcall_target_healthy{service_name="rollcall-peers"}[1m1s])) == 1,
                 "node", "$1", "target", "(.+)\\.peer"
               )
               and on (job) rollcall_hub_ready == 1
@@ -568,6 +542,37 @@ groups:
             None of the agents that probe the agent on node {{ $labels.node }} reach it. The node is
             down or cut off from the pod network, or its agent is not running.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallNodeUnreachable.md'
+
+  # Nothing here is harmed by being an evaluation behind the hub's verdicts.
+  - name: rollcall-agents.alerts
+    rules:
+      # 1 for a service whose outages the hub makes tickets. 0 for one that it knows and would page for: it is unwell, or
+      # has pods about which only agents say so. It stands in the same way. The hub's own page needs no such condition,
+      # since a hub calls none of the former down.
+      - record: service:rollcall_hub_never_pages:bool
+        expr: |
+          max by (job, service_name) (
+            (rollcall_service_never_pages or 0 * rollcall_workload_pods)
+            and on (job, instance) instance:rollcall_hub_believed:group
+            or
+            0 * rollcall_service_never_pages
+            and on (job, service_name) rollcall_targets{target_node!=""}
+            and on (job) instance:rollcall_hub_believed:group
+          )
+          or
+          service:rollcall_hub_never_pages:bool and on (job) job:rollcall_hub_away:group
+
+      - alert: RollcallHubAbsent
+        expr: group by (job) (rollcall_hub_expected == 1) unless on (job) rollcall_hub_ready == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: No hub is ready.
+          description: >-
+            The rollcall agents expect a hub, but Prometheus has seen none ready for 2 minutes. Missing
+            images, failing exec probes and other failures that only the hub sees may go unnoticed.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallHubAbsent.md'
 
       # Such a check stays unknown and counts in no ratio. RollcallCheckUnknown leaves it out.
       #

@@ -7,6 +7,11 @@
 # The scrape job is assumed to be called "rollcall"; the name occurs in the `up`
 # selectors and in the `job` label of RollcallDown.
 #
+# Prometheus 3 leaves out a sample at the very start of a range, and Prometheus 2 does not. Where that would move an
+# alert by an evaluation, the range has one more second, as in [2m1s].
+#
+# No group has more than 20 rules, which is the most that Mimir takes by default.
+#
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
 #
@@ -59,7 +64,7 @@ groups:
             (14.4 * (1 - check:rollcall_check_slo_objective:ratio))
             and on (job, target_namespace, check, service_name) (
               check:rollcall_failing:group
-              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              and max_over_time(check:rollcall_failing:group[2m1s] offset 3m)
               unless (
                 round(sum by (job, target_namespace, check, service_name) (
                   increase(rollcall_probe_failures_total[1h])
@@ -111,7 +116,7 @@ groups:
             (6 * (1 - check:rollcall_check_slo_objective:ratio))
             and on (job, target_namespace, check, service_name) (
               check:rollcall_failing:group
-              and max_over_time(check:rollcall_failing:group[2m] offset 3m)
+              and max_over_time(check:rollcall_failing:group[2m1s] offset 3m)
               unless (
                 round(sum by (job, target_namespace, check, service_name) (
                   increase(rollcall_probe_failures_total[6h])
@@ -461,13 +466,13 @@ groups:
               and on (job) count by (job) (group by (job, version) (rollcall_build_info)) > 1
             )
             or
-            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[2m])
+            max_over_time(service:rollcall_hub_verdict:group{condition="down"}[2m1s])
             or
             max_over_time((
               sum by (job, service_name) (service_state:rollcall_hub_pods:max{state=~"starting|failing"})
                 > on (job, service_name)
               service_state:rollcall_hub_pods:max{state="serving"}
-            )[2m:15s])
+            )[2m1s:15s])
             or
             max_over_time(service:rollcall_hub_verdict:group{condition="down"}[15m])
             and on (job, service_name) service:rollcall_intermittent_majority:sum
@@ -652,7 +657,7 @@ groups:
                 rollcall_targets{state="critical"}
               ) > 0
               and on (job, service_name)
-              (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[90s:15s]) == 1)
+              (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[91s:15s]) == 1)
               # or, for a service without a verdict, most of them were critical within 90 s;
               or
               sum by (job, target_namespace, check, service_name, protocol) (
@@ -668,7 +673,7 @@ groups:
                   rollcall_targets{state=~"passing|warning|stale"}
                 )
                 unless on (job, service_name) service:rollcall_paging:bool
-              )[90s:15s]) > 0
+              )[91s:15s]) > 0
               # while the service pages, and only checks without a page of their own are critical;
               or
               group by (job, target_namespace, check, service_name, protocol) (
@@ -689,9 +694,9 @@ groups:
               )
               and on (job, service_name)
               (
-                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
                 unless
-                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[150s:15s])
+                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
                   <=
                 sum by (job, service_name) (rollcall_service_instances{state!~"pending|starting|inconclusive"})
               )
@@ -700,13 +705,13 @@ groups:
               max_over_time(
                 sum by (job, target_namespace, check, service_name, protocol) (
                   rollcall_targets{state="critical"}
-                )[150s:15s]
+                )[151s:15s]
               ) > 0
               unless
               max_over_time(
                 sum by (job, target_namespace, check, service_name, protocol) (
                   rollcall_targets{state="critical"}
-                )[150s:15s]
+                )[151s:15s]
               )
                 <=
               sum by (job, target_namespace, check, service_name, protocol) (
@@ -915,7 +920,7 @@ groups:
                 max_over_time(
                   sum by (job, target_namespace, check, service_name, protocol) (
                     rollcall_targets{state="critical"}
-                  )[150s:15s]
+                  )[151s:15s]
                 )
                   <=
                 sum by (job, target_namespace, check, service_name, protocol) (
@@ -1074,6 +1079,9 @@ groups:
             }}{{ $labels.service_name }} is slow or warns{{ end }}.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallServiceWarning.md'
 
+  # Trouble that builds up slowly, so that it does no harm if a recorded series is an evaluation behind.
+  - name: rollcall-trends.alerts
+    rules:
       # max: every daemon that probes the target counts the same changes. round: increase()
       # extrapolates five changes to a little more.
       - alert: RollcallTargetFlapping
@@ -1295,6 +1303,28 @@ groups:
             all services is unknown, and no other rollcall alert can be trusted.{{ end }}
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
 
+      # The direct alerts that fired when the last daemon was last scraped. If that has died, they expire, which
+      # Alertmanager would tell as a recovery. alertmanager.yml mutes them while this fires. It ends after their
+      # expiry, since the daemon may be alive, and may have a new outage of the same check to tell.
+      - alert: RollcallAlertUnconfirmed
+        expr: |
+          group by (job, service_name, check, protocol, target) (
+            last_over_time(rollcall_alert_delivered{protocol!="kubernetes", alert=~"Rollcall(CheckDown|TargetDown|ServiceWarning|CertificateExpiry)"}[150s]) == 1
+            or
+            ALERTS{alertname="RollcallAlertUnconfirmed"}
+            and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[20m])
+          )
+          and on () absent(up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
+        for: 5m
+        labels:
+          severity: info
+        annotations:
+          summary: Nobody knows whether an alert still holds.
+          description: >-
+            rollcall had an alert about service {{ $labels.service_name }} when Prometheus last scraped it. If that
+            alert ends now, it may only have expired.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallAlertUnconfirmed.md'
+
       - alert: RollcallInstanceUnreachable
         expr: |
           max without (namespace, pod, container) (up{job="rollcall"}) == 0
@@ -1369,7 +1399,7 @@ groups:
       - alert: RollcallAbstaining
         expr: |
           max without (namespace, pod, container) (
-            max_over_time(rollcall_abstaining[1m]) or rollcall_abstaining
+            max_over_time(rollcall_abstaining[1m1s]) or rollcall_abstaining
           ) == 1
         for: 2m
         labels:
@@ -1539,6 +1569,9 @@ groups:
             metrics because its series limit is reached.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallSeriesLimitHit.md'
 
+  # The daemon's stores, its cluster and its API, and the heartbeat.
+  - name: rollcall-operation.alerts
+    rules:
       # A commit that fails is taken back whole: who registered, locked or put was answered with
       # 500, and statuses wait to be published.
       # Only for a daemon that goes on running: a kubelet may remove a deleted pod's volume before it
@@ -1780,11 +1813,15 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallBlockingQueriesNearLimit.md'
 
       # Fires always. Route it to a dead man's switch that raises the alarm when it stops.
+      #
+      # Where routes group by `namespace`, a page without one would join this alert's notification, and ring nobody.
+      # So it has a value that no namespace can have.
       - alert: RollcallWatchdog
         expr: vector(1)
         for: 0m
         labels:
           severity: none
+          namespace: _watchdog
         annotations:
           summary: The alerting path works.
           description: >-

@@ -86,44 +86,44 @@ groups:
         expr: |
           (
             sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[5m])
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[5m1s])
             )
             /
             (sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[5m])
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[5m1s])
             ) > 0)
           ) or (
             sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[5m])
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[5m1s])
             )
             /
             (sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_probes_total{service_name!="rollcall-peers"}[5m])
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[5m1s])
             ) > 0)
             unless on (job, target_namespace, check, service_name)
-            last_over_time(rollcall_check_observed_seconds_total[5m])
+            last_over_time(rollcall_check_observed_seconds_total[5m1s])
           )
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate30m
         expr: |
           (
             sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[30m])
+              rate(rollcall_check_failing_seconds_total{service_name!="rollcall-peers"}[30m1s])
             )
             /
             (sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[30m])
+              rate(rollcall_check_observed_seconds_total{service_name!="rollcall-peers"}[30m1s])
             ) > 0)
           ) or (
             sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30m])
+              rate(rollcall_probe_failures_total{service_name!="rollcall-peers"}[30m1s])
             )
             /
             (sum by (job, target_namespace, check, service_name) (
-              rate(rollcall_probes_total{service_name!="rollcall-peers"}[30m])
+              rate(rollcall_probes_total{service_name!="rollcall-peers"}[30m1s])
             ) > 0)
             unless on (job, target_namespace, check, service_name)
-            last_over_time(rollcall_check_observed_seconds_total[30m])
+            last_over_time(rollcall_check_observed_seconds_total[30m1s])
           )
 
       - record: check:rollcall_probe_failures_per_probes:ratio_rate1h
