@@ -1314,6 +1314,11 @@ groups:
             ALERTS{alertname="RollcallAlertUnconfirmed"}
             and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[20m])
           )
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallAlertUnconfirmed"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (last_over_time(rollcall_alert_delivered[150s]))
+          ) ^ 0
           and on () absent(up{job="rollcall"} == 1 unless on (job, instance) rollcall_hub_ready)
         for: 5m
         labels:

@@ -10,6 +10,7 @@ group_eval_order:
   - rollcall-checks.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
+  - rollcall-daemon.alerts
 
 tests:
   - name: they go on until the daemon is back and has seen the recovery
@@ -118,6 +119,8 @@ tests:
         values: 1x9 0x30
       - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCheckDown", service_name="web", check="http", protocol="http"}
         values: 1x9 stale
+      - series: rollcall_service_labels{job="rollcall", instance="a:8500", service_name="web", team="shop"}
+        values: 1x9 stale
       # This one had ended before.
       - series: rollcall_alert_delivered{job="rollcall", instance="a:8500", alert="RollcallCheckDown", service_name="db", check="tcp", protocol="tcp"}
         values: 1x5 stale
@@ -141,6 +144,7 @@ tests:
               service_name: web
               check: http
               protocol: http
+              team: shop
             exp_annotations:
               summary: Nobody knows whether an alert still holds.
               description: rollcall had an alert about service web when Prometheus last scraped it. If that alert ends now, it may only have expired.
