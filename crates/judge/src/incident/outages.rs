@@ -15,11 +15,11 @@ use rollcall_model::Millis;
 use super::{membership::Memberships, record::Member, sample::Sample};
 use crate::{
     error_rate::NOTABLE,
-    page::timing::{MAX_GRACE, TOGETHER, together_at},
+    page::timing::{MAX_GRACE, RELAPSE, TOGETHER, together_at},
     service::Health,
 };
 
-/// The outages of the services that are out, or have been within [`MAX_GRACE`].
+/// The outages of the services that are out, or have been within the grace of their dependents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Outages {
@@ -93,8 +93,10 @@ impl Outages {
             let has_page = |name: &ArcStr| {
                 memberships.get(name).is_some_and(|known| known.member.tracker.page().is_firing())
             };
+            let in_doubt = followed_by_mild_errors(sample, memberships);
             self.by_service.retain(|name, outage| {
-                outage.until.is_none_or(|until| now < until + MAX_GRACE) || has_page(name)
+                let grace = if in_doubt.contains(name) { RELAPSE } else { MAX_GRACE };
+                outage.until.is_none_or(|until| now < until + grace) || has_page(name)
             });
         }
 
@@ -217,6 +219,17 @@ impl Outage {
 /// How far the first failed probe of a service, or of one that it takes along, may be from the beginning of its outage.
 pub(super) fn margin_of(sample: &Sample, service: &str) -> Millis {
     sample.health_of(service).errors().map_or(TOGETHER, together_at)
+}
+
+/// The dependencies that a service with mild errors follows. These may be left of the dependency's outage, and too rare
+/// for its own probes to have shown them.
+fn followed_by_mild_errors<'a>(
+    sample: &Sample,
+    memberships: &Memberships<'a>,
+) -> BTreeSet<&'a ArcStr> {
+    let is_mild = |name: &&ArcStr| sample.errors_of(name).is_some_and(|it| it.percent < NOTABLE);
+    let followers = sample.failing.keys().filter(is_mild).filter_map(|name| memberships.get(name));
+    followers.filter_map(|follower| follower.member.dependency.as_ref()).collect()
 }
 
 /// The percentage of a service's probes that pass, as far as its dependents can rely on that.

@@ -511,6 +511,21 @@ fn errors_follow_those_of_a_dependency_only_if_they_began_with_them() {
 }
 
 #[test]
+fn mild_errors_follow_a_dependency_for_five_minutes_after_its_recovery() {
+    let follows_after = |percent, seconds| {
+        let mut world = three_of_db_and_api();
+        world.fail("db").err("api").wait(60).heal("db").errors[0].percent = percent;
+        for _ in 0..seconds {
+            world.errors[0].last_failed = world.now;
+            world.wait(1);
+        }
+        world.failure("api").follows.is_some()
+    };
+    assert!(follows_after(30, 110) && !follows_after(30, 130));
+    assert!(follows_after(20, 290) && !follows_after(20, 310));
+}
+
+#[test]
 fn errors_explain_a_dependent_that_is_dead_unless_it_has_long_done_without_their_service() {
     for is_cluster in [false, true] {
         let mut world = World { is_cluster, ..three_of_db_and_api() };

@@ -11,7 +11,7 @@ const MAX_ERRORS: usize = 200;
 /// This daemon's errors on the board.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
-    without_details: Option<Vec<Errors>>,
+    outlines: Option<Vec<Errors>>,
 }
 
 impl Announced {
@@ -22,15 +22,16 @@ impl Announced {
             errors.percent.max(errors.likely_percent) > 0
                 || (errors.wants_results && !errors.is_isolated)
         };
-        // Each change is a write. So times are rounded, and another detail is no reason for one.
-        let rounded = |errors: &Errors| Errors {
+        // Each change is a write, so another detail or a slightly later failure is no reason for one. The write that says
+        // that the errors are no longer recent has their exact end, from which all daemons close the page.
+        let outline = |errors: &Errors| Errors {
             last_failed: errors.last_failed - errors.last_failed % 10_000,
+            detail: ArcStr::new(),
             ..errors.clone()
         };
-        let without_detail = |errors: &Errors| Errors { detail: ArcStr::new(), ..errors.clone() };
-        let errors: Vec<_> = own.iter().filter(is_shared).take(MAX_ERRORS).map(rounded).collect();
-        let previous = self.without_details.replace(errors.iter().map(without_detail).collect());
-        (previous != self.without_details).then_some(Found { errors })
+        let errors: Vec<_> = own.iter().filter(is_shared).take(MAX_ERRORS).cloned().collect();
+        let previous = self.outlines.replace(errors.iter().map(outline).collect());
+        (previous != self.outlines).then_some(Found { errors })
     }
 }
 
@@ -48,5 +49,17 @@ mod tests {
         assert_eq!(shared_detail(30, 1000, "request 1").as_deref(), Some("request 1"));
         assert_eq!(shared_detail(30, 2000, "request 2"), None);
         assert_eq!(shared_detail(60, 3000, "request 3").as_deref(), Some("request 3"));
+    }
+
+    #[test]
+    fn the_end_of_errors_is_shared_exactly() {
+        let mut announced = Announced::default();
+        let mut shared_time = |last_failed, is_recent| {
+            let own = Errors { percent: 30, last_failed, is_recent, ..Errors::default() };
+            announced.update(&[own]).map(|found| found.errors[0].last_failed)
+        };
+        assert_eq!(shared_time(11_000, true), Some(11_000));
+        assert_eq!(shared_time(19_000, true), None);
+        assert_eq!(shared_time(19_000, false), Some(19_000));
     }
 }
