@@ -130,9 +130,8 @@ check_severity() {
 check_annotations() {
     complain_if "$(awk -F'|' -v base="$runbook_base" '
         $4 == ""                 { print $1 ": no summary" }
-        $4 != "" && $4 !~ /^[A-Z].*\.$/ {
-            print $1 ": the summary must begin with a capital and end with a full stop: " $4 }
-        $4 ~ /\{\{/              { print $1 ": the summary must be static: " $4 }
+        $4 != "" && $4 !~ /^[A-Z][^{]*\.$|^>-$|\{\{ \$labels\./ {
+            print $1 ": the summary must be a fixed sentence, or name what it is about: " $4 }
         $5 == ""                 { print $1 ": no description" }
         $6 != base "/" $1 ".md"  { print $1 ": runbook_url must be " base "/" $1 ".md, is \"" $6 "\"" }
     ' <<<"$alerts")"

@@ -14,6 +14,12 @@
 groups:
   - name: rollcall-checks.rules
     rules:
+      # RollcallRulesOutdated says what this is for.
+      - record: file:rollcall_rules_version:info
+        expr: vector(1)
+        labels:
+          file: rollcall.rules.yml
+
       - record: check:rollcall_probes:rate5m
         expr: |
           sum by (job, target_namespace, check, service_name, protocol) (

@@ -31,6 +31,7 @@ needs() {
         mutants) echo git patch ;;
         runner) echo python3 git ;;
         rules | rules-long) echo promtool amtool ;;
+        rules-mixed) echo promtool python3 git ;;
         rules-newest) echo amtool script:newest_promtool ;;
         dashboards) echo python3 promtool ;;
         unit | worlds) echo "$network" openssl ;;
@@ -38,6 +39,7 @@ needs() {
         control-plane)
             echo "$network" openssl conda:{control-plane,helm} pypi:PyYAML
             ;;
+        routes) echo "$(needs control-plane)" prometheus-alertmanager ;;
         agents | hub | hub-workloads | hub-reports | hub-nodes | hub-spanning | upgrade-hub)
             echo "$(needs control-plane)" git jq nft iptables "$monitoring" conda:prometheus script:nodes
             ;;

@@ -48,10 +48,10 @@ messages, refusals = inbox.messages, inbox.refusals
 
 def pagerduty(body: bytes) -> Message:
     message = receivers.pagerduty(body)
-    is_end = bool(re.match(r"(\[.*?\] )?\[(resolved|maintenance|escalated)\]", message.title))
+    is_end = bool(re.match(r"(\[.*?\] )*\[(resolved|maintenance|escalated)\b", message.title))
     require((message.level == "resolve") == is_end, "event_action")
     message.text = json.loads(body)["payload"]["custom_details"]["firing"]
-    require(re.match(r"(Since|From) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
+    require(re.match(r"(Since|Began) [-: \w]+(?<!:)(\n|$)", message.text), "details might be YAML")
     return message
 
 
@@ -158,16 +158,23 @@ def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str,
 
 
 def direct(service: str, target: str = "", **annotations: str) -> Json:
-    """A page, or the ticket for a target, as crates/sink/src/alertmanager/rules.rs makes them."""
+    """A page, or the ticket for a target, as crates/sink/src/alertmanager/template.rs makes them."""
     name = "RollcallTargetDown" if target else "RollcallCheckDown"
     labels = {"alertname": name, "severity": "critical", "job": "rollcall", "daemon": "a"}
     labels |= {"service_name": service, "check": "http", "protocol": "http"}
-    why = f"3 of 3 targets of http check http of service {service} are critical, such as web-1."
+    labels |= {"service": service, "instance": target or service}
+    said = {
+        "summary": f"{service} is down: connection refused",
+        "description": f"3 of 3 targets of http check http of service {service} are critical.",
+        "incident_text": f"{service} (web-1, web-2 and web-3): {REFUSED}",
+    }
     if target:
         labels |= {"target": target, "severity": "warning"}
-        why = f"Target {target} of service {service} is failing its http check http."
-    said = {"description": why, "runbook_url": f"{RUNBOOKS}/{name}.md", "detail": REFUSED}
-    said |= {"reason": "connection_refused", "address": "10.0.0.1:8080", **annotations}
+        said = {
+            "summary": f"{target} of {service} fails its check http: connection refused",
+            "description": f"Target {target} of service {service} is failing: {REFUSED}.",
+        }
+    said |= {"runbook_url": f"{RUNBOOKS}/{name}.md", "incident": "5be1c07a94", **annotations}
     return {
         "labels": labels,
         "annotations": said,
@@ -176,80 +183,92 @@ def direct(service: str, target: str = "", **annotations: str) -> Json:
     }
 
 
-def ended(alert: Json, seconds: float) -> Json:
-    return alert | {"endsAt": (START + timedelta(seconds=seconds)).isoformat()}
+def of_rule(service: str, **annotations: str) -> Json:
+    """A page of Prometheus, which has no text of the incident."""
+    alert = direct(service, **annotations)
+    del alert["labels"]["daemon"], alert["annotations"]["incident_text"], alert["annotations"]["incident"]
+    return alert
+
+
+def ended(alert: Json, seconds: float, **annotations: str) -> Json:
+    end = (START + timedelta(seconds=seconds)).isoformat()
+    return alert | {"endsAt": end, "annotations": alert["annotations"] | annotations}
 
 
 def page() -> None:
     alert = direct("web")
     post([alert])
-    evidence = "Evidence from 10.0.0.1:8080: connection_refused"
     links = [f"{RUNBOOKS}/RollcallCheckDown.md", PAGE]
-    title = "[critical] web is down (check http)"
-    got = expect(title, f"Since {SINCE}", "Why: 3 of 3", evidence, REFUSED, links=links)
+    title = "[critical] web is down: connection refused"
+    got = expect(title, f"Since {SINCE}\nweb (web-1, web-2 and web-3): {REFUSED}", links=links)
     require((got["slack"].level, got["pagerduty"].level) == ("danger", "critical"), "severity")
-    require(REFUSED in got["pagerduty"].title, "no evidence in PagerDuty's summary")
-    post([ended(alert, 303.2)])
-    got = expect("[resolved] web was down for 5m3s (check http)", f"From {SINCE} to", "Was: 3 of")
+    require(all(it.title == title for it in got.values()), "more in the title")
+    require(all("3 of 3" not in it.text for it in got.values()), "the description repeats the text")
+    post([ended(alert, 273.2, lasted="5m3s")])
+    got = expect("[resolved after 5m3s] web is down: connection refused", f"Began {SINCE}", REFUSED)
     require(got["slack"].level == "good", "colour of the end")
 
-    first, grown = direct("db"), "The outage has grown: api is now down."
-    update = first | {
-        "labels": first["labels"] | {"now_down": "api"},
-        "annotations": {"description": grown},
-    }
-    post([first])
+    post([direct("db")])
     expect("[critical] db is down")
-    post([update])
-    expect("[critical] db is down (check http); the outage has grown", "Why: 3 of 3", grown)
-    post([ended(update, 330), ended(direct("db", lasted="5m0s"), 330)])
-    expect("[resolved] db was down for 5m0s", f"From {SINCE} for 5m0s")
+    title, grown = "db is down: connection refused (affects api)", "The outage has grown: api is now down."
+    update = direct("db", summary=title, description=grown)
+    update["labels"]["now_down"] = "api"
+    post([direct("db", summary=title), update])
+    expect(f"[critical] {title}", REFUSED, grown)
 
     post([direct("wiki")])
     expect("[critical] wiki is down")
-    post([ended(direct("wiki", closed_by="maintenance"), 60)])
-    got = expect("[maintenance] wiki was down for 1m0s")
+    post([ended(direct("wiki"), 60, closed_by="maintenance", lasted="1m")])
+    got = expect("[maintenance after 1m] wiki is down")
     require(got["slack"].level == "warning", "maintenance has the colour of a recovery")
+
+    # What the title has no room for is not lost.
+    summary = f"talker is down: {'word ' * 50}end"
+    post([direct("talker", summary=summary)])
+    expect("word word…", summary)
 
 
 def cause() -> None:
-    """The annotations `cause`, `since` and `link` come before what the alert says otherwise."""
+    """The annotations `since` and `link` come before what the alert says otherwise."""
     why, link = "redis went down; api and web depend on it", f"{PAGE}&incident=5be1c07a94"
     began = START - timedelta(seconds=75)
-    since = f"{began:%Y-%m-%d %H:%M:%S} UTC"
-    alert = direct("redis", cause=why, since=f"{began:%Y-%m-%dT%H:%M:%S}.120Z", link=link)
+    since, earlier = f"{began:%Y-%m-%d %H:%M:%S} UTC", f"{began:%Y-%m-%dT%H:%M:%SZ}"
+    said = {"summary": "redis is down", "description": f"None is healthy. Cause: {why}"}
+    alert = of_rule("redis", cause=why, since=earlier, link=link, **said)
     alert["generatorURL"] = f"{PROMETHEUS}/graph?g0.expr={'x' * 2000}"
     post([alert])
     links = [f"{RUNBOOKS}/RollcallCheckDown.md", link]
-    got = expect("[critical] redis is down", f"Since {since}\n", f"Why: {why}\n", links=links)
+    got = expect("[critical] redis is down", f"Since {since}\n", f"Cause: {why}", links=links)
     require(got["pagerduty"].title.endswith(f": {why}"), "no cause in PagerDuty's summary")
     post([ended(alert, 60)])
-    expect("[resolved] redis was down", f"From {since} to", f"Was: {why}\n", links=links)
+    expect("[resolved] redis is down", f"Began {since}\n", f"Cause: {why}", links=links)
 
     # The earliest of several, with or without the annotation.
     later = f"{START + timedelta(seconds=5):%Y-%m-%dT%H:%M:%SZ}"
-    earlier = f"{began:%Y-%m-%dT%H:%M:%SZ}"
     post([direct("mq", "mq-1", since=later), direct("mq", "mq-2", since=earlier), direct("mq", "mq-3")])
-    expect("[warning] 3 targets of mq are down", f"Since {since}\n")
+    expect("[warning] mq-2 of mq fails its check http: connection refused (3 alerts)", f"Since {since}\n")
 
     # What a rule gives when its query finds nothing, and what is no time or link.
     for service, text in (("empty", ""), ("odd", MARKUP)):
-        post([direct(service, cause=text, since=text, link=text)])
-        why = "Why: <!channel> <@U1>" if text else "Why: 3 of 3"
-        expect(f"[critical] {service} is down", f"Since {SINCE}\n", why, links=[links[0], PAGE])
+        post([of_rule(service, cause=text, since=text, link=text)])
+        shown = links[:1] if text else [links[0], PAGE]
+        expect(f"[critical] {service} is down", f"Since {SINCE}\n3 of 3", links=shown)
 
 
 def checks() -> None:
     """A service that fails two checks is one page, but two checks of nodes are two."""
-    alerts = [direct(service) for service in ("git", "git", "_node", "_node")]
-    for alert, check in zip(alerts, ("http", "ssh", "disk", "memory"), strict=True):
-        alert["labels"]["check"] = check
+    names = zip(("git", "git", "_node", "_node"), ("http", "ssh", "disk", "memory"), strict=True)
+    alerts = []
+    for service, check in names:
+        alerts.append(of_rule(service, description=f"The check {check} fails.", summary=f"{service} fails {check}"))
+        alerts[-1]["labels"]["check"] = check
         # Alertmanager skips `group_wait` for an old alert.
-        del alert["startsAt"]
+        del alerts[-1]["startsAt"]
     post(alerts)
-    expect("[critical] git is down", "git (check http)", "git (check ssh)")
+    expect("[critical] git fails http (2 alerts)", "The check http fails.", "The check ssh fails.")
     for check in ("disk", "memory"):
-        expect(f"[critical] _node is down (check {check})")
+        got = expect(f"[critical] _node fails {check}")
+        require(all("alerts)" not in it.title for it in got.values()), "one page for the checks of nodes")
 
 
 def of_incident(incident: str, service: str, check: str = "http", **annotations: str) -> Json:
@@ -265,27 +284,28 @@ def ended_now(alert: Json) -> Json:
 
 
 def incidents() -> None:
-    """A dead host is one page. A team gets its own part, and another incident its own page."""
-    why = "host 10.0.0.1 does not answer"
-    names = [("auth", "http"), ("auth", "tcp"), ("auth2", "http"), ("mail", "smtp")]
-    host = [of_incident("a1", *name, cause=f"{why}; {name[0]} is down") for name in names]
-    team = of_incident("a1", "cart", cause=why)
-    team["labels"]["namespace"] = "shop"
-    others = [of_incident("b2", service) for service in ("dns", "ntp")]
+    """A dead host is one page. A team gets its own, which names its service, and so does another incident."""
+    title, text = "4 services fail: host 10.0.0.1 does not answer", "mail: silent\nauth: silent\nand 2 more"
+    said = {"summary": title, "incident_text": text}
+    names = [("auth", "http"), ("auth", "tcp"), ("cdn", "http"), ("mail", "smtp")]
+    host = [of_incident("a1", *name, **said) for name in names]
+    team = of_incident("a1", "cart", **said)
+    team["labels"] |= {"namespace": "shop", "cluster": "of-team"}
+    others = [of_incident("b2", service, summary="dns and ntp fail") for service in ("dns", "ntp")]
     before = len(messages)
     post([*host, team, *others])
-    listed = [f"{service} (check {check})" for service, check in names]
-    got = expect("[critical] 3 services are down", f"Why: {why}", *listed)
-    require(got["slack"].title == "[critical] 3 services are down", "more in the title")
-    require(why in got["pagerduty"].title, "no cause in PagerDuty's summary")
-    expect("[critical] shop/cart is down (check http)", f"Why: {why}")
-    expect("[critical] 2 services are down", "dns", "ntp")
-    require(len(messages) - before == 9, "not three pages to each service")
+    expect(f"[of-team] [critical] {title}", text, "of service cart are critical")
+    expect("[critical] dns and ntp fail", "dns", "ntp")
+    wait("three pages to each service", lambda: len(messages) - before == 9)
+    for message in (it for it in messages if it.title.startswith("[critical] 4 services")):
+        require(message.title == f"[critical] {title}", f"more in the title of {message}")
+        require(text in message.text and "of service cdn" in message.text, f"less in {message}")
+        require("of service auth" not in message.text, f"a service is named twice in {message}")
 
-    post([ended_now(alert) for alert in host[2:]])
-    expect("[critical] auth is down", "auth (check tcp)", "Resolved since the last message: 2")
+    post([ended_now(alert) for alert in host[2:]] + [of_incident("a1", *it) for it in names[:2]])
+    expect("[critical] auth is down", "Resolved since the last message: 2")
     post([ended_now(alert) for alert in others])
-    expect("[resolved] 2 services were down for ", "dns", "ntp")
+    expect("[resolved] dns and ntp fail", "dns", "ntp")
 
 
 def teams() -> None:
@@ -299,7 +319,7 @@ def teams() -> None:
     post(alerts)
     # The description and the runbook are those of one service.
     links = [f"{RUNBOOKS}/RollcallCheckDown.md", PAGE]
-    got = expect("[eu] [critical] 2 services are down", "basket", "prices", links=links)
+    got = expect("[eu] [critical] basket is down", "basket", "prices", links=links)
     require(all("About" not in it.text for it in got.values()), "one service's description")
     expect("[eu] [critical] ledger is down", "About: Keeps what customers buy.", links=[own, PAGE])
 
@@ -307,54 +327,42 @@ def teams() -> None:
     muted, told = direct("ledger", "ledger-1"), direct("audit", "audit-1", **said)
     muted["labels"]["team"] = "shop"
     post([muted, told])
-    expect("[warning] audit-1 of audit is down", "About: Keeps", links=[own, PAGE])
+    expect("[warning] audit-1 of audit fails", "About: Keeps", links=[own, PAGE])
     post([ended_now(alerts[2])])
     require(all("ledger-1" not in it.title for it in messages), "a ticket is not muted")
-    expect("[eu] [resolved] ledger was down")
+    expect("[eu] [resolved] ledger is down")
 
     alert = direct("inert", service_description=MARKUP, service_runbook_url=f"{own}|x> <!here>")
     alert["labels"]["cluster"] = MARKUP
     post([alert])
-    expect("] [critical] inert is down", "About: <!channel> <@U1> @here", links=links)
+    got = expect("] [critical] inert is down", "About: <!channel> <@U1> @here")
+    require(got["slack"].links == got["pagerduty"].links == [PAGE], "a runbook that is no URL is a link")
 
 
 def large_incident() -> None:
-    post([of_incident("c3", f"zone-{n:04}") for n in range(1000)])
-    expect("[critical] 1,000 services are down", "and 990 more")
-    post([of_incident("c3", "zone-0000", "tcp")])
-    expect("[critical] 1,001 checks are down", "and 991 more")
-
-
-def intermittent() -> None:
-    why = "about 30 % of the requests to api fail with 500"
-    alert = direct("api", condition="intermittent", cause=why)
-    post([alert])
-    expect("[critical] api fails intermittently (check http)", f"Why: {why}")
-    post([ended(alert, 303)])
-    expect("[resolved] api failed intermittently for 5m3s (check http)", f"Was: {why}")
-
-    post([of_incident("d4", service, condition="intermittent") for service in ("pay", "ship")])
-    expect("[critical] 2 services fail intermittently")
-    post([of_incident("d4", "stock")])
-    expect("[critical] 3 services are failing")
+    said = {"summary": "1000 services fail: their host is silent", "incident_text": "zone-0000\nand 999 more"}
+    post([of_incident("c3", f"zone-{n:04}", **said) for n in range(1000)])
+    got = expect(f"[critical] {said['summary']}", "and 999 more")
+    require(all(len(it.text) < 1500 for it in got.values()), "a long message")
 
 
 def tickets() -> None:
-    first, second = direct("db", "db-1"), direct("db", "db-2", reason="timeout", detail="silent")
+    first, second = direct("db2", "db-1"), direct("db2", "db-2", description="db-2 is silent.")
     first["startsAt"] = (START + timedelta(seconds=30)).isoformat()
     post([first, second])
-    got = expect("[warning] 2 targets of db are down", SINCE, "db-2 timeout", "silent")
+    got = expect("[warning] db-1 of db2 fails its check http: connection refused (2 alerts)", SINCE, "db-2 is silent.")
     require((got["slack"].level, got["pagerduty"].level) == ("warning", "warning"), "severity")
     post([ended(first, 60)])
-    got = expect("[warning] db-2 of db is down", "Resolved since the last message: 1")
+    got = expect("[warning] db-2 of db2 fails", "Resolved since the last message: 1")
     require(all("db-1" not in it.text for it in got.values()), "a resolved target is listed")
 
 
 def of_hub(name: str, severity: str, service: str, labels: Json, **annotations: str) -> Json:
     labels = labels | {"alertname": name, "severity": severity, "service_name": service}
+    condition = "degraded" if name == "RollcallWorkloadDegraded" else "down"
     return {
-        "labels": labels | {"job": "hub"},
-        "annotations": annotations,
+        "labels": labels | {"job": "hub", "service": service},
+        "annotations": {"summary": f"{service} is {condition}"} | annotations,
         "startsAt": START.isoformat(),
     }
 
@@ -364,25 +372,24 @@ AVAILABLE = {"check": "available", "protocol": "kubernetes"}
 
 def workloads() -> None:
     """A ticket that a page replaces does not end as a recovery."""
-    why, team = "till.shop: 1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
+    why, team = "1 of 3 pods serve; container till is in a crash loop", {"namespace": "shop"}
     hint = "Pod till-1 is on n1. See kubectl -n shop logs till-1 -c till --previous"
-    said = {"cause": why, "pods": "till-1, till-2", "hint": hint}
-    ticket = ("RollcallWorkloadDegraded", "warning", "till.shop", team)
-    post([of_hub(*ticket, **said)])
-    expect("[warning] till.shop is degraded", f"Why: {why}", "Pods: ", "till-1, till-2")
-    down = of_hub("RollcallCheckDown", "critical", "till.shop", team | AVAILABLE, **said)
-    post([down, ended(of_hub(*ticket, closed_by="page", **said), 60)])
-    got = expect("[critical] till.shop is down", f"Why: {why}", "till-1, till-2", hint)
-    require(got["slack"].title.endswith("is down"), "the hub's only check is in the title")
-    news = "[critical] till.shop is down: container till is in a crash loop"
-    require(got["pagerduty"].title == news, f"PagerDuty's summary is not {news}")
-    got = expect("[escalated] till.shop was degraded for 1m0s")
+    said = {"description": why, "cause": why, "pods": "till-1, till-2", "hint": hint}
+    ticket = of_hub("RollcallWorkloadDegraded", "warning", "till.shop", team, **said)
+    post([ticket])
+    expect("[warning] till.shop is degraded", why, "Pods: till-1, till-2")
+    news = "till.shop is down: container till is in a crash loop"
+    down = of_hub("RollcallCheckDown", "critical", "till.shop", team | AVAILABLE, summary=news, **said)
+    post([down, ended(ticket, 60, closed_by="page")])
+    got = expect(f"[critical] {news}", why, "till-1, till-2", hint)
+    require(got["pagerduty"].title == f"[critical] {news}", f"PagerDuty's summary is not {news}")
+    got = expect("[escalated] till.shop is degraded")
     require(got["slack"].level == "warning", "a page has the colour of a recovery")
     require(all(hint not in it.text for it in got.values()), "an end says where to look")
 
-    post([of_hub("RollcallCheckDown", "critical", "odd.shop", AVAILABLE, cause=MARKUP, pods=MARKUP)])
+    post([of_hub("RollcallCheckDown", "critical", "odd.shop", AVAILABLE, description=MARKUP, pods=MARKUP)])
     got = expect("[critical] odd.shop is down", links=[])
-    require(all(it.text.count("<!channel> <@U1>") == 2 for it in got.values()), "cause and pods")
+    require(all(it.text.count("<!channel> <@U1>") == 2 for it in got.values()), "description and pods")
 
 
 def nodes() -> None:
@@ -398,18 +405,17 @@ def nodes() -> None:
     for alert in others:
         alert["labels"] |= {"job": "hub", "severity": "critical"}
     post([*lost, *others])
-    expect("[critical] 2 nodes are lost", "n1", "n2")
+    expect("[critical] n1.node is down (2 alerts)", "n1", "n2")
     expect("[critical] n2: RollcallNodeUnreachable")
 
-    same = {"incident": "5be1c07a94"}
-    node = of_hub("RollcallNodeLost", "critical", "n3.node", {"node": "n3"} | same)
-    down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same) for it in ("api.a", "db.a", "mq.a", "web.a")]
+    same, title = {"incident": "5be1c07a94"}, "n3.node is down: it is silent (affects api.a and db.a)"
+    node = of_hub("RollcallNodeLost", "critical", "n3.node", {"node": "n3"} | same, summary=title)
+    down = [of_hub("RollcallCheckDown", "critical", it, AVAILABLE | same, summary=title) for it in ("api.a", "db.a")]
     post([node, *down])
-    expect("[critical] node n3 is lost, and with it 4 services", "api.a", "db.a")
-    post([ended(node, 60)])
-    expect("[critical] 4 services are down", "api.a", "db.a")
+    got = expect(f"[critical] {title}")
+    require(all(it.title.endswith(title) for it in got.values()), "more in the title")
     post([of_hub("RollcallNodeLost", "warning", "n0.node", {"node": "n0"})])
-    expect("[warning] node n0 is lost")
+    expect("[warning] n0.node is down")
     require(all("RollcallAbstaining" not in it.title for it in messages), "an agent is not muted")
 
     post([{"labels": {"alertname": "RollcallDown", "job": "hub", "severity": "critical"}}])
@@ -417,7 +423,7 @@ def nodes() -> None:
     post([of_hub("RollcallCheckDown", "critical", "db.blog", AVAILABLE)])
     post([of_hub("RollcallWorkloadDegraded", "warning", "web.blog", {})])
     post([ended_now(alert) for alert in lost])
-    for title in ("db.blog is down", "web.blog is degraded", "[resolved] 2 nodes were lost for "):
+    for title in ("db.blog is down", "web.blog is degraded", "[resolved] n1.node is down (2 alerts)"):
         expect(title)
 
 
@@ -431,17 +437,22 @@ def without_scrapes() -> None:
     del shared["labels"]["daemon"]
     post([older])
     expect("[critical] older is down")
-    unconfirmed = older["labels"] | {"alertname": "RollcallAlertUnconfirmed", "severity": "info"}
+    unconfirmed = {"labels": older["labels"] | {"alertname": "RollcallAlertUnconfirmed", "severity": "info"}}
     down = {"alertname": "RollcallDown", "job": "unscraped", "severity": "critical"}
     stale = down | {"alertname": "RollcallProbesStalled", "service_name": "stale"}
-    post([{"labels": labels} for labels in (unconfirmed, down, stale)])
+    post([unconfirmed, {"labels": down}, {"labels": stale}])
     post([ended_now(older), new, shared])
     expect("[critical] new is down")
     expect("[critical] shared is down")
     post([ended_now(new)])
-    expect("[resolved] new was down")
-    for muted in ("older was down", "stale"):
+    expect("[resolved] new is down")
+    for muted in ("[resolved] older", "stale"):
         require(all(muted not in it.title for it in messages), f"{muted!r} is not muted")
+
+    # A daemon that is alive repeats its end for longer than that is muted.
+    post([ended_now(unconfirmed)])
+    post([ended_now(older)])
+    expect("[resolved] older is down")
 
 
 def rules() -> None:
@@ -451,33 +462,26 @@ def rules() -> None:
     for path in sorted(ALERTS.glob("*.yml")):
         for rule in path.read_text().split("- alert: ")[1:]:
             name = rule.split()[0]
-            severity, summary = (
-                re.findall(f" {key}: (.*)", rule)[0] for key in ("severity", "summary")
-            )
+            severity = re.findall(" severity: (.*)", rule)[0]
             if severity not in ("critical", "warning") or name in expected:
                 continue
             # Labels of its own keep it from being muted by another.
             labels = {"alertname": name, "severity": severity, "job": name}
-            labels |= {"service_name": name, "check": "c", "namespace": "shop"}
-            labels |= {"target": "t"} if name == "RollcallTargetDown" else {}
-            said = {"summary": summary, "description": f"About {name}."}
+            labels |= {"service_name": name, "service": name, "check": "c", "namespace": "shop"}
+            said = {"summary": f"Title of {name}.", "description": f"About {name}."}
             said["runbook_url"] = f"docs/runbooks/{name}.md"
             query = urllib.parse.quote_plus(rule.split("expr:")[1].split("labels:")[0])
             link = f"{PROMETHEUS}/graph?g0.expr={query}&g0.tab=1"
             alerts.append({"labels": labels, "annotations": said, "generatorURL": link})
-            is_outage = name in ("RollcallCheckDown", "RollcallTargetDown")
-            rest = " is down (check c)" if is_outage else f" (check c): {summary.rstrip('.')}"
-            rest = " is degraded" if name == "RollcallWorkloadDegraded" else rest
-            short = link if len(link) <= 290 else f"{PROMETHEUS}/alerts?search={name}"
-            expected[name] = (f"shop/{name}{rest}", short)
+            expected[name] = f"[{severity}] Title of {name}"
     require(len(expected) > 30, "the rules were not found")
     post(alerts)
-    for name, (title, link) in expected.items():
-        expect(title, f"Why: About {name}.", links=[link])
+    for name, title in expected.items():
+        expect(title, f"About {name}.", links=[f"{PROMETHEUS}/alerts?search={name}"])
 
 
 def sparse() -> None:
-    """Alerts about no service, and one with nothing but a name."""
+    """Alerts about no service, one with nothing but a name, and one of an earlier release."""
     name = {"alertname": "BlackboxCertExpiry"}
     post(
         [
@@ -489,71 +493,50 @@ def sparse() -> None:
         ]
         + [{"labels": {"alertname": "Bare"}}]
     )
-    expect("[critical] It expires (2 alerts)", "In 2 days.", "https://b.example (In 3 days.)")
+    expect("[critical] a.example: It expires (2 alerts)", "In 2 days.", "In 3 days.")
     expect("[warning] Bare", "Since ", links=[])
+    former = of_rule("former", summary="Most instances of a service are failing.", cause="it is full")
+    del former["labels"]["service"], former["labels"]["instance"]
+    post([former])
+    expect("[critical] former: Most instances of a service are failing", "3 of 3")
 
 
 def markup() -> None:
-    alert = direct("markup", MARKUP, detail=MARKUP, address=MARKUP, reason=MARKUP)
+    alert = direct("markup", summary=f"markup {MARKUP}", incident_text=f"markup {MARKUP}")
     alert["annotations"]["runbook_url"] = "https://a.example/|x> <!channel>"
     post([alert | {"generatorURL": "javascript:alert(1)"}])
-    expect(" of markup is down", "<!channel> <@U1> @here", "<b>a&b</b> Bcc: x@evil", links=[])
+    got = expect("[critical] markup ‹!channel›", "<!channel> <@U1> @here", "<b>a&b</b>")
+    require(not got["slack"].links and not got["pagerduty"].links, "a link that is no URL")
 
 
 def longest() -> None:
     """Every field too long, in the characters that grow most when escaped or encoded."""
+    keys = ("description", "cause", "since", "pods", "hint", "service_description")
     for count, fill in enumerate(("&", "\U0001f525", "="), start=11):
-        long, url = fill * 2000, "https://" + "x" * 282
-        alerts: list[Json] = []
-        for n in range(count):
-            keys = ("description", "cause", "since", "link", "reason", "detail", "address", "pods")
-            said = dict.fromkeys((*keys, "hint"), f"{n}{long}")
-            alert: Json = direct(long, f"{n}{long}", runbook_url=url, **said) | {
-                "generatorURL": url
-            }
-            alert["labels"]["check"] = long
-            alerts.append(alert)
-        labels = {
-            "alertname": "Long",
-            "target": long,
-            "service_name": long,
-            "check": f"é{count}{long}",
-        }
-        post([*alerts, {"labels": labels, "annotations": {"summary": long}}])
-        expect(f"[warning] {count} targets of ", f"and {count - 10} more", links=[url, url])
-        expect(f"(check é{count}")
-
-
-def longest_profile() -> None:
-    """The same with the name of a cluster, and a service's description and runbook."""
-    for count, fill in enumerate(("&", "\U0001f525", "="), start=21):
         long, url, own = fill * 2000, "https://" + "x" * 282, "https://" + "y" * 492
-        name = f"é{count}{long}"
-        alerts: list[Json] = []
-        for n in range(count):
-            keys = ("description", "cause", "reason", "detail", "address", "pods", "hint")
-            said = dict.fromkeys((*keys, "service_description"), f"{n}{long}")
-            alerts.append(direct(name, f"{n}{long}", link=url, service_runbook_url=own, **said))
-            alerts[-1]["labels"] |= {"check": long, "cluster": long}
-        labels = dict.fromkeys(("target", "check", "cluster"), long)
-        other = labels | {"alertname": "Long", "service_name": f"a{name}"}
-        single = direct(f"b{name}", long)
-        single["labels"] |= labels
-        post([*alerts, single, {"labels": other, "annotations": {"summary": long}}])
-        expect(f"] [warning] {count} targets of ", "About: ", " more", links=[own, url])
-        expect(f" of aé{count}")
-        expect(f" of bé{count}")
+        for kind, text in (("daemon", long), ("rule", "")):
+            alerts: list[Json] = []
+            for n in range(count):
+                said = dict.fromkeys(keys, f"{n}{long}") | {"link": url, "service_runbook_url": own}
+                summary = f"é{kind}{count}-{n:02}{long}"
+                alerts.append(of_rule(f"{kind}{count}{long}", summary=summary, **said))
+                alerts[-1]["annotations"]["incident_text"] = text
+                alerts[-1]["labels"] |= {"check": f"{n:02}{long}", "cluster": f"c{'_x' * 1000}", "rollcall_test": "1"}
+            post(alerts)
+            expect(f"] [critical] é{kind}{count}-00", "About: ", links=[own, url])
+            post([ended(it, 60, closed_by="maintenance", lasted="9999d23h59m59s") for it in alerts])
+            expect(f"] [maintenance after 9999d23h59m59s] é{kind}{count}-")
 
 
 def thousands() -> None:
     alerts = [direct("fleet", f"fleet-{n:04}") for n in range(10_000)]
     post(alerts)
-    title = "[warning] 10,000 targets of fleet are down (check http)"
-    got = expect(title, "fleet-0009 connection_refused\nand 9,990 more", REFUSED)
+    title = "[warning] fleet-0000 of fleet fails its check http: connection refused (10000 alerts)"
+    got = expect(title, "Target fleet-0004 of service fleet", REFUSED)
     require(all(len(it.text) < 1500 for it in got.values()), "a long message")
     # A flush may fall into the post, and split the ends over two messages.
     post([ended(alert, 3903) for alert in alerts])
-    expect(" down for 1h5m3s (check http)", "fleet-")
+    expect("[resolved] fleet-", "Target fleet-")
 
 
 def main() -> int:
@@ -566,8 +549,8 @@ def main() -> int:
         return 77
     inbox.serve(HTTP, {"/slack": (slack_attachment, 200, {}), "/v2/enqueue": (pagerduty, 202, {})})
     threading.Thread(target=SmtpServer(("127.0.0.1", SMTP), Smtp).serve_forever, daemon=True).start()
-    pages = (page, cause, checks, incidents, teams, intermittent, workloads, nodes, without_scrapes)
-    small = (*pages, tickets, rules, sparse, markup, longest, longest_profile)
+    pages = (page, cause, checks, incidents, teams, workloads, nodes, without_scrapes)
+    small = (*pages, tickets, rules, sparse, markup, longest)
     try:
         # To inhibit, Alertmanager compares every ticket with every page. With the short waits here, it
         # has only ten seconds for that and the message, so each large scene gets one of its own.

@@ -48,12 +48,14 @@ lint          2 docs            -      rustdoc, the items that it shows, and the
 lint          2 deny            -      licences, sources and bans of dependencies
 pages         1 drill           build  the notifications that each kind of outage gives
 pages         2 verdicts        build  one table of outages: pages, incidents, chats, pagers, alerts and rules agree
+pages         2 routes          build  outages under other people's routes, with Alertmanager's default templates
 pages         3 templates       -      the messages of Alertmanager's templates, for up to 10,000 alerts
 pages         4 live            build  real targets, proxies, collectors and Alertmanagers
 pages         4 browser         build  the web page in Chromium
 pages         4 manual          build  every walk through the manual
 pages         5 demo            build  deploy/demo
 pages         6 rules-long      -      the rules again, with their longest unit tests
+pages         6 rules-mixed     -      no page is lost if only some files of rules are updated
 pages         6 rules-newest    -      the same with Debian's newest promtool, which is of Prometheus 3
 stores        1 cluster         build  three etcd members and five daemons under faults
 stores        1 etcd            build  etcd as a target, a source and a store; members; shared checks
@@ -64,7 +66,7 @@ stores        3 etcd-unit       build  the unit and integration tests on a real 
 stores        4 crash           build  kills, power cuts, failing and full disks
 stores        5 timed           build  bounds on real time, such as those beside hostile targets
 seeds         1 full-size       build  unit and integration tests at full size, with a new seed
-seeds         2 worlds          build  1,000 worlds of pages
+seeds         2 worlds          build  the worlds of pages at full size, and then 1,000 of them
 kubernetes    1 agents          build  the Helm chart on three nodes, with Prometheus and Alertmanager
 kubernetes    2 hub             build  the hub's notifications for workloads that fail in the usual ways
 hub-workloads 1 hub-workloads   build  every scene of workloads, with direct alerts and without
@@ -194,6 +196,8 @@ stage_rules() { alerts/check.sh --quick; }
 
 stage_rules-long() { alerts/check.sh; }
 
+stage_rules-mixed() { tests/mixed_rules.py; }
+
 stage_rules-newest() {
     local programs=$PWD/target/debian/promtool/usr/bin
     "$programs/promtool" --version
@@ -209,14 +213,23 @@ stage_full-size() {
     echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
     without_cargo
     export ROLLCALL_TEST_SIZE=full
-    unit_tests_but "${etcd_unit_tests[@]}"
+    # The stage `worlds` has those of `sink`.
+    unit_tests_but sink:: "${etcd_unit_tests[@]}"
     step isolated --strict "$(test_program tests/it/main.rs)" "${etcd_integration_tests[@]/#/--skip=}"
 }
 
-# The worlds of teams take many times as long, and `full-size` runs enough of them.
-stage_worlds() {
+# simulate OPTION...: runs the unit tests of the crate `sink`, whose worlds take hours without optimisation.
+simulate() {
+    local build=(cargo test --locked --profile simulation --package rollcall-sink --lib) program
+    program=$("${build[@]}" --no-run --message-format json-render-diagnostics | jq --raw-output '.executable // empty')
     without_cargo
-    WORLD_SEEDS=1000 unit_tests sink tests::no_world_has_a_false
+    step isolated --strict "$program" "$@"
+}
+
+# The worlds of teams take many times as long, so only the first run has them.
+stage_worlds() {
+    (ROLLCALL_TEST_SIZE=full simulate && exit "$outcome") || outcome=1
+    WORLD_SEEDS=1000 simulate tests::no_world_has_a_false
 }
 
 # --- Lints --------------------------------------------------------------------------------
@@ -267,6 +280,8 @@ stage_probes() {
     needs_namespace
     tests/probes/run.sh "$binary"
 }
+
+stage_routes() { tests/kubernetes/control-plane.sh "$binary" --routes; }
 
 stage_verdicts() { tests/verdicts/run.sh "$binary"; }
 

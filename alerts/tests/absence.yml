@@ -8,6 +8,7 @@ evaluation_interval: 1m
 
 group_eval_order:
   - rollcall-checks.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -149,10 +150,10 @@ tests:
               summary: Nobody knows whether an alert still holds.
               description: rollcall had an alert about service web when Prometheus last scraped it. If that alert ends now, it may only have expired.
               runbook_url: docs/runbooks/RollcallAlertUnconfirmed.md
-      - eval_time: 28m
+      - eval_time: 21m
         alertname: RollcallAlertUnconfirmed
         exp_alerts: *unconfirmed
-      - eval_time: 30m
+      - eval_time: 23m
         alertname: RollcallAlertUnconfirmed
         exp_alerts: []
 

@@ -10,6 +10,7 @@ group_eval_order:
   - rollcall-checks.rules
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 
@@ -56,8 +57,10 @@ tests:
               service_name: web
               protocol: http
               severity: critical
+              service: web
+              instance: web
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: web is down
               lasted: ""
               closed_by: ""
               condition: ""
@@ -96,8 +99,10 @@ tests:
               protocol: http
               target: web-1
               severity: warning
+              service: web
+              instance: web-1
             exp_annotations: &web_1_down
-              summary: A target is failing its health check.
+              summary: web-1 of web fails its check http
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
               closed_by: ""
               cause: ""
@@ -148,8 +153,10 @@ tests:
               protocol: tcp
               target: db-1
               severity: warning
+              service: db
+              instance: db-1
             exp_annotations:
-              summary: A target is flapping.
+              summary: db-1 of db is flapping
               description: "Target db-1 of service db changed state 6 times within 30 minutes, according to its tcp check tcp."
               runbook_url: docs/runbooks/RollcallTargetFlapping.md
       - eval_time: 70m
@@ -194,8 +201,10 @@ tests:
               service_name: web
               protocol: http
               severity: warning
+              service: web
+              instance: web
             exp_annotations:
-              summary: Probes of a check are close to their timeout.
+              summary: the probes of web are close to their timeout
               description: "The slowest 1% of the http probes of check http of service web take 495ms or longer, more than 80% of the timeout."
               runbook_url: docs/runbooks/RollcallProbeLatencyHigh.md
 
@@ -227,8 +236,10 @@ tests:
               target: web-1
               incident: certificate-1209000
               severity: warning
+              service: web
+              instance: web-1
             exp_annotations:
-              summary: The certificate of a target expires soon.
+              summary: the certificate of web expires in 13d
               description: "The certificate presented by target web-1 of service web (check https) expires in 13d 22h 50m 0s."
               runbook_url: docs/runbooks/RollcallCertificateExpiry.md
           - exp_labels:
@@ -238,8 +249,10 @@ tests:
               target: web-2
               incident: certificate-435600
               severity: warning
+              service: web
+              instance: web-2
             exp_annotations:
-              summary: The certificate of a target expires soon.
+              summary: the certificate of web expires in 5d
               description: "The certificate presented by target web-2 of service web (check https) expires in 5d 0h 0m 0s."
               runbook_url: docs/runbooks/RollcallCertificateExpiry.md
 
@@ -267,8 +280,10 @@ tests:
               target: web-1
               incident: certificate-258900
               severity: critical
+              service: web
+              instance: web-1
             exp_annotations:
-              summary: The certificate of a target expires soon.
+              summary: the certificate of web expires in 2d
               description: "The certificate presented by target web-1 of service web (check https) expires in 2d 23h 40m 0s."
               runbook_url: docs/runbooks/RollcallCertificateExpiry.md
           - exp_labels:
@@ -278,8 +293,10 @@ tests:
               target: web-2
               incident: certificate-300
               severity: critical
+              service: web
+              instance: web-2
             exp_annotations:
-              summary: The certificate of a target expires soon.
+              summary: the certificate of web has expired
               description: "The certificate presented by target web-2 of service web (check https) has expired."
               runbook_url: docs/runbooks/RollcallCertificateExpiry.md
 
@@ -312,8 +329,10 @@ tests:
               check: http
               service_name: web
               severity: critical
+              service: web
+              instance: web
             exp_annotations:
-              summary: Probes of a check have stopped.
+              summary: the probes of web have stopped
               description: "No target of check http of service web has been probed for 5m 0s, more than five intervals. Its status is out of date."
               runbook_url: docs/runbooks/RollcallProbesStalled.md
 

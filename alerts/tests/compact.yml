@@ -9,6 +9,7 @@ evaluation_interval: 1m
 group_eval_order:
   - rollcall-checks.rules
   - rollcall-slo.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 

@@ -8,6 +8,7 @@ evaluation_interval: 15s
 
 group_eval_order:
   - rollcall-checks.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 

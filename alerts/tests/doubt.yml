@@ -74,8 +74,10 @@ tests:
               service_name: web
               protocol: http
               severity: warning
+              service: web
+              instance: web
             exp_annotations:
-              summary: Many probes of a check are inconclusive.
+              summary: many probes of web are inconclusive
               description: "20% of the http probes of check http of service web are inconclusive because of problems on the side of the daemon. The targets are monitored less than they should be."
               runbook_url: docs/runbooks/RollcallProbesInconclusive.md
 

@@ -8,6 +8,7 @@ evaluation_interval: 1m
 
 group_eval_order:
   - rollcall-checks.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 
@@ -27,7 +28,7 @@ tests:
         values: 1 0x9
       - series: rollcall_service_follows{job="rollcall", instance="a:8500", service_name="web", dependency="redis"}
         values: _ _ 1 1 1 1 stale
-      - series: rollcall_service_failing_timestamp_seconds{job="rollcall", instance="a:8500", service_name="redis", incident="5be1c07a94", cause="redis went down; web depends on it", link="https://rollcall.example/ui/service?name=redis"}
+      - series: 'rollcall_service_failing_timestamp_seconds{job="rollcall", instance="a:8500", service_name="redis", incident="5be1c07a94", title="redis is down: connection refused (affects web)", cause="redis went down; web depends on it", link="https://rollcall.example/ui/service?name=redis"}'
         values: _ _ 1795183203x2 stale
     promql_expr_test:
       - expr: count by (service_name) (ALERTS{alertname=~"RollcallCheckDown|RollcallTargetDown", alertstate="firing"})
@@ -54,12 +55,16 @@ tests:
               check: http
               service_name: redis
               protocol: http
+              service: redis
+              instance: redis
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: "redis is down: connection refused (affects web)"
               lasted: ""
               closed_by: ""
               condition: ""
-              description: Only 0% of the targets of http check http of service redis are healthy.
+              description: >-
+                Only 0% of the targets of http check http of service redis are healthy. Cause: redis went down; web
+                depends on it
               cause: redis went down; web depends on it
               since: "2026-11-20T14:00:03Z"
               link: https://rollcall.example/ui/service?name=redis
@@ -139,12 +144,15 @@ tests:
               check: http
               service_name: redis
               protocol: http
+              service: redis
+              instance: redis
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: redis is down
               lasted: ""
               closed_by: ""
               condition: ""
-              description: 100% of the targets of http check http of service redis are healthy.
+              description: >-
+                100% of the targets of http check http of service redis are healthy. Cause: redis went down
               cause: redis went down
               since: "2026-11-20T14:00:03Z"
               link: https://rollcall.example/ui/service?name=redis

@@ -11,6 +11,7 @@ group_eval_order:
   - rollcall-checks.rules
   - rollcall-slo.rules
   - rollcall-slo.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 
@@ -196,10 +197,14 @@ tests:
               check: http
               service_name: api
               protocol: http
+              service: api
+              instance: api
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: api fails intermittently
               lasted: ""
-              description: Service api fails intermittently. At the moment, 100% of the targets of http check http of service api are healthy.
+              description: >-
+                Service api fails intermittently. At the moment, 100% of the targets of http check http of service api
+                are healthy. Cause: about 30 % of the requests to api fail with 500
               closed_by: ""
               condition: intermittent
               cause: about 30 % of the requests to api fail with 500

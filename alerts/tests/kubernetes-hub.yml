@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -37,7 +38,7 @@ tests:
         values: _x10 120x13 stale _x3 120x1 stale
       - series: rollcall_workload_condition_timestamp_seconds{job="rollcall", instance="h2", node="n2", service_name="web.shop", target_namespace="shop", workload_kind="Deployment", condition="down", cause="crash loop", pods="web-2"}
         values: _x10 121x13 stale
-      - series: rollcall_service_failing_timestamp_seconds{job="rollcall", instance="h1", node="n1", service_name="web.shop", incident="a1", cause="x", link="https://rollcall.example.org/i"}
+      - series: 'rollcall_service_failing_timestamp_seconds{job="rollcall", instance="h1", node="n1", service_name="web.shop", incident="a1", title="web.shop is down: crash loop", cause="x", link="https://rollcall.example.org/i"}'
         values: _x8 120x15 stale
     alert_rule_test:
       - eval_time: 2m45s
@@ -54,10 +55,13 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
+              service: web.shop
+              instance: web.shop
             exp_annotations:
-              summary: "A workload, Service, Ingress or route is down."
+              summary: "web.shop is down: crash loop"
               lasted: ""
-              description: "Most pods of workload web.shop are failing, or none serves."
+              description: >-
+                Most pods of workload web.shop are failing, or none serves. Cause: <b>crash</b> loop
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
               hint: ""
@@ -77,10 +81,13 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
+              service: web.shop
+              instance: web.shop
             exp_annotations:
-              summary: "A workload, Service, Ingress or route is down."
+              summary: "web.shop is down: crash loop"
               lasted: ""
-              description: "Most pods of workload web.shop are failing, or none serves."
+              description: >-
+                Most pods of workload web.shop are failing, or none serves. Cause: <b>crash</b> loop
               cause: "<b>crash</b> loop"
               pods: "web-1, web-2"
               hint: ""
@@ -191,9 +198,13 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
+              service: web.shop
+              instance: web.shop
             exp_annotations:
-              summary: "A workload is degraded."
-              description: "Pods of workload web.shop are failing or cannot start, or its rollout or job has failed."
+              summary: web.shop is degraded
+              description: >-
+                Pods of workload web.shop are failing or cannot start, or its rollout or job has failed. Cause: 1 of 3
+                fail
               cause: "1 of 3 fail"
               pods: "web-1"
               hint: ""
@@ -212,9 +223,13 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
+              service: web.shop
+              instance: web.shop
             exp_annotations:
-              summary: "A workload is degraded."
-              description: "Pods of workload web.shop are failing or cannot start, or its rollout or job has failed."
+              summary: web.shop is degraded
+              description: >-
+                Pods of workload web.shop are failing or cannot start, or its rollout or job has failed. Cause: 1 of 3
+                fail
               cause: "1 of 3 fail"
               pods: "web-1"
               hint: ""
@@ -683,9 +698,12 @@ tests:
               service_name: n2.node
               node: n2
               severity: critical
+              service: n2.node
+              instance: n2
             exp_annotations:
-              summary: "A node is lost."
-              description: "Node n2 has stopped being ready, and was not marked for removal."
+              summary: node n2 is lost
+              description: >-
+                Node n2 has stopped being ready, and was not marked for removal. Cause: kubelet is silent
               cause: "kubelet is silent"
               since: "1970-01-01T00:02:00Z"
               link: "https://rollcall.example.org/i"
@@ -745,8 +763,10 @@ tests:
               service_name: n2.node
               node: n2
               severity: warning
+              service: n2.node
+              instance: n2
             exp_annotations:
-              summary: "A node is lost."
+              summary: node n2 is lost
               description: "Node n2 stopped being ready over an hour before the hub was installed."
               cause: ""
               since: "1970-01-01T00:00:00Z"

@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -69,10 +70,13 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
+              service: web.shop
+              instance: web.shop
             exp_annotations:
-              summary: "A workload, Service, Ingress or route is down."
+              summary: web.shop is down
               lasted: ""
-              description: "Most pods of workload web.shop are failing, or none serves."
+              description: >-
+                Most pods of workload web.shop are failing, or none serves. Cause: c
               pods: "p"
               hint: ""
               cause: "c"
@@ -90,9 +94,12 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
+              service: api.shop
+              instance: api.shop
             exp_annotations:
-              summary: "A workload is degraded."
-              description: "Pods of workload api.shop are failing or cannot start, or its rollout or job has failed."
+              summary: api.shop is degraded
+              description: >-
+                Pods of workload api.shop are failing or cannot start, or its rollout or job has failed. Cause: c
               pods: "p"
               hint: ""
               closed_by: ""
@@ -110,9 +117,12 @@ tests:
               service_name: n3.node
               node: n3
               severity: critical
+              service: n3.node
+              instance: n3
             exp_annotations:
-              summary: "A node is lost."
-              description: "Node n3 has stopped being ready, and was not marked for removal."
+              summary: node n3 is lost
+              description: >-
+                Node n3 has stopped being ready, and was not marked for removal. Cause: c
               cause: "c"
               since: "1970-01-01T00:01:00Z"
               link: "https://rollcall.example.org/n3.node"

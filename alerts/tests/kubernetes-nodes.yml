@@ -17,6 +17,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -93,8 +94,9 @@ tests:
               job: rollcall
               node: n3
               severity: critical
+              instance: n3
             exp_annotations:
-              summary: No other node reaches a node over the pod network.
+              summary: no other node reaches n3 over the pod network
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
               runbook_url: docs/runbooks/RollcallNodeUnreachable.md
       - eval_time: 7m15s
@@ -104,8 +106,9 @@ tests:
               job: rollcall
               node: n3
               severity: critical
+              instance: n3
             exp_annotations:
-              summary: No other node reaches a node over the pod network.
+              summary: no other node reaches n3 over the pod network
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
               runbook_url: docs/runbooks/RollcallNodeUnreachable.md
       - eval_time: 7m30s

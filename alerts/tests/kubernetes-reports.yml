@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -465,10 +466,13 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
+              service: web.shop.svc
+              instance: web.shop.svc
             exp_annotations:
-              summary: "A workload, Service, Ingress or route is down."
+              summary: web.shop.svc is down
               lasted: ""
-              description: "Service web.shop.svc fails for the agents that probe it."
+              description: >-
+                Service web.shop.svc fails for the agents that probe it. Cause: connection refused
               cause: "connection refused"
               pods: ""
               hint: ""

@@ -17,6 +17,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -258,8 +259,10 @@ tests:
               target: web-1.shop
               protocol: http
               severity: warning
+              service: web.shop
+              instance: web-1.shop
             exp_annotations:
-              summary: A pod is ready, but rollcall has never reached it.
+              summary: rollcall has never reached web-1.shop of web.shop
               description: "Kubelet calls pod web-1.shop ready, but no probe of its http check web has ever reached it. This is not an outage: the pod is not monitored, probably because of a NetworkPolicy."
               runbook_url: docs/runbooks/RollcallPodUnreachable.md
       - eval_time: 6m

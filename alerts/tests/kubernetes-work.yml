@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts

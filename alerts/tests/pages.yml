@@ -252,9 +252,9 @@ tests:
       - eval_time: 6m15s
         alertname: RollcallCheckDown
         exp_alerts:
-          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical }
+          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, service: db, instance: db }
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: db is down
               cause: ""
               closed_by: ""
               condition: ""
@@ -265,9 +265,9 @@ tests:
               service_description: ""
               service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
-          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, now_down: api }
+          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, now_down: api, service: db, instance: db }
             exp_annotations:
-              summary: An outage has grown.
+              summary: api is now down
               description: "The outage has grown: api is now down."
               runbook_url: docs/runbooks/RollcallCheckDown.md
       - eval_time: 6m30s
@@ -323,3 +323,20 @@ tests:
         eval_time: 2m
         exp_samples:
           - { labels: '{}', value: 1 }
+
+  - name: with `target_down_with_page` off, a ticket begins only once the page has closed
+    interval: 15s
+    input_series:
+      - series: rollcall_pages_exported{job="rollcall", instance="a"}
+        values: 1x40
+      - series: rollcall_pages_replace_tickets{job="rollcall", instance="a"}
+        values: 1x40
+      - series: rollcall_target_healthy{job="rollcall", instance="a", check="http", service_name="web", protocol="http", target="web-1"}
+        values: 0x40
+      - series: rollcall_service_page{job="rollcall", instance="a", service_name="web", check="http"}
+        values: _ 1x12 0x5 stale
+    promql_expr_test:
+      - expr: min by (target) (min_over_time(timestamp(ALERTS{alertname="RollcallTargetDown", alertstate="firing"})[1h:15s]))
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{target="web-1"}', value: 360 }

@@ -14,6 +14,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts

@@ -13,6 +13,7 @@ group_eval_order:
   - rollcall-slo.rules
   - rollcall-slo-30d.rules
   - rollcall-slo.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -119,8 +120,10 @@ tests:
               check: http
               service_name: shop/web
               protocol: http
+              service: shop/web
+              instance: shop/web
             exp_annotations:
-              summary: Most instances of a service are failing.
+              summary: shop/web is down
               lasted: ""
               closed_by: ""
               condition: ""

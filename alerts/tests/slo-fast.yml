@@ -55,8 +55,10 @@ tests:
               severity: critical
               long: 1h
               short: 5m
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check strict of service web failed 6.667% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: &runbook docs/runbooks/RollcallErrorBudgetBurn.md
       - eval_time: 192m
@@ -64,7 +66,7 @@ tests:
         exp_alerts:
           - exp_labels: *strict_1h
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check strict of service web failed 20% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook
           - exp_labels:
@@ -74,8 +76,10 @@ tests:
               severity: critical
               long: 1h
               short: 5m
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check lax of service web failed 20% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook
       # Six minutes after the last failure the 5m window is clean. The 6h/30m windows of the
@@ -98,8 +102,10 @@ tests:
               severity: warning
               long: 1d
               short: 2h
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check strict of service web failed 5.761% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
               runbook_url: *runbook
 
@@ -128,7 +134,9 @@ tests:
               severity: critical
               long: 1h
               short: 5m
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check lax of service web failed 100% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
               runbook_url: *runbook

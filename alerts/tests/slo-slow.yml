@@ -56,8 +56,10 @@ tests:
               severity: critical
               long: 6h
               short: 30m
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check burn-6-2 of service web failed 6.2% of the time over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
@@ -67,8 +69,10 @@ tests:
               severity: critical
               long: 6h
               short: 30m
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check burn-14 of service web failed 14% of the time over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 
@@ -113,8 +117,10 @@ tests:
               severity: warning
               long: 1d
               short: 2h
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check burn-3-1 of service web failed 3.1% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
@@ -124,8 +130,10 @@ tests:
               severity: warning
               long: 1d
               short: 2h
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check burn-5-8 of service web failed 5.8% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 
@@ -160,8 +168,10 @@ tests:
               severity: warning
               long: 3d
               short: 6h
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check lax of service web failed 1.5% of the time over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
           - exp_labels:
@@ -171,8 +181,10 @@ tests:
               severity: warning
               long: 3d
               short: 6h
+              service: web
+              instance: web
             exp_annotations:
-              summary: A check is burning its error budget too fast.
+              summary: web is burning its error budget too fast
               description: "Check strict of service web failed 0.15% of the time over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."
               runbook_url: docs/runbooks/RollcallErrorBudgetBurn.md
 

@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-peers.rules
   - rollcall-kubernetes.alerts
   - rollcall-agents.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
@@ -389,8 +390,10 @@ tests:
               check: available
               protocol: kubernetes
               severity: critical
+              service: db
+              instance: db
             exp_annotations:
-              summary: "A workload, Service, Ingress or route is down."
+              summary: db is down
               description: "Most pods of workload db are failing, or none serves."
               cause: ""
               pods: ""
@@ -407,8 +410,10 @@ tests:
               check: http
               protocol: http
               severity: critical
+              service: web
+              instance: web
             exp_annotations:
-              summary: "Most instances of a service are failing."
+              summary: web is down
               description: "Only 0% of the targets of http check http of service web are healthy."
               condition: ""
               closed_by: ""
@@ -429,8 +434,10 @@ tests:
               protocol: http
               target: web-a
               severity: warning
+              service: web
+              instance: web-a
             exp_annotations:
-              summary: "A target is failing its health check."
+              summary: web-a of web fails its check http
               description: "Target web-a of service web has been failing its http check http for more than a minute."
               closed_by: ""
               cause: ""
@@ -448,8 +455,10 @@ tests:
               target_namespace: shop
               service_name: api
               severity: warning
+              service: api
+              instance: api
             exp_annotations:
-              summary: "A workload is degraded."
+              summary: api is degraded
               description: "Pods of workload api are failing or cannot start, or its rollout or job has failed."
               closed_by: ""
               cause: ""

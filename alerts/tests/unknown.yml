@@ -8,6 +8,7 @@ evaluation_interval: 1m
 
 group_eval_order:
   - rollcall-checks.rules
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 
@@ -46,8 +47,10 @@ tests:
               service_name: stale
               protocol: http
               severity: warning
+              service: stale
+              instance: stale
             exp_annotations:
-              summary: Targets of a check have no current result.
+              summary: stale cannot be checked
               description: "2 of the targets of http check http of service stale stay unknown or stale, or answer only 429. Their failure would go unnoticed."
               runbook_url: docs/runbooks/RollcallCheckUnknown.md
     promql_expr_test:

@@ -34,8 +34,10 @@ tests:
               service_name: login
               team: shop
               severity: warning
+              service: login
+              instance: login
             exp_annotations:
-              summary: A service is slow or warns.
+              summary: "login is slow: 1.2 s, where 300 ms is expected"
               description: "login is slow: 1.2 s, where 300 ms is expected."
               runbook_url: docs/runbooks/RollcallServiceWarning.md
       - eval_time: 10m

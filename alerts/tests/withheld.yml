@@ -11,6 +11,7 @@ group_eval_order:
   - rollcall-checks.rules
   - rollcall-slo.rules
   - rollcall-slo.alerts
+  - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
 
@@ -421,8 +422,10 @@ tests:
               service_name: web
               protocol: http
               target: web-1
+              service: web
+              instance: web-1
             exp_annotations:
-              summary: A target is failing its health check.
+              summary: web-1 of web fails its check http
               description: Target web-1 of service web has been failing its http check http for more than a minute.
               closed_by: ""
               cause: ""
@@ -441,8 +444,10 @@ tests:
               service_name: web
               protocol: http
               target: web-1
+              service: web
+              instance: web-1
             exp_annotations:
-              summary: A target is failing its health check.
+              summary: web-1 of web fails its check http
               description: Target web-1 of service web has been failing its http check http for more than a minute.
               closed_by: maintenance
               cause: ""

@@ -101,7 +101,7 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
         hooks.push(hook);
     }
     if !config.alertmanagers.is_empty() {
-        let each = config.alertmanagers.iter().map(|url| alerting.destination(url));
+        let each = config.alertmanagers.iter().map(|entry| alerting.destination(entry));
         all.push(Receiver::Alertmanagers(each.collect::<Result<_, _>>()?, alerting.clone().into()));
     }
     // Without any receiver, Prometheus' rules still need the warnings that it finds.

@@ -242,6 +242,7 @@ impl Reloader {
         }
         self.services.set_notify_after(config.alerting.notify_after.get());
         self.services.set_partial(!config.sees_all());
+        self.services.set_pages_replace_tickets(!config.alerting.target_down_with_page);
         self.services.configure(config.status_page.clone());
     }
 

@@ -138,6 +138,37 @@ fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
 }
 
 #[test]
+fn each_alertmanager_gets_its_own_headers_and_their_values_are_shown_nowhere() {
+    let (folder, inbox) = (temporary_folder().unwrap(), Inbox::start());
+    let (file, to) = (folder.path().join("c.yml"), inbox.address);
+    let (dead, key) = (unused_address().unwrap(), folder.path().join("key"));
+    fs::write(&key, "secret-of-b\n").unwrap();
+    let config = format!(
+        "services: [{{ name: db, checks: [{{ tcp: '{dead}', interval: 1s }}] }}]
+alertmanagers:
+  - {{ url: 'http://{to}/a', headers: {{ X-Key: secret-of-a }} }}
+  - {{ url: 'http://{to}/b', headers: {{ X-Key: {{ file: '{}' }} }} }}
+  - 'http://{to}/c'
+",
+        key.display()
+    );
+    fs::write(&file, config).unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&file));
+    for (path, expected) in [("a", "secret-of-a"), ("b", "secret-of-b"), ("c", "")] {
+        let posts = || inbox.at(&format!("/{path}/api/v2/alerts"));
+        wait_for("it has the page", || {
+            posts().iter().any(|(_, body)| body.to_string().contains("db is down"))
+        });
+        assert!(posts().iter().all(|(key, _)| key == expected), "{:?}", posts());
+    }
+    // The inbox repeats the header in its answer, which the command prints.
+    let sample = program().args(["notify", "test", "--config"]).arg(&file).output().unwrap();
+    let printed = String::from_utf8(sample.stdout).unwrap();
+    assert!(printed.matches("thanks").count() == 3 && !printed.contains("secret-of"), "{printed}");
+    assert!(!daemon.json("/v1/agent/self").to_string().contains("secret-of"));
+}
+
+#[test]
 fn a_daemon_starts_on_a_full_disk_and_pages() {
     let (folder, inbox) = (temporary_folder().unwrap(), Inbox::start());
     let (file, target) = (folder.path().join("c.yml"), TcpListener::bind("127.0.0.1:0").unwrap());

@@ -111,6 +111,7 @@ pub(crate) fn every_rule_is_healthy(stage: &mut Stage) {
         "instance_check:rollcall_critical_unobserved:group",
         "target:rollcall_closed_by_maintenance:group",
         "path:rollcall_peer_healthy:max",
+        "instance:rollcall_cut_off:group",
         // No service has a profile.
         "service:rollcall_labels:timestamp",
         "service:rollcall_info:timestamp",

@@ -213,9 +213,13 @@ impl Scrape {
         };
         let trigger =
             if self.hub.is_some() { pages::Trigger::Verdicts } else { pages::Trigger::Pages };
-        let failures = Failures::new(targets, &present, view.reload.links.load_full(), trigger);
-        let is_partial = view.incidents.is_partial || view.services.is_partial();
-        let pages = (!is_partial).then(|| pages::Series { present: Arc::clone(&present), trigger });
+        let mut failures = Failures::new(targets, &present, view.reload.links.load_full(), trigger);
+        let mut pages = None;
+        if !view.incidents.is_partial && !view.services.is_partial() {
+            failures.add_titles(&present);
+            let replace_tickets = view.services.pages_replace_tickets();
+            pages = Some(pages::Series { present: Arc::clone(&present), trigger, replace_tickets });
+        }
         let warnings = warnings::Series::new(&view.check_table, &view.incidents);
         Self { failures, warnings, present, pages, services, jobs: view.jobs.timings(), ..self }
     }

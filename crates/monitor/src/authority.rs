@@ -39,9 +39,7 @@ pub struct Ruling {
     pub is_node: bool,
     /// The labels of its alerts that say where it is. They stay the same, since another label would page again.
     pub labels: Vec<(&'static str, ArcStr)>,
-    /// One sentence each about the kind of failure.
-    pub page_summary: &'static str,
-    pub ticket_summary: &'static str,
+    /// One sentence that says what fails, and why.
     pub description: String,
     /// Some of the pods that do not serve.
     pub pods: Vec<ArcStr>,

@@ -102,6 +102,7 @@ pub struct Services {
     label_keys: Mutex<LabelKeys>,
     routing: Mutex<RoutingKey>,
     is_partial: AtomicBool,
+    pages_replace_tickets: AtomicBool,
     woken: Notify,
 }
 
@@ -166,6 +167,15 @@ impl Services {
 
     pub fn set_partial(&self, is_partial: bool) {
         self.is_partial.store(is_partial, Relaxed);
+    }
+
+    /// Whether the instances of a service that pages are to get no alerts of their own.
+    pub fn pages_replace_tickets(&self) -> bool {
+        self.pages_replace_tickets.load(Relaxed)
+    }
+
+    pub fn set_pages_replace_tickets(&self, is_wanted: bool) {
+        self.pages_replace_tickets.store(is_wanted, Relaxed);
     }
 
     /// Continues from the files in a data directory.

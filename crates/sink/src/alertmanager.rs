@@ -4,8 +4,8 @@
 //! (`page`), not from the events, which only say where to look. So a missed event, a deregistration and a restart need
 //! no cases of their own.
 //!
-//! `triggers` starts the rounds, and `evaluation` runs them. `incident` adds the cause to the alerts, and withholds
-//! those that are muted or belong to another outage; `doubts` those that another daemon may have ended. `ledger` knows
+//! `triggers` starts the rounds, and `evaluation` runs them. `incident` adds the cause and the `accounts` to the
+//! alerts, and withholds those that are muted or belong to another outage; `doubts` those that another daemon may have ended. `ledger` knows
 //! which alerts fire and which have ended; `peer` delivers them to one Alertmanager, and `receipts` tells Prometheus of
 //! that. This file has the task that runs the evaluation and the deliveries side by side.
 
@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+mod accounts;
 mod alert;
 mod blind_spots;
 mod doubts;

@@ -48,6 +48,9 @@ pub struct AlertingConfig {
     /// Whether to send `RollcallCheckDown`, which takes the instances that this daemon probes, and
     /// in a cluster those in the catalog, for all of their service. Default: true, except for an agent in Kubernetes.
     pub check_down: Option<bool>,
+    /// Whether the instances of a service that pages also get `RollcallTargetDown`. The shipped inhibitions mute those
+    /// alerts; with [routes of your own](../alerts.md#routes-of-your-own), `false` saves a second notification.
+    pub target_down_with_page: bool,
     /// How long an outage must last before chats, pagers and alerts [tell of it](../paging.md#short-outages), at
     /// most 1d. A service can set its own.
     pub notify_after: Period,
@@ -99,6 +102,7 @@ impl Default for AlertingConfig {
             labels: BTreeMap::new(),
             service_labels: LabelKeys::default(),
             check_down: None,
+            target_down_with_page: true,
             notify_after: Period::from_secs(0),
             resend_interval: Period::from_secs(60),
             external_url: None,
@@ -123,9 +127,56 @@ impl AlertingConfig {
         cluster.or(named).map(str::to_owned)
     }
 
-    /// The API of the Alertmanager at a URL.
-    pub fn destination(&self, url: &str) -> Result<Destination, String> {
-        Ok(Destination::new(url, self.auth.as_ref(), &self.tls)?.ending_in("/api/v2/alerts"))
+    /// The API of an Alertmanager. Reads its files.
+    pub fn destination(&self, alertmanager: &AlertmanagerConfig) -> Result<Destination, String> {
+        let root = Destination::new(alertmanager.url(), self.auth.as_ref(), &self.tls)?;
+        let api = root.ending_in("/api/v2/alerts");
+        match alertmanager {
+            AlertmanagerConfig::Url(_) => Ok(api),
+            AlertmanagerConfig::WithHeaders(entry) => api.with_headers(&entry.headers),
+        }
+    }
+}
+
+/// An entry of `alertmanagers`.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected a URL, or a mapping with the keys `url` and `headers`")]
+#[schemars(inline)]
+pub enum AlertmanagerConfig {
+    Url(String),
+    WithHeaders(AlertmanagerEntry),
+}
+
+/// An Alertmanager that needs [further headers](receivers.md#mimir-and-grafana-cloud).
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "Alertmanager")]
+pub struct AlertmanagerEntry {
+    /// The URL, without `/api/v2/alerts`. Required.
+    url: String,
+    /// Further headers of every request. Their values appear in no log or metric. Default: none.
+    #[serde(default)]
+    headers: Headers,
+}
+
+impl AlertmanagerConfig {
+    fn url(&self) -> &str {
+        match self {
+            Self::Url(url) | Self::WithHeaders(AlertmanagerEntry { url, .. }) => url,
+        }
+    }
+}
+
+impl From<String> for AlertmanagerConfig {
+    fn from(url: String) -> Self {
+        Self::Url(url)
+    }
+}
+
+/// The released forms of the configuration have only the URL.
+impl From<AlertmanagerConfig> for String {
+    fn from(alertmanager: AlertmanagerConfig) -> Self {
+        alertmanager.url().to_owned()
     }
 }
 

@@ -26,4 +26,4 @@ pub mod testing;
 mod tests;
 pub mod webhook;
 
-pub use config::{AlertingConfig, Hook, WebhookConfig};
+pub use config::{AlertingConfig, AlertmanagerConfig, Hook, WebhookConfig};

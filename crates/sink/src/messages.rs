@@ -45,7 +45,7 @@ use rollcall_runtime::metrics::outbound::Outbound as Metrics;
 pub use self::{
     audience::Audience,
     format::Format,
-    message::{Severity, Summary},
+    message::{Account, Severity, Summary},
     standby::Standby,
 };
 use self::{
@@ -56,8 +56,10 @@ use self::{
 };
 pub(crate) use self::{
     message::{Message, whole_seconds},
+    notices::certificate_title,
     template::Template,
     urgency::{Urgency, idle_mention},
+    wording::lasted,
 };
 use super::{
     delivery::{Delivery, Receiver},

@@ -96,7 +96,7 @@ fn targets(config: &Settings) -> (Vec<(Target, Duration)>, usize) {
 
 /// The ports that the daemon sends to or reads from. They get no request, which would notify people.
 fn back_ends(config: &Settings) -> Vec<(Target, Duration)> {
-    let alertmanagers = config.alertmanagers.iter().map(|url| config.alerting.destination(url));
+    let alertmanagers = config.alertmanagers.iter().map(|entry| config.alerting.destination(entry));
     let webhooks = config.webhooks.iter().map(|webhook| Ok(webhook.read()?.destination));
     let consul = config.consul.iter().map(rollcall_source::consul::Config::destination);
     let lists = config.discovery.iter().flat_map(|list| match &list.origin {

@@ -305,8 +305,8 @@ settings! {
         /// Lists of targets in files or at URLs, and their checks.
         discovery: Vec<discovery::Discovery>, Restart => derived;
         /// The URLs of all Alertmanagers that the daemon itself sends alerts to, such as
-        /// `http://alertmanager:9093`; not that of a load balancer.
-        alertmanagers: Vec<String>, Reload;
+        /// `http://alertmanager:9093`; not that of a load balancer. An entry can also be a mapping with headers.
+        alertmanagers: Vec<sink::AlertmanagerConfig>, Reload;
         /// When people are told, how alerts are sent, and the dead man's switch.
         alerting: sink::AlertingConfig, Reload, problems;
         /// URLs that are told of incidents, such as a chat's, or of every change of status.

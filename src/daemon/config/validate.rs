@@ -110,11 +110,11 @@ fn plain_keys(file: &ConfigFile) -> Vec<Flaw> {
                 .help("list its key in `alerting.service_labels`; the key `example.org/part-of` gives the label `part_of`")
         }));
     }
-    for (number, url) in (1..).zip(&file.alertmanagers) {
+    for (number, entry) in (1..).zip(&file.alertmanagers) {
         let unusable = |why| format!("cannot use Alertmanager {number}: {why}");
         all.extend(
             file.alerting
-                .destination(url)
+                .destination(entry)
                 .err()
                 .map(|why| Flaw::error("alertmanagers", unusable(why))),
         );

@@ -16,7 +16,7 @@ use rollcall_runtime::metrics::{
     catalogue::{self, Family},
     text::{Writer, push_label},
 };
-use rollcall_sink::links::Links;
+use rollcall_sink::{links::Links, messages::Account};
 
 use super::{pages::Trigger, target::Targets};
 
@@ -50,6 +50,8 @@ pub(super) struct Failures {
     /// Whether the rules need to be told of crash loops.
     has_intermittent: bool,
     links: Arc<Links>,
+    /// The titles of the open incidents, by their ids.
+    titles: HashMap<String, String>,
 }
 
 impl Failures {
@@ -71,6 +73,15 @@ impl Failures {
             services: Arc::clone(&present.services),
             has_intermittent: trigger == Trigger::Pages,
             links,
+            titles: HashMap::new(),
+        }
+    }
+
+    /// Gives the rules the chat's titles. Those of a daemon that sees only a part of a service would have wrong counts.
+    pub(super) fn add_titles(&mut self, present: &IncidentState) {
+        for incident in present.history.incidents().filter(|incident| incident.ended.is_none()) {
+            let Account { title, .. } = Account::of(incident, &present.services);
+            self.titles.insert(incident.id.clone(), title.chars().take(MAX_RULES_CAUSE).collect());
         }
     }
 
@@ -101,7 +112,8 @@ impl Failures {
             let cause = outline.brief.chars().take(MAX_RULES_CAUSE).collect();
             let link = self.links.service(name).unwrap_or_default();
             let seconds = outline.since.unsigned_abs() / 1000;
-            (vec![name.to_string(), outline.incident.clone(), cause, link], seconds)
+            let title = self.titles.get(&outline.incident).cloned().unwrap_or_default();
+            (vec![name.to_string(), outline.incident.clone(), cause, link, title], seconds)
         });
         write(to, &catalogue::SERVICE_FAILING, causes);
         let pairs = failures.clone().filter_map(|(name, failure)| {

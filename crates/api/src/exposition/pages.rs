@@ -24,6 +24,8 @@ pub(super) enum Trigger {
 pub(super) struct Series {
     pub(super) present: Arc<IncidentState>,
     pub(super) trigger: Trigger,
+    /// Whether the instances of a service that pages are to get no alerts of their own.
+    pub(super) replace_tickets: bool,
 }
 
 impl Series {
@@ -42,10 +44,9 @@ impl Series {
 
     fn write_lengths(&self, to: &mut Writer) {
         let now = clock::now().millis();
-        let dated = self.firing().filter(|(_, state)| state.firing.since > 0);
-        let lengths = dated.map(|(name, state)| {
+        let lengths = self.firing().map(|(name, state)| {
             let end = state.recovered.filter(|_| state.page != Page::Open).unwrap_or(now);
-            (vec![name.to_string()], u64::try_from((end - state.firing.since) / 1000).unwrap_or(0))
+            (vec![name.to_string()], u64::try_from((end - state.began) / 1000).unwrap_or(0))
         });
         write(to, &catalogue::SERVICE_OUTAGE, lengths);
     }
@@ -70,6 +71,8 @@ impl Series {
     fn write_pages(&self, to: &mut Writer) {
         let is_exported = self.present.has_all_pages().then(|| (Vec::new(), 1));
         write(to, &catalogue::PAGES_EXPORTED, is_exported.into_iter());
+        let setting = self.replace_tickets.then(|| (Vec::new(), 1));
+        write(to, &catalogue::PAGES_REPLACE_TICKETS, setting.into_iter());
         let series = self.firing().flat_map(|(name, state)| {
             // A rule wants to see its condition in several scrapes, which may fall between two crashes.
             let is_open = state.page == Page::Open || state.intermittent.is_some();

@@ -101,17 +101,16 @@ impl Report {
         let Subject { service, kind, namespace, name, .. } = &**subject;
         let condition = verdict.condition.as_str();
         let mut labels = Vec::new();
-        let (summary, lead) = if node.is_some() {
+        let lead = if node.is_some() {
             labels.push(("node", name.clone()));
-            (Some("A node has stopped being ready."), String::new())
+            String::new()
         } else if kind == Subject::CONFIGURED {
-            (Some("A configured service fails."), format!("Service {service} is {condition}: "))
+            format!("Service {service} is {condition}: ")
         } else if subject.is_network() {
-            (Some("Pods cannot resolve names, or connect through Services."), String::new())
+            String::new()
         } else {
             labels.extend(["namespace", discovered::NAMESPACE].map(|key| (key, namespace.clone())));
-            let summary = subject.is_target.then_some("A Service, Ingress or route is down.");
-            (summary, format!("{kind} {namespace}/{name} is {condition}: "))
+            format!("{kind} {namespace}/{name} is {condition}: ")
         };
         Ruling {
             service: service.clone(),
@@ -123,8 +122,6 @@ impl Report {
             },
             is_node: node.is_some(),
             labels,
-            page_summary: summary.unwrap_or("A workload is down."),
-            ticket_summary: summary.unwrap_or("A workload is degraded."),
             description: format!(
                 "{lead}{}.",
                 why::in_words(verdict.evidence.cause.trim_end_matches('.'))

@@ -166,16 +166,18 @@ families! {
         "1 for a firing alert whose last repetition an Alertmanager has accepted; otherwise absent. The shipped rule of that name then stands down. At most 10,000 series.";
     ALERT_START = "rollcall_alert_start_timestamp_seconds" Gauge Target ["alert", "service_name", "check", "protocol", "target"]
         "When an alert of `rollcall_alert_delivered` began, in seconds since the Unix epoch.";
-    SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link"]
-        "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. At most 1,000 series.";
+    SERVICE_FAILING = "rollcall_service_failing_timestamp_seconds" Gauge Check ["service_name", "incident", "cause", "link", "title"]
+        "Since when a service fails; absent if it does not. The shipped rules take their annotations from it. `title` is that of the incident, and empty at a daemon that sees only a part of the service. At most 1,000 series.";
     SERVICE_PAGE = "rollcall_service_page" Gauge Check ["service_name", "check", "incident"]
         "For each check that the [page](../paging.md#what-holds-a-page-back) of a service names, 1 while somebody is to be woken, and 0 while the page is closing or withheld; otherwise absent. `incident` is set if it may be [one page with others](rules.md#one-page-for-an-incident).";
     SERVICE_OUTAGE = "rollcall_service_outage_seconds" Gauge Check ["service_name"]
-        "For how long the page of a service has been open, without the time in which it is closing; absent once it has closed.";
+        "For how long a service that pages has been failing, without the time in which its page is closing; absent once that has closed.";
     SERVICE_NOW_DOWN = "rollcall_service_now_down" Gauge Check ["service_name", "check", "now_down"]
         "1 for each service that has [gone down since](receivers.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
     PAGES_EXPORTED = "rollcall_pages_exported" Gauge Process []
         "1 while the daemon sees its services whole, so that the shipped rules can go by `rollcall_service_page`. Absent at an agent or hub, with `alerting.check_down: false`, in the first minute, while the catalog is stale, and if services have not been judged for two minutes.";
+    PAGES_REPLACE_TICKETS = "rollcall_pages_replace_tickets" Gauge Process []
+        "1 with `alerting.target_down_with_page: false`; otherwise absent. The rule `RollcallTargetDown` then does not begin for a service in `rollcall_service_page`.";
     SERVICE_FOLLOWS = "rollcall_service_follows" Gauge Check ["service_name", "dependency"]
         "1 while the failure of a service belongs to the outage of a declared dependency; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_LABELS = "rollcall_service_labels" Gauge Check ["service_name"]

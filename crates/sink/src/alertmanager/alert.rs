@@ -13,7 +13,7 @@ use rollcall_model::{
 };
 use rollcall_monitor::cluster::CONFIRMATION;
 
-use crate::delivery::Notification;
+use crate::{delivery::Notification, messages::lasted};
 
 pub(super) const CHECK_DOWN: &str = "RollcallCheckDown";
 pub(super) const TARGET_DOWN: &str = "RollcallTargetDown";
@@ -33,6 +33,23 @@ pub(super) const INCIDENT: &str = "incident";
 
 /// The label of an alert that only says that an outage has grown.
 pub(super) const NOW_DOWN: &str = "now_down";
+
+/// The labels by which common configurations of Alertmanager group and inhibit. The shipped one uses neither.
+pub(super) const SERVICE: &str = "service";
+pub(super) const INSTANCE: &str = "instance";
+
+/// The annotations that most templates show. The first is a title, and the second has the cause.
+pub(super) const SUMMARY: &str = "summary";
+pub(super) const DESCRIPTION: &str = "description";
+
+/// The annotation of a page with the lines that a chat gets below the title.
+pub(super) const INCIDENT_TEXT: &str = "incident_text";
+
+/// The annotation that says when the service began to fail.
+pub(super) const SINCE: &str = "since";
+
+/// The annotation of an end that says for how long the service has failed.
+const LASTED: &str = "lasted";
 
 /// The annotation with the evidence of the incident.
 pub(super) const CAUSE: &str = "cause";
@@ -55,7 +72,7 @@ const FRESH_END: Duration = Duration::from_secs(4 * 60);
 /// How long the alerts of an authority outlive it. Nobody else continues them, and its successor knows which to end.
 const AUTHORITY_ABSENCE: Duration = Duration::from_secs(24 * 3600);
 
-/// What an alert is about: all its labels but [`DAEMON`], [`INCIDENT`] and those of its service.
+/// What an alert is about: all its labels but [`DAEMON`], [`INCIDENT`] and [`Alert::service_labels`].
 pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
 /// An alert that fires or has ended, in the form in which it is stored.
@@ -68,7 +85,8 @@ pub(super) struct Alert {
     /// The value of [`INCIDENT`]. It is fixed when the alert begins, since another would be another alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) incident: Option<ArcStr>,
-    /// The labels of its service. They are fixed in the same way, and take precedence over `alerting.labels`.
+    /// The labels of its service, with [`SERVICE`] and [`INSTANCE`]. They are fixed in the same way, and take precedence
+    /// over `alerting.labels`.
     #[serde(default, skip_serializing_if = "Pairs::is_empty")]
     pub(super) service_labels: Pairs,
     pub(super) annotations: BTreeMap<String, String>,
@@ -137,7 +155,7 @@ impl Alert {
     }
 
     /// Whether it carries a stated verdict. The files of alerts have only the labels to tell that by.
-    fn is_stated(&self) -> bool {
+    pub(super) fn is_stated(&self) -> bool {
         matches!(label(&self.labels, "alertname"), WORKLOAD_DEGRADED | NODE_LOST)
             || label(&self.labels, "protocol") == STATED_PROTOCOL
     }
@@ -150,9 +168,11 @@ impl Alert {
     /// Whether it says enough more than the same alert `before` to be sent ahead of its repetition. Of
     /// warnings there can be thousands, whose cause changes with each further one.
     pub(super) fn explains_more(&self, before: &Self) -> bool {
-        let cause = self.annotations.get(CAUSE);
-        let known = before.annotations.get(CAUSE);
-        cause.is_some() && (known.is_none() || (cause != known && self.severity() == "critical"))
+        let differs = |name: &str| self.annotations.get(name) != before.annotations.get(name);
+        let is_reworded = [CAUSE, SUMMARY, INCIDENT_TEXT].into_iter().any(differs);
+        self.annotations.contains_key(CAUSE)
+            && (!before.annotations.contains_key(CAUSE)
+                || (is_reworded && self.severity() == "critical"))
     }
 
     /// This alert with the start and the labels of the `known` one. With other labels, Alertmanager would take it for
@@ -169,6 +189,18 @@ impl Alert {
 
     pub(super) fn ended(&self, at: Timestamp) -> Arc<Self> {
         Arc::new(Self { ended_ms: Some(at.millis()), ..self.clone() })
+    }
+
+    /// Its end, with the length of the outage. The alert itself has begun later, at least by `notify_after`.
+    pub(super) fn recovered(&self, at: Timestamp) -> Arc<Self> {
+        let mut end = self.ended(at);
+        let since = self.annotations.get(SINCE).and_then(|since| Timestamp::parse(since));
+        // A target need not have failed for as long as its service.
+        if let Some(since) = since.filter(|_| !self.labels.contains_key("target")) {
+            let length = lasted(at.millis() - since.millis());
+            Arc::make_mut(&mut end).annotations.insert(LASTED.to_owned(), length);
+        }
+        end
     }
 
     /// For how long Alertmanager is to believe it. An expiry reads as a recovery, so it must last until

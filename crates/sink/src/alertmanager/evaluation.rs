@@ -24,6 +24,7 @@ use rollcall_runtime::cpu;
 
 use super::{
     Alerter, FILE,
+    accounts::Accounts,
     alert::{Alert, Labels},
     blind_spots::{self, DAEMON_ITSELF},
     doubts::Doubts,
@@ -39,6 +40,13 @@ use super::{
 /// that a large service with a stream of transitions can take.
 const REST: u32 = 9;
 
+/// What one round looks at.
+struct Round<'a> {
+    services: BTreeSet<ServiceName>,
+    recovered: &'a Recovered,
+    doubts: &'a Doubts,
+}
+
 /// What a round has read about one service.
 struct Inputs<'a> {
     name: &'a ServiceName,
@@ -46,6 +54,7 @@ struct Inputs<'a> {
     /// The verdicts that an authority has stated, the worst first. If there are any, the statuses do not count.
     rulings: &'a [Ruling],
     incidents: &'a IncidentState,
+    accounts: &'a Accounts,
     now: Timestamp,
 }
 
@@ -67,6 +76,7 @@ impl Alerter {
         let mut triggers = Triggers::new(events, &self.incidents, self.resend_interval);
         let mut is_saved = true;
         let mut doubts = Doubts::default();
+        let mut accounts = Accounts::default();
         loop {
             let Due { mut services, recovered, is_resend, is_review, is_last } =
                 triggers.next_due(check_table, stop).await;
@@ -82,7 +92,10 @@ impl Alerter {
                 if is_resend {
                     services.extend(check_table.services().into_iter().chain(ledger.services()));
                 }
-                let news = self.update(&mut ledger, services, &recovered, &doubts).await;
+                accounts.follow(&self.incidents.present());
+                services.extend(accounts.take_outdated());
+                let round = Round { services, recovered: &recovered, doubts: &doubts };
+                let news = self.update(&mut ledger, &mut accounts, round).await;
                 if !news.is_empty() {
                     is_saved = false;
                 }
@@ -115,13 +128,12 @@ impl Alerter {
         }
     }
 
-    /// Evaluates the rules for these services. Returns the alerts that are news.
+    /// Evaluates the rules for the services of a round. Returns the alerts that are news.
     async fn update(
         &self,
         ledger: &mut Ledger,
-        services: BTreeSet<ServiceName>,
-        recovered: &Recovered,
-        doubts: &Doubts,
+        accounts: &mut Accounts,
+        Round { services, recovered, doubts }: Round<'_>,
     ) -> Vec<Arc<Alert>> {
         let mut changed = Vec::new();
         let quiet = ServiceState::default();
@@ -136,6 +148,7 @@ impl Alerter {
             let shared = cluster.map(|cluster| cluster.of_service(&name)).unwrap_or_default();
             let now = clock::now();
             let incidents = self.incidents.present();
+            accounts.follow(&incidents);
             let authority = self.observed.authority.as_deref();
             let rulings =
                 authority.map(|authority| authority.rulings(name.as_str())).unwrap_or_default();
@@ -147,8 +160,14 @@ impl Alerter {
                 state: incidents.services.get(name.as_str()).unwrap_or(&quiet),
                 profile: incidents.profiles.get(name.as_str()).map(Arc::as_ref),
             };
-            let inputs =
-                Inputs { name: &name, service, rulings: &rulings, incidents: &incidents, now };
+            let inputs = Inputs {
+                name: &name,
+                service,
+                rulings: &rulings,
+                incidents: &incidents,
+                accounts,
+                now,
+            };
             // A check that recovers as soon as it has arrived has alerts that only its former owner
             // has sent. They must be known here to be ended.
             let earlier = match recovered.get(&name) {
@@ -171,7 +190,7 @@ impl Alerter {
         inputs: &Inputs<'_>,
         recovered: &[CheckKey],
     ) -> Vec<Arc<Alert>> {
-        let Inputs { name, service, rulings, incidents, now } = *inputs;
+        let Inputs { name, service, rulings, incidents, accounts, now } = *inputs;
         let mut findings = match &self.observed.authority {
             Some(authority) if !rulings.is_empty() => {
                 self.rules.evaluate_rulings(service, rulings, &authority.id(), now)
@@ -191,10 +210,13 @@ impl Alerter {
             let outlook = Outlook { notices: notices.as_deref(), is_withheld };
             self.rules.judge_warning(service, outlook, now, &mut findings);
         }
-        let context = Context { name, service, ledger, rules: &self.rules };
+        let context = Context { name, service, ledger, rules: &self.rules, accounts, now };
         context.apply(&mut findings, !recovered.is_empty());
         if *name == *DAEMON_ITSELF && !self.reports_to_hub {
             self.add_blind_spots(&mut findings, ledger, now);
+        }
+        for alert in &mut findings.firing {
+            self.rules.template.add_common_labels(alert);
         }
         ledger.update(name, findings, service.snapshot.is_complete, now)
     }

@@ -1,17 +1,26 @@
 //! What the incident of a service does to its alerts: it gives them their cause, or keeps them from beginning.
 //! An alert that fires goes on.
 
-use rollcall_judge::page::Page;
-use rollcall_model::ServiceName;
+use std::{collections::BTreeSet, sync::Arc};
+
+use rollcall_judge::page::{
+    Page,
+    timing::{RELAPSE, has_passed},
+};
+use rollcall_model::{ServiceName, Status, clock::Timestamp};
 use rollcall_monitor::profiles::Profile;
 
 use super::{
-    alert::{Alert, CAUSE, CHECK_DOWN, NODE_LOST, TARGET_DOWN, WORKLOAD_DEGRADED, label},
+    accounts::Accounts,
+    alert::{
+        Alert, CAUSE, CHECK_DOWN, DESCRIPTION, INCIDENT_TEXT, NODE_LOST, SINCE, SUMMARY,
+        TARGET_DOWN, WORKLOAD_DEGRADED, label,
+    },
     findings::Findings,
     ledger::Ledger,
     rules::{Rules, Service},
 };
-use crate::messages::whole_seconds;
+use crate::messages::{Account, whole_seconds};
 
 /// What decides about the alerts of one service.
 #[derive(Debug)]
@@ -20,6 +29,8 @@ pub(super) struct Context<'a> {
     pub(super) service: Service<'a>,
     pub(super) ledger: &'a Ledger,
     pub(super) rules: &'a Rules,
+    pub(super) accounts: &'a Accounts,
+    pub(super) now: Timestamp,
 }
 
 impl Context<'_> {
@@ -37,16 +48,52 @@ impl Context<'_> {
             !is_of_outage(alert) || self.may_begin(alert, is_unverified, have_recovered)
         });
         self.keep_pages(findings);
+        self.keep_flapping(findings);
         self.label_pages(findings);
         self.add_profile(findings);
+        self.explain(findings);
+    }
+
+    /// Gives the alerts about an outage the cause of their service's failure, and the words for its incident.
+    fn explain(&self, findings: &mut Findings) {
         let Some(failure) = &self.service.state.failure else { return };
         let said = [
             (CAUSE, failure.cause.clone()),
-            ("since", whole_seconds(failure.outline.since)),
+            (SINCE, whole_seconds(failure.outline.since)),
             ("incident", failure.outline.incident.clone()),
         ];
+        let account = self.accounts.of(&failure.outline.incident);
         for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
             alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
+            // The description of a stated verdict has its cause already.
+            if !alert.is_stated() && !failure.cause.is_empty() {
+                let description = alert.annotations.entry(DESCRIPTION.to_owned()).or_default();
+                description.extend([" Cause: ", &failure.cause]);
+            }
+            // A ticket must not read like the page for another service, or be about more than its target.
+            let applies =
+                |account: &&Account| alert.is_page() || (alert.is_stated() && account.is_single);
+            if let Some(Account { title, text, .. }) = account.filter(applies) {
+                alert.annotations.insert(SUMMARY.to_owned(), title.clone());
+                alert.annotations.insert(INCIDENT_TEXT.to_owned(), text.clone());
+            }
+        }
+    }
+
+    /// Keeps the alert about a target that has relapsed until that has been well for five minutes, as a chat's ticket stays.
+    fn keep_flapping(&self, findings: &mut Findings) {
+        let relapsed: BTreeSet<_> = self.ledger.relapsed(self.name).collect();
+        // An alert that outlasted a page would no longer be inhibited by it.
+        if relapsed.is_empty() || self.service.state.page.is_firing() {
+            return;
+        }
+        for check in self.service.instances.iter().flat_map(|view| &view.checks) {
+            let stats = check.slot.read_numbers();
+            let is_recent = |at: Timestamp| !has_passed(at.millis(), RELAPSE, self.now.millis());
+            if stats.status != Status::Maintenance && stats.changed.is_some_and(is_recent) {
+                let labels = self.rules.template.labels(TARGET_DOWN, check);
+                findings.undecided.extend(relapsed.get(&labels).map(|labels| Arc::clone(labels)));
+            }
         }
     }
 
@@ -63,8 +110,20 @@ impl Context<'_> {
             Some(_) if alert.is_page() => {
                 !state.is_page_withheld() && (state.page == Page::Open || is_unverified)
             }
+            Some(_)
+                if label(&alert.labels, "alertname") == TARGET_DOWN
+                    && self.page_replaces_tickets() =>
+            {
+                false
+            }
             Some(_) => state.may_begin_ticket(),
         }
+    }
+
+    /// Whether the settings leave out the alerts about targets, since a page of this daemon fires or is about to.
+    fn page_replaces_tickets(&self) -> bool {
+        let Rules { check_down, target_down_with_page, .. } = self.rules;
+        *check_down && !target_down_with_page && self.service.state.page != Page::Quiet
     }
 
     /// Gives all alerts the labels, the description and the runbook of their service.

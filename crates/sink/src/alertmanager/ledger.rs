@@ -49,6 +49,8 @@ pub(super) struct Ledger {
     suspended: BTreeSet<Labels>,
     /// The certificates that seem to have been renewed, with since when.
     renewed: BTreeMap<Labels, Timestamp>,
+    /// The alerts that have begun again soon after their end.
+    relapsed: BTreeSet<Labels>,
 }
 
 /// A firing alert in the file.
@@ -146,6 +148,12 @@ impl Ledger {
         all.filter(|alert| alert.is_page())
     }
 
+    /// The alerts of a service that have begun again within five minutes of their end.
+    pub(super) fn relapsed(&self, service: &ServiceName) -> impl Iterator<Item = &Labels> {
+        let all = self.firing.get(service).into_iter().flat_map(BTreeMap::keys);
+        all.filter(|labels| self.relapsed.contains(*labels))
+    }
+
     /// Takes over what the rules say about a service, and returns the alerts that have begun, ended or
     /// got a cause. Unless the list of instances `is_complete`, none ends because its target is absent.
     pub(super) fn update(
@@ -233,8 +241,11 @@ impl Ledger {
         let was_suspended = self.suspended.remove(&alert.labels);
         let is_news =
             was_restored || was_suspended || known.is_none_or(|known| alert.explains_more(known));
-        if is_news {
-            self.resolved.remove(&alert.labels);
+        if is_news
+            && let Some(ended) = self.resolved.remove(&alert.labels).and_then(|end| end.ended_ms)
+            && !has_passed(ended, RELAPSE, alert.since_ms)
+        {
+            self.relapsed.insert(Arc::clone(&alert.labels));
         }
         is_news
     }
@@ -246,10 +257,11 @@ impl Ledger {
         }
         self.restored.remove(&alert.labels);
         self.renewed.remove(&alert.labels);
+        self.relapsed.remove(&alert.labels);
         self.suspended.remove(&alert.labels);
         // People read the time between its start and its end as the length of the outage.
         let recovered = findings.recovered.filter(|at| alert.is_page() && *at > alert.since_ms);
-        let alert = alert.ended(recovered.map_or(now, Timestamp::from_millis));
+        let alert = alert.recovered(recovered.map_or(now, Timestamp::from_millis));
         // Repeated later, the end could undo the next alert, which another daemon has sent.
         if alert.daemon.is_some() && !alert.is_shared {
             self.repeat_end(Arc::clone(&alert));

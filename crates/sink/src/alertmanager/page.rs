@@ -11,7 +11,7 @@ use rollcall_model::clock::Timestamp;
 use rollcall_monitor::checks::NODE_INSTANCE;
 
 use super::{
-    alert::{Alert, CHECK_DOWN, NOW_DOWN, OF_PROBE, label},
+    alert::{Alert, CHECK_DOWN, DESCRIPTION, NOW_DOWN, OF_PROBE, label},
     findings::Findings,
     incident::Context,
     rules::{Rules, Service, Targets},
@@ -62,7 +62,7 @@ impl Context<'_> {
             Arc::make_mut(&mut update.labels).insert(NOW_DOWN.to_owned(), service.to_string());
             let description = format!("The outage has grown: {service} is now down.");
             update.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
-            update.annotations.insert("description".to_owned(), description);
+            update.annotations.insert(DESCRIPTION.to_owned(), description);
             if findings.unverified.contains(&first.labels) {
                 findings.unverified.insert(Arc::clone(&update.labels));
             }

@@ -37,6 +37,8 @@ pub struct Rules {
     pub(super) template: Template,
     /// Whether this daemon sends pages.
     pub(super) check_down: bool,
+    /// Whether the targets of a service that pages get alerts too.
+    pub(super) target_down_with_page: bool,
     probes_targets: bool,
     /// This daemon's part of the service `_node`.
     pub(super) node: Part,
@@ -124,6 +126,7 @@ impl Rules {
         Self {
             template: Template::new(config, place.node_name, place.is_in_cluster),
             check_down: config.check_down.unwrap_or(place.sees_all),
+            target_down_with_page: config.target_down_with_page,
             probes_targets: place.probes_targets,
             node: Part::of_node(place.node_name),
             exempt: place.exempt,
@@ -257,7 +260,7 @@ impl Rules {
         };
         // The routes make one notification of the alerts that share it.
         let incident = notice.topic.certificate_key().map(Into::into);
-        let alert = Alert { incident, ..self.template.certificate(check, now) };
+        let alert = Alert { incident, ..self.template.certificate(check, &notice, now) };
         let alarm = Alarm::of_certificate(notice.is_urgent, profiles::never_pages(&check.meta));
         if alarm == Alarm::Page {
             let [labels, _] = self.certificate_labels(check);

@@ -78,8 +78,9 @@ pub(crate) fn of_page(
     };
     Arc::make_mut(&mut alert.labels).insert(TEST.to_owned(), id.to_owned());
     let description = format!("This is only a test of who is told of {service}. Nothing is down.");
+    let summary = format!("This is only a test: {service} is not down");
     let annotations = [
-        ("summary", Some("This is only a test.")),
+        ("summary", Some(summary.as_str())),
         ("description", Some(description.as_str())),
         ("link", alert.link.as_deref()),
         ("service_description", profile.description.as_deref()),
@@ -88,7 +89,8 @@ pub(crate) fn of_page(
     let annotations = annotations.into_iter();
     let annotations: BTreeMap<_, _> =
         annotations.filter_map(|(name, text)| Some((name.to_owned(), text?.to_owned()))).collect();
-    let alert = Alert { annotations, service_labels: profile.labels.clone(), ..alert };
+    let mut alert = Alert { annotations, service_labels: profile.labels.clone(), ..alert };
+    template.add_common_labels(&mut alert);
     json!([alert.postable(now, LASTS, 0)]).to_string().into_bytes()
 }
 

@@ -10,18 +10,19 @@ use rollcall_monitor::{
     authority::Ruling,
     blind_spots::Statement,
     checks::{Check, NODE_INSTANCE, discovered},
-    notices::Notice,
+    notices::{Notice, Topic},
     profiles::LabelKeys,
 };
 
 use super::{
     alert::{
-        Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, INCIDENT, Labels, NODE_LOST,
-        NOW_DOWN, OF_PROBE, SERVICE_WARNING, STATED_PROTOCOL, TARGET_DOWN, WORKLOAD_DEGRADED,
+        Alert, CERTIFICATE, CHECK_DOWN, CHECK_UNKNOWN, DAEMON, DESCRIPTION, INCIDENT, INSTANCE,
+        Labels, NODE_LOST, NOW_DOWN, OF_PROBE, SERVICE, SERVICE_WARNING, STATED_PROTOCOL, SUMMARY,
+        TARGET_DOWN, WORKLOAD_DEGRADED, label,
     },
     blind_spots,
 };
-use crate::{AlertingConfig, links::Links};
+use crate::{AlertingConfig, links::Links, messages::certificate_title};
 
 /// The settings that all alerts of a daemon are made with.
 #[derive(Debug)]
@@ -43,6 +44,13 @@ pub(super) struct Kind<'a> {
     /// The label `alertname`.
     pub(super) name: &'a str,
     pub(super) severity: &'a str,
+}
+
+/// The two annotations that most templates show.
+#[derive(Debug)]
+struct Words {
+    summary: String,
+    description: String,
 }
 
 impl Template {
@@ -87,15 +95,44 @@ impl Template {
         Arc::new(labels)
     }
 
+    /// Adds the labels `service` and `instance`, unless the settings have them. An alert about a whole service is its own
+    /// instance, since Alertmanager takes a label that two alerts lack for equal, and one would inhibit the other.
+    pub(super) fn add_common_labels(&self, alert: &mut Alert) {
+        let own = |name: &str| alert.labels.get(name).map(ArcStr::from);
+        let service = own("service_name");
+        let node = own("node").filter(|_| label(&alert.labels, "alertname") == NODE_LOST);
+        let instance =
+            own("target").or(node).or_else(|| service.clone()).or_else(|| alert.daemon.clone());
+        let common = [(SERVICE, service), (INSTANCE, instance)].into_iter();
+        let common = common.filter(|(name, _)| !self.labels.contains_key(*name));
+        let common = common.filter_map(|(name, value)| Some((name.into(), value?)));
+        let others = alert.service_labels.iter().map(|(name, value)| (name.clone(), value.clone()));
+        alert.service_labels = others.chain(common).collect();
+    }
+
     pub(super) fn target_down(&self, check: &Check, now: Timestamp) -> Alert {
-        let description = format!(
-            "Target {} of service {} is failing its {} check {}.",
-            check.instance,
-            check.service,
-            check.definition.probe.probe_type().as_str(),
-            check.definition.id,
-        );
-        self.alert(TARGET_DOWN, check, description, now)
+        let instance = &check.instance;
+        let service = &check.service;
+        let definition = &check.definition;
+        let protocol = definition.probe.probe_type().as_str();
+        let id = &definition.id;
+        let words = Words {
+            summary: format!("{instance} of {service} fails its check {id}"),
+            description: format!(
+                "Target {instance} of service {service} is failing its {protocol} check {id}"
+            ),
+        };
+        let mut alert = self.alert(TARGET_DOWN, check, words, now);
+        // Its service has a cause too, but another target may fail in another way.
+        for (name, evidence, end) in [(SUMMARY, "finding", ""), (DESCRIPTION, "detail", ".")] {
+            let evidence = alert
+                .annotations
+                .get(evidence)
+                .map(|text| format!(": {}", text.trim_end_matches('.')));
+            let text = alert.annotations.entry(name.to_owned()).or_default();
+            text.extend([evidence.as_deref().unwrap_or_default(), end]);
+        }
+        alert
     }
 
     pub(super) fn check_down(&self, check: &Check, targets: Counts, now: Timestamp) -> Alert {
@@ -108,7 +145,8 @@ impl Template {
             check.service,
             check.instance,
         );
-        self.alert(CHECK_DOWN, check, description, now)
+        let summary = format!("{} is down", check.service);
+        self.alert(CHECK_DOWN, check, Words { summary, description }, now)
     }
 
     /// A page under the name of a check that need not be critical: it has intermittent errors, or others fail.
@@ -125,13 +163,13 @@ impl Template {
             let total = counts.in_service();
             format!("{down} of {total} instances of service {service} are critical.")
         };
-        let mut alert = self.alert(CHECK_DOWN, check, description, now);
+        let predicate = if counts.errors().is_some() { "fails intermittently" } else { "is down" };
+        let summary = format!("{service} {predicate}");
+        let mut alert = self.alert(CHECK_DOWN, check, Words { summary, description }, now);
         // The last probe of one target is no evidence of that, and has probably passed.
         alert.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
         if counts.errors().is_some() {
-            let said =
-                [("condition", "intermittent"), ("summary", "A service fails intermittently.")];
-            alert.annotations.extend(said.map(|(name, text)| (name.to_owned(), text.to_owned())));
+            alert.annotations.insert("condition".to_owned(), "intermittent".to_owned());
         }
         alert
     }
@@ -144,15 +182,24 @@ impl Template {
             check.service,
             check.instance,
         );
+        let words = Words { summary: format!("{} cannot be checked", check.service), description };
         // It is about this daemon's probes, which no other daemon continues.
-        Alert { is_shared: false, ..self.alert(CHECK_UNKNOWN, check, description, now) }
+        Alert { is_shared: false, ..self.alert(CHECK_UNKNOWN, check, words, now) }
     }
 
-    pub(super) fn certificate(&self, check: &Check, now: Timestamp) -> Alert {
+    pub(super) fn certificate(&self, check: &Check, notice: &Notice, now: Timestamp) -> Alert {
         let target = &check.instance;
         let service = &check.service;
-        let description = format!("Renew the certificate of target {target} of service {service}.");
-        self.alert(CERTIFICATE, check, description, now)
+        let expiry =
+            if let Topic::Certificate(expiry) = notice.topic { expiry } else { now.millis() };
+        let words = Words {
+            summary: certificate_title(notice, expiry - now.millis()),
+            description: format!(
+                "Renew the certificate of target {target} of service {service}. It is valid until {}.",
+                why::moment(expiry)
+            ),
+        };
+        self.alert(CERTIFICATE, check, words, now)
     }
 
     /// The labels of the warning about the service of a check. They do not say which check it is, since that changes.
@@ -167,7 +214,7 @@ impl Template {
         let service = check.service.as_str();
         let sentence = notice.symptom.clone().unwrap_or_default().sentence(service);
         let kind = Kind { name: SERVICE_WARNING, severity: "warning" };
-        let mut alert = self.of_daemon(kind, "A service is slow or warns", &sentence, now);
+        let mut alert = self.of_daemon(kind, &sentence, &sentence, now);
         let link = self.links.service(service);
         alert.annotations.extend(link.clone().map(|link| ("link".to_owned(), link)));
         Alert { labels: self.warning_labels(check), link, ..alert }
@@ -199,11 +246,12 @@ impl Template {
     /// again.
     pub(super) fn of_ruling(&self, ruling: &Ruling, alarm: Alarm, now: Timestamp) -> Alert {
         let Ruling { service, description, pods, hint, .. } = ruling;
-        let (name, severity, summary) = match alarm {
-            Alarm::Page => (CHECK_DOWN, "critical", ruling.page_summary),
-            Alarm::Ticket => (WORKLOAD_DEGRADED, "warning", ruling.ticket_summary),
+        let (name, severity, condition) = match alarm {
+            Alarm::Page => (CHECK_DOWN, "critical", "down"),
+            Alarm::Ticket => (WORKLOAD_DEGRADED, "warning", "degraded"),
         };
-        let name = if ruling.is_node { NODE_LOST } else { name };
+        let (name, condition) =
+            if ruling.is_node { (NODE_LOST, "lost") } else { (name, condition) };
         let mut own =
             vec![("alertname", name), ("severity", severity), ("service_name", service.as_str())];
         own.extend(ruling.labels.iter().map(|(key, value)| (*key, value.as_str())));
@@ -215,8 +263,8 @@ impl Template {
         let link = self.links.service(service.as_str());
         let annotations = [
             ("link", link.clone()),
-            ("summary", Some(summary.to_owned())),
-            ("description", Some(description.clone())),
+            (SUMMARY, Some(format!("{service} is {condition}"))),
+            (DESCRIPTION, Some(description.clone())),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
             ("hint", (!hint.is_empty()).then(|| hint.clone())),
@@ -249,7 +297,7 @@ impl Template {
         alert
     }
 
-    /// An alert about no service. The texts lack their last full stop.
+    /// An alert about no service. The description lacks its last full stop.
     pub(super) fn of_daemon(
         &self,
         Kind { name, severity }: Kind<'_>,
@@ -261,8 +309,8 @@ impl Template {
         let own = [("alertname", name), ("severity", severity)];
         labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let annotations = [
-            ("summary", format!("{summary}.")),
-            ("description", format!("{description}.")),
+            (SUMMARY, summary.to_owned()),
+            (DESCRIPTION, format!("{description}.")),
             ("runbook_url", format!("{}/{name}.md", self.runbook_base)),
         ];
         Alert {
@@ -294,7 +342,9 @@ impl Template {
             NOW_DOWN,
         ];
         let is_configured = |(name, _): &(&String, &String)| {
-            !SET.contains(&name.as_str()) && !self.label_keys.has_name(name)
+            let is_added =
+                matches!(name.as_str(), SERVICE | INSTANCE) && !self.labels.contains_key(*name);
+            !SET.contains(&name.as_str()) && !is_added && !self.label_keys.has_name(name)
         };
         labels.iter().filter(is_configured).eq(self.labels.iter().filter(is_configured))
             && labels.get(DAEMON).map(String::as_str)
@@ -324,13 +374,7 @@ impl Template {
     }
 
     /// An alert with the evidence of a check's last result.
-    fn alert(&self, name: &str, check: &Check, description: String, now: Timestamp) -> Alert {
-        let summary = match name {
-            TARGET_DOWN => "A target is failing its health check.",
-            CHECK_DOWN => "Most instances of a service are failing.",
-            CHECK_UNKNOWN => "Nobody knows whether targets of a check are healthy.",
-            _ => "The certificate of a target expires soon.",
-        };
+    fn alert(&self, name: &str, check: &Check, words: Words, now: Timestamp) -> Alert {
         let stats = check.slot.read();
         let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
@@ -342,8 +386,8 @@ impl Template {
         };
         let annotations = [
             ("link", link.clone()),
-            ("summary", Some(summary.to_owned())),
-            ("description", Some(description)),
+            (SUMMARY, Some(words.summary)),
+            (DESCRIPTION, Some(words.description)),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             (
                 "address",

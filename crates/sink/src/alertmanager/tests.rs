@@ -32,6 +32,7 @@ mod evidence;
 mod rig;
 mod verdict;
 mod warnings;
+mod words;
 mod workloads;
 
 const ALONE: Place<'static> = Place {
@@ -83,6 +84,26 @@ async fn alerts_begin_and_end_at_once_and_are_repeated_every_minute() {
         rig.observe("a", FAILS);
         assert_eq!(rig.sent_within(500).await, "+a", "one of two is not fewer than half");
         assert_eq!(rig.sent_within(60_000).await, "+a -* -b");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_alert_of_a_target_that_has_relapsed_ends_five_minutes_after_its_recovery() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+    rig.run(async {
+        for id in ["a", "b", "c"] {
+            rig.observe(id, Outcome::Success);
+        }
+        for (outcome, sent) in
+            [(FAILS, "+a"), (Outcome::Success, "-a"), (FAILS, "+a"), (Outcome::Success, "")]
+        {
+            rig.observe("a", outcome);
+            assert_eq!(rig.sent_within(5000).await, sent);
+        }
+        assert!(!rig.sent_within(290_000).await.contains("-a"));
+        assert!(rig.sent_within(60_000).await.contains("-a"));
     })
     .await;
 }
@@ -170,8 +191,8 @@ fn an_alert_has_the_labels_of_the_rule_and_the_evidence() {
             "target": "a", "namespace": "shop", "target_namespace": "shop", "daemon": "n1",
         },
         "annotations": {
-            "summary": "A target is failing its health check.",
-            "description": "Target a of service web.shop is failing its tcp check tcp.",
+            "summary": "a of web.shop fails its check tcp: connection refused",
+            "description": "Target a of service web.shop is failing its tcp check tcp: refused.",
             "runbook_url": "docs/runbooks/RollcallTargetDown.md",
             "address": "127.0.0.1:1", "reason": "connection_refused", "detail": "refused",
             "finding": "connection refused",
@@ -467,7 +488,7 @@ async fn only_an_alert_that_fires_by_the_receivers_clock_counts_as_delivered() {
     world.observe("a", FAILS);
     world.observe("b", FAILS);
     let client = Client::for_notifications(
-        AlertingConfig::default().destination(&url).unwrap(),
+        AlertingConfig::default().destination(&url.into()).unwrap(),
         &rollcall_outbound::Outbound::direct(&world.metrics),
     );
     let test = async {
@@ -528,7 +549,7 @@ impl Partition {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let client = Client::for_notifications(
-            AlertingConfig::default().destination(&url).unwrap(),
+            AlertingConfig::default().destination(&url.into()).unwrap(),
             &rollcall_outbound::Outbound::direct(&world.metrics),
         );
         let peer = Peer::open(client, alerter.timing(), folder.path(), &world.metrics).await;

@@ -20,7 +20,7 @@ use rollcall_judge::{
 use rollcall_model::{clock::Timestamp, compact::Pairs};
 use rollcall_monitor::{notices::Topic, profiles::Profile};
 
-pub use self::compose::Summary;
+pub use self::compose::{Account, Summary};
 use super::{
     backlog::Meanwhile,
     view::FailureKey,

@@ -13,6 +13,7 @@ use arcstr::ArcStr;
 mod compose;
 mod warnings;
 
+pub(crate) use self::compose::certificate_title;
 use rollcall_judge::{
     alarm::Alarm,
     incident::Millis,

@@ -368,7 +368,7 @@ pub(super) fn unrecovered(view: &View<'_>) -> Vec<String> {
 }
 
 /// A duration such as `4m12s`. From an hour on, without seconds.
-pub(super) fn lasted(time: Millis) -> String {
+pub(crate) fn lasted(time: Millis) -> String {
     let seconds = u64::try_from(time).unwrap_or(0).div_ceil(1000);
     let shown = if seconds < 3600 { seconds } else { seconds - seconds % 60 };
     Period::from(Duration::from_secs(shown)).to_string()

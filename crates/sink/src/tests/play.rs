@@ -75,7 +75,7 @@ pub(super) struct Page {
     pub(super) ended: Option<Ms>,
     /// What it said when it rang.
     pub(super) cause: String,
-    /// The titles of a pager's messages, each with its time.
+    /// The titles of a pager's messages or the summaries of alerts, each with its time.
     pub(super) titles: Vec<(Ms, String)>,
 }
 
@@ -210,6 +210,8 @@ impl Heard {
                 alert["annotations"]["cause"].to_string(),
                 at,
             );
+            let summary = alert["annotations"]["summary"].as_str().unwrap();
+            self.open(page).unwrap().titles.push((at, summary.to_owned()));
         } else if group.remove(&labels.to_string()) && group.is_empty() {
             let [start, end] = ["startsAt", "endsAt"].map(|it| {
                 alert[it].as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_millisecond()

@@ -118,10 +118,7 @@ impl Sickness {
             if page.services.get(self.root).is_none_or(|named| *named > at) {
                 return Err("a page without the root".to_owned());
             }
-            // Alertmanager has no titles.
-            let Some((_, title)) = page.titles.iter().rfind(|(told, _)| *told <= at) else {
-                continue;
-            };
+            let (_, title) = page.titles.iter().rfind(|(told, _)| *told <= at).ok_or("no title")?;
             let subject = title.split(" (").next().unwrap_or_default();
             let is_near = |percent: Ms| (percent - stage.percent).abs() <= TOLERANCE;
             if !subject.contains(self.root) || !stated_percent(title).is_some_and(is_near) {
@@ -162,11 +159,13 @@ fn one_sick_instance_of_three_is_a_ticket() {
         script.fail(&[0], MINUTE..script.length, Fault::Errs(600));
         let heard = play(&script);
         assert!(heard.pages.is_empty() && !heard.chat.is_empty(), "{seed}: {:?}", heard.log);
-        // The instance recovers about fifteen times. Only a run of failures that looks like a restart or an outage ends
-        // its alert, and only the first ends its ticket. An end is sent several times.
+        // The instance recovers about fifteen times. Only its first recoveries may be told, before it has relapsed within
+        // five minutes. An end is sent several times.
         let sent = heard.record.iter().filter_map(|line| line.split_once(" alert-end "));
-        let alert_ends: BTreeSet<_> = sent.map(|(_, alert)| alert).collect();
-        let is_steady = alert_ends.len() <= 3 && heard.resolved.len() <= 1;
+        let alert_ends: BTreeSet<_> = sent.clone().map(|(_, alert)| alert).collect();
+        let last_end = sent.map(|(at, _)| at.parse::<Ms>().unwrap()).max();
+        let is_steady =
+            alert_ends.len() <= 2 && last_end < Some(15 * MINUTE) && heard.resolved.len() <= 1;
         (!is_steady)
             .then(|| format!("WORLD_SEED={seed}: {alert_ends:#?}\n{}", heard.log.join("\n")))
     });

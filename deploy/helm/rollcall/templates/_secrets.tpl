@@ -47,9 +47,10 @@ setting that does. Takes the root context and the configuration, and renders not
       {{- $_ := set $config "webhooks" (append ($config.webhooks | default list) .) -}}
     {{- end -}}
   {{- end -}}
-  {{- if include "rollcall.neededSecret" (list $secrets (pick ($config.alerting | default dict) "auth" "tls")) -}}
+  {{- $alerting := $config.alerting | default dict -}}
+  {{- if include "rollcall.neededSecret" (list $secrets (list $config.alertmanagers (pick $alerting "auth" "tls"))) -}}
     {{- $_ := unset $config "alertmanagers" -}}
-    {{- $_ := set $config "alerting" (omit $config.alerting "auth" "tls") -}}
+    {{- $_ := set $config "alerting" (omit $alerting "auth" "tls") -}}
   {{- end -}}
   {{- range $key, $setting := $config -}}
     {{- with include "rollcall.neededSecret" (list $secrets $setting) -}}

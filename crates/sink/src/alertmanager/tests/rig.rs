@@ -46,7 +46,7 @@ pub(super) struct Rig {
     pub(super) is_sampling: bool,
     /// Present if it is a hub.
     pub(super) hub: Option<hub::Handle>,
-    services: Services,
+    pub(super) services: Services,
     metrics: Daemon,
     /// The last result of each check.
     results: RefCell<BTreeMap<String, Outcome>>,

@@ -156,7 +156,7 @@ async fn a_leader_ends_its_own_page_that_nobody_repeats_once_the_workload_is_bac
         let hub = rig.hub.as_ref().unwrap();
         hub.change(|hub| hub.role = hub::Role::Leader);
         let client = Client::for_notifications(
-            AlertingConfig::default().destination(&url).unwrap(),
+            AlertingConfig::default().destination(&url.into()).unwrap(),
             &rollcall_outbound::Outbound::direct(&rig.world.metrics),
         );
         let peer =

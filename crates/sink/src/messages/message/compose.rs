@@ -25,11 +25,22 @@ pub struct Summary {
     pub reasons: Vec<String>,
 }
 
+/// An open incident as a chat without a team is told of it, for alerts to carry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Account {
+    /// A title such as `redis is down: connection refused (affects api and web)`.
+    pub title: String,
+    /// The lines below the title. What explains most comes first.
+    pub text: String,
+    /// Whether it is about one service.
+    pub is_single: bool,
+}
+
 /// The services that a message is about.
 struct Subject {
     /// The services in the order in which they are named, also those that the message has no room for.
     services: Vec<Service>,
-    /// The number of services that the message has no room for, or that the incident has omitted.
+    /// See [`unnamed`].
     more_services: usize,
     /// The name of the first service.
     lead: ArcStr,
@@ -56,6 +67,23 @@ impl Summary {
             reasons: wording::reasons(incident, &services),
         }
     }
+}
+
+impl Account {
+    pub fn of(incident: &Incident, states: &ServiceStates) -> Self {
+        let services = services::of(incident, states);
+        let title = wording::title(incident, &services, "");
+        let mut lines = wording::statements(&incident.cause(), &services, &title);
+        lines.extend(wording::evidence(&services, unnamed(incident, &services), &title));
+        lines.extend(wording::hint(incident, &services));
+        let lines: Vec<_> = lines.iter().map(|line| inert(line)).collect();
+        Self { title: inert(&title), text: lines.join("\n"), is_single: services.len() == 1 }
+    }
+}
+
+/// The number of services that a message has no room for, or that the incident has omitted.
+fn unnamed(incident: &Incident, services: &[Service]) -> usize {
+    services.len().saturating_sub(MAX_SERVICES) + incident.omitted
 }
 
 impl Message {
@@ -120,7 +148,7 @@ impl Subject {
     fn of(view: &View<'_>) -> Self {
         let incident = &*view.incident;
         let services = services::of(incident, view.states);
-        let more_services = services.len().saturating_sub(MAX_SERVICES) + incident.omitted;
+        let more_services = unnamed(incident, &services);
         let lead = services.first().map(|service| service.name.clone()).unwrap_or_default();
         let labels =
             incident.services.get(&lead).map(|member| member.labels.clone()).unwrap_or_default();

@@ -36,7 +36,7 @@ impl Outlook<'_> {
         let Self { audience, now, .. } = *self;
         let services: Vec<_> = notice.services.iter().cloned().collect();
         let mut draft = match &notice.topic {
-            Topic::Certificate(expiry) => Draft::of_certificate(notice, *expiry, &services, now),
+            Topic::Certificate(expiry) => Draft::of_certificate(notice, *expiry, now),
             Topic::NoResult(reason) => Draft::of_no_result(notice, reason, &services, audience),
             Topic::Warning(_) => return self.of_warnings(notice, &[]),
         };
@@ -169,9 +169,7 @@ impl Outlook<'_> {
 }
 
 impl Draft {
-    fn of_certificate(notice: &Notice, expiry: Millis, services: &[ArcStr], now: Millis) -> Self {
-        let whose =
-            if notice.is_of_issuer { "a certificate in the chain" } else { "the certificate" };
+    fn of_certificate(notice: &Notice, expiry: Millis, now: Millis) -> Self {
         let mut lines = vec![format!("It is valid until {}", why::moment(expiry))];
         if !notice.example.is_empty() {
             lines.push(format!("It is served at {}", notice.example));
@@ -180,7 +178,7 @@ impl Draft {
             kind: Kind::Certificate,
             // Daemons that see the same certificate open the same incident of a pager.
             key: notice.topic.certificate_key().unwrap_or_default(),
-            title: format!("{whose} of {} expires in {}", names(services), left(expiry - now)),
+            title: certificate_title(notice, expiry - now),
             lines,
         }
     }
@@ -238,6 +236,13 @@ impl Draft {
         let key = format!("no-result-{:010x}", hash::check(&audience.node, reason) >> 24);
         Self { kind: Kind::NoResult, key, title, lines }
     }
+}
+
+/// A title such as `the certificate of shop expires in 9 days`.
+pub(crate) fn certificate_title(notice: &Notice, time_left: Millis) -> String {
+    let whose = if notice.is_of_issuer { "a certificate in the chain" } else { "the certificate" };
+    let services: Vec<_> = notice.services.iter().cloned().collect();
+    format!("{whose} of {} expires in {}", names(&services), left(time_left))
 }
 
 fn no_more_warnings(who: &str) -> String {

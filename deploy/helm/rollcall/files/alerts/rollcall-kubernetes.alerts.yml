@@ -200,11 +200,11 @@ groups:
           service:rollcall_hub_since:min
           and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallWorkloadDegraded|RollcallNodeLost"}
 
-      # The cause and link of the hub's incident are kept in the same way.
+      # The title, cause and link of the hub's incident are kept in the same way.
       - record: service:rollcall_hub_incident:max
         expr: |
           topk by (job, service_name) (1,
-            max by (job, service_name, cause, link) (
+            max by (job, service_name, title, cause, link) (
               rollcall_service_failing_timestamp_seconds and on (job, instance) instance:rollcall_hub_believed:group
             )
           )
@@ -302,15 +302,21 @@ groups:
         for: 1m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           check: available
           protocol: kubernetes
         annotations:
-          summary: A workload, Service, Ingress or route is down.
+          summary: >-
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q, title!=''}"
+            $labels.job $labels.service_name | query }}{{ first . | label "title" }}{{ else }}{{ $labels.service_name }} is down{{ end }}
           description: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, workload_kind=~%q}"
             $labels.job $labels.service_name "Service|Ingress|HTTPRoute|GRPCRoute|Configured|Network"
             | query }}{{ first . | label "workload_kind" }} {{ $labels.service_name }} fails for the agents that probe
             it.{{ else }}Most pods of workload {{ $labels.service_name }} are failing, or none serves.{{ end }}
+            {{- with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down', cause!=''}"
+            $labels.job $labels.service_name | query }} Cause: {{ first . | label "cause" }}{{ end }}
           cause: >-
             {{ with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='down'}"
             $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
@@ -365,11 +371,15 @@ groups:
         for: 1m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: A workload is degraded.
+          summary: '{{ $labels.service_name }} is degraded'
           description: >-
             Pods of workload {{ $labels.service_name }} are failing or cannot start, or its rollout or
             job has failed.
+            {{- with printf "service:rollcall_hub_since:min{job=%q, service_name=%q, condition='degraded', cause!=''}"
+            $labels.job $labels.service_name | query }} Cause: {{ first . | label "cause" }}{{ end }}
           closed_by: >-
             {{ if printf "job=%q, service_name=%q, protocol='kubernetes'" $labels.job $labels.service_name
             | printf "ALERTS{%[1]s, alertstate='firing'} or rollcall_alert_delivered{%[1]s, alert='RollcallCheckDown'}"
@@ -423,9 +433,16 @@ groups:
         for: 1m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.node }}'
         annotations:
-          summary: A node is lost.
-          description: Node {{ $labels.node }} has stopped being ready, and was not marked for removal.
+          summary: >-
+            {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q, title!=''}"
+            $labels.job $labels.service_name | query }}{{ first . | label "title" }}{{ else }}node {{ $labels.node }} is lost{{ end }}
+          description: >-
+            Node {{ $labels.node }} has stopped being ready, and was not marked for removal.
+            {{- with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q, cause!=''}"
+            $labels.job $labels.service_name | query }} Cause: {{ first . | label "cause" }}{{ end }}
           cause: >-
             {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
@@ -454,8 +471,10 @@ groups:
         for: 1m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.node }}'
         annotations:
-          summary: A node is lost.
+          summary: 'node {{ $labels.node }} is lost'
           description: Node {{ $labels.node }} stopped being ready over an hour before the hub was installed.
           cause: >-
             {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q}"
@@ -536,8 +555,9 @@ groups:
         keep_firing_for: 90s
         labels:
           severity: critical
+          instance: '{{ $labels.node }}'
         annotations:
-          summary: No other node reaches a node over the pod network.
+          summary: 'no other node reaches {{ $labels.node }} over the pod network'
           description: >-
             None of the agents that probe the agent on node {{ $labels.node }} reach it. The node is
             down or cut off from the pod network, or its agent is not running.
@@ -561,6 +581,12 @@ groups:
           )
           or
           service:rollcall_hub_never_pages:bool and on (job) job:rollcall_hub_away:group
+
+      # RollcallRulesOutdated says what this is for.
+      - record: file:rollcall_rules_version:info
+        expr: vector(1)
+        labels:
+          file: rollcall-kubernetes.alerts.yml
 
       - alert: RollcallHubAbsent
         expr: group by (job) (rollcall_hub_expected == 1) unless on (job) rollcall_hub_ready == 1
@@ -593,8 +619,10 @@ groups:
         for: 2m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.target }}'
         annotations:
-          summary: A pod is ready, but rollcall has never reached it.
+          summary: 'rollcall has never reached {{ $labels.target }} of {{ $labels.service_name }}'
           description: >-
             Kubelet calls pod {{ $labels.target }} ready, but no probe of its {{ $labels.protocol }}
             check {{ $labels.check }} has ever reached it. This is not an outage: the pod is not

@@ -15,6 +15,10 @@
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
 #
+# The summary of an alert about a service names it, since many templates show nothing else. Such an alert also has
+# the labels `service` and `instance`, by which common configurations of Alertmanager group and inhibit. These rules
+# and the shipped routes go by `service_name` and `target`.
+#
 # Every alert about a service ends in the same join, which adds the service's labels. README.md says how to
 # change their names. It takes the first of these that exists:
 # 1. the rule's own alerts about the service, so that a change neither rings again nor restarts `for`;
@@ -92,10 +96,12 @@ groups:
         for: 0m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           long: 1h
           short: 5m
         annotations:
-          summary: A check is burning its error budget too fast.
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of the time over the last 1h and is still failing
@@ -155,10 +161,12 @@ groups:
         for: 0m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           long: 6h
           short: 30m
         annotations:
-          summary: A check is burning its error budget too fast.
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of the time over the last 6h and is still failing
@@ -189,10 +197,12 @@ groups:
         for: 1h
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           long: 1d
           short: 2h
         annotations:
-          summary: A check is burning its error budget too fast.
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of the time over the last 1d and is still failing
@@ -223,15 +233,70 @@ groups:
         for: 3h
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           long: 3d
           short: 6h
         annotations:
-          summary: A check is burning its error budget too fast.
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
           description: >-
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of the time over the last 3d and is still failing
             over the last 6h: more than its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+  # The other two files record their version, and have rules that depend on this one's. Raise the number in all
+  # three when a recording rule moves between them, or when a page comes to need a new one.
+  - name: rollcall-files.alerts
+    rules:
+      - alert: RollcallRulesOutdated
+        expr: |
+          group by (job, file) (
+            label_replace(rollcall_check_slo_objective_ratio, "file", "rollcall.rules.yml", "", "")
+            or
+            label_replace(
+              rollcall_hub_ready or rollcall_target_healthy{service_name="rollcall-peers"},
+            "file", "rollcall-kubernetes.alerts.yml", "", "")
+          )
+          unless on (file) file:rollcall_rules_version:info == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A file of rollcall's rules is missing or of another release.
+          description: >-
+            Prometheus has not loaded the {{ $labels.file }} that goes with rollcall.alerts.yml. Some outages may page nobody.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallRulesOutdated.md'
+
+  # What the annotations of the next group say. No alert begins or ends by these series.
+  - name: rollcall-annotations.rules
+    rules:
+      # A service's description and runbook, a hub's if it has any. They are kept while it has an alert.
+      - record: service:rollcall_info:timestamp
+        expr: |
+          topk by (job, service_name) (1,
+            max by (job, service_name, description, runbook_url) (
+              timestamp(rollcall_service_info) and on (job, instance) rollcall_hub_ready == 1
+              or on (job, service_name)
+              timestamp(rollcall_service_info)
+              or on (job, service_name)
+              service:rollcall_info:timestamp
+              and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallWorkloadDegraded"}
+            )
+          )
+
+      # The title, cause, link and beginning of a service's failure, from the daemon that saw it first. The last ones are
+      # kept while it has an alert, whose end repeats them.
+      - record: service:rollcall_failure_since:min
+        expr: |
+          bottomk by (job, service_name) (1,
+            min by (job, service_name, title, cause, link) (
+              rollcall_service_failing_timestamp_seconds unless on (job, instance) rollcall_hub_ready
+              or on (job, service_name)
+              service:rollcall_failure_since:min
+              and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallTargetDown"}
+            )
+          )
 
   # What the probes say about services and targets.
   #
@@ -242,7 +307,7 @@ groups:
   #   Handing back to the daemon would notify again.
   #
   # The annotations `cause`, `since` and `link` come from the service's incident, and are empty for
-  # a daemon that exports none.
+  # a daemon that exports none. So does the summary of a page, if the daemon sees the whole service.
   #
   # The recording rules are in this group, so that they are never an evaluation behind the alerts.
   - name: rollcall-checks.alerts
@@ -265,20 +330,6 @@ groups:
           )
           or on (job, service_name)
           service:rollcall_labels:timestamp > time() - 300
-
-      # For annotations: a service's description and runbook, a hub's if it has any. They are kept while it has an alert.
-      - record: service:rollcall_info:timestamp
-        expr: |
-          topk by (job, service_name) (1,
-            max by (job, service_name, description, runbook_url) (
-              timestamp(rollcall_service_info) and on (job, instance) rollcall_hub_ready == 1
-              or on (job, service_name)
-              timestamp(rollcall_service_info)
-              or on (job, service_name)
-              service:rollcall_info:timestamp
-              and on (job, service_name) ALERTS{alertname=~"RollcallCheckDown|RollcallTargetDown|RollcallWorkloadDegraded"}
-            )
-          )
 
       # The services that get no critical alert. A hub decides for those that it knows. Any other must not fail
       # at a daemon that would page for it.
@@ -335,22 +386,23 @@ groups:
             and on (job, instance) rollcall_service_instances{state="critical"}
           )
 
+      # The agents that reach none of several peers. Such an agent is believed about the pods of its node (series
+      # with a `target_node`), but not about other targets.
+      - record: instance:rollcall_cut_off:group
+        expr: |
+          count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
+          unless on (job, instance) instance:rollcall_hub_peers_outdated:group
+          unless on (job, instance) rollcall_target_healthy{service_name="rollcall-peers"} == 1
+
       # The services that page for errors now and then, or for a crash loop, which a scrape may not see
       # as critical targets. An agent sees only its own pods, so the targets of the daemons that say so
-      # must outnumber those of the others. The value is by how many. An agent that is cut off (see
-      # below) has a say for its pods only.
+      # must outnumber those of the others. The value is by how many.
       - record: service:rollcall_intermittent_majority:sum
         expr: |
           sum by (job, service_name) (
             rollcall_targets{service_name!="rollcall-peers", state!="maintenance"}
             and on (job, instance, service_name) rollcall_service_intermittent
-            unless on (job, instance, target_node)
-            (
-              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
-              unless on (job, instance)
-              rollcall_target_healthy{service_name="rollcall-peers"} == 1
-            )
+            unless on (job, instance, target_node) instance:rollcall_cut_off:group
             or
             -rollcall_targets{state!="maintenance"}
             unless on (job, instance, service_name) rollcall_service_intermittent
@@ -395,20 +447,12 @@ groups:
             "dependency", "$1", "service_name", "(.+)")
           )
 
-      # The critical targets about which their daemon is believed. An agent that reaches none of
-      # several peers is cut off. It is believed about the pods of its node (series with a
-      # `target_node`), but not about other targets.
+      # The critical targets about which their daemon is believed.
       - record: instance_check:rollcall_targets_believed_critical:sum
         expr: |
           sum by (job, instance, target_namespace, check, service_name, protocol) (
             rollcall_targets{service_name!="rollcall-peers", state="critical"} > 0
-            unless on (job, instance, target_node)
-            (
-              count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-              unless on (job, instance) instance:rollcall_hub_peers_outdated:group
-              unless on (job, instance)
-              rollcall_target_healthy{service_name="rollcall-peers"} == 1
-            )
+            unless on (job, instance, target_node) instance:rollcall_cut_off:group
           )
 
       # The verdict without the failures that are withheld or not believed: whether a page may begin.
@@ -601,143 +645,71 @@ groups:
       - record: check:rollcall_counted_down:ratio
         expr: |
           (
-            sum by (job, target_namespace, check, service_name, protocol) (
-              rollcall_targets{service_name!="rollcall-peers", state=~"passing|warning"}
-            )
+            sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{service_name!="rollcall-peers", state=~"passing|warning"})
               /
-            sum by (job, target_namespace, check, service_name, protocol) (
-              rollcall_targets{state!~"maintenance|stale"} > 0
-            )
+            sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state!~"maintenance|stale"} > 0)
             and
             (
-              # It begins for a check that is critical at most of its targets,
+              # It begins for a check that is critical at most of its targets, or for the chosen one.
               sum by (job, target_namespace, check, service_name, protocol) (
                 rollcall_targets{state="critical"}
                 unless on (job, instance, service_name) service:rollcall_withheld:group
-                unless on (job, instance, check, service_name, protocol)
-                rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
+                unless on (job, instance, check, service_name, protocol) rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
                 unless on (job, check, service_name, protocol)
-                (
-                  rollcall_alert_delivered{alert="RollcallCheckDown"} == 1
-                  and on (job, instance) rollcall_cluster_joined
-                )
-                unless on (job, instance, target_node)
-                (
-                  count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                  unless on (job, instance) instance:rollcall_hub_peers_outdated:group
-                  unless on (job, instance)
-                  rollcall_target_healthy{service_name="rollcall-peers"} == 1
-                )
+                (rollcall_alert_delivered{alert="RollcallCheckDown"} == 1 and on (job, instance) rollcall_cluster_joined)
+                unless on (job, instance, target_node) instance:rollcall_cut_off:group
               )
-                >
-              sum by (job, target_namespace, check, service_name, protocol) (
-                rollcall_targets{state=~"passing|warning|stale"}
-              )
+                > sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
               unless on (job, service_name) service:rollcall_intermittent_majority:sum
-              # or for the chosen one.
-              or
-              check:rollcall_chosen_to_page:group
+              or check:rollcall_chosen_to_page:group
             )
-            unless on (job, service_name) service:rollcall_page_due:bool == 0
-            unless on (job, service_name) service:rollcall_page_left_to_hub:group
+            unless on (job, service_name) (service:rollcall_page_due:bool == 0 or service:rollcall_page_left_to_hub:group)
             or
             (
               check:rollcall_targets_healthy:ratio
-              or
-              0 * group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes"}
-              )
+              or 0 * group by (job, target_namespace, check, service_name, protocol) (ALERTS{alertname="RollcallCheckDown"})
             )
             and on (job, target_namespace, check, service_name, protocol)
             ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-            and
+            and on (job, target_namespace, check, service_name, protocol)
             (
-              # It goes on while the check has critical targets and the service has paged within 90 s,
-              sum by (job, target_namespace, check, service_name, protocol) (
-                rollcall_targets{state="critical"}
-              ) > 0
-              and on (job, service_name)
-              (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[91s:15s]) == 1)
-              # or, for a service without a verdict, most of them were critical within 90 s;
+              # It goes on while the check has critical targets and the service has paged within 90 s, or, for a service
+              # without a verdict, most of them were critical within 90 s;
+              rollcall_targets{state="critical"} > 0
+              and on (job, service_name) (service:rollcall_paging:bool == 1 or max_over_time(service:rollcall_paging:bool[91s:15s]) == 1)
               or
-              sum by (job, target_namespace, check, service_name, protocol) (
-                rollcall_targets{state="critical"}
-              ) > 0
-              and
               max_over_time((
-                sum by (job, target_namespace, check, service_name, protocol) (
-                  rollcall_targets{state="critical"}
-                )
-                -
-                sum by (job, target_namespace, check, service_name, protocol) (
-                  rollcall_targets{state=~"passing|warning|stale"}
-                )
+                sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state="critical"})
+                  - sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state=~"passing|warning|stale"})
                 unless on (job, service_name) service:rollcall_paging:bool
               )[91s:15s]) > 0
-              # while the service pages, and only checks without a page of their own are critical;
+              and on (job, target_namespace, check, service_name, protocol) rollcall_targets{state="critical"} > 0
               or
-              group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-              )
-              and on (job, service_name) service:rollcall_paging:bool == 1
-              and on (job, service_name) rollcall_targets{state="critical"} > 0
-              unless on (job, service_name)
-              (
-                rollcall_targets{state="critical"} > 0
-                and on (job, check, service_name, protocol)
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-              )
-              # for 150 s while the failing instances have no verdict,
-              or
-              group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-              )
-              and on (job, service_name)
-              (
-                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
-                unless
-                max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
-                  <=
-                sum by (job, service_name) (rollcall_service_instances{state!~"pending|starting|inconclusive"})
+              ALERTS{alertname="RollcallCheckDown"} and on (job, service_name) (
+                # while the service pages, and only checks without a page of their own are critical;
+                service:rollcall_paging:bool == 1
+                and on (job, service_name) rollcall_targets{state="critical"} > 0
+                unless on (job, service_name) (
+                  rollcall_targets{state="critical"} > 0
+                  and on (job, check, service_name, protocol) ALERTS{alertname="RollcallCheckDown", alertstate="firing"}
+                )
+                # while the service fails intermittently;
+                or service:rollcall_intermittent_majority:sum
+                # for 150 s while the failing instances have no verdict,
+                or max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
+                unless max_over_time(sum by (job, service_name) (rollcall_service_instances{state="critical"})[151s:15s])
+                  <= sum by (job, service_name) (rollcall_service_instances{state!~"pending|starting|inconclusive"})
               )
               # or the failing targets have none;
-              or
-              max_over_time(
-                sum by (job, target_namespace, check, service_name, protocol) (
-                  rollcall_targets{state="critical"}
-                )[151s:15s]
-              ) > 0
-              unless
-              max_over_time(
-                sum by (job, target_namespace, check, service_name, protocol) (
-                  rollcall_targets{state="critical"}
-                )[151s:15s]
-              )
-                <=
-              sum by (job, target_namespace, check, service_name, protocol) (
-                rollcall_targets{state!="unknown"}
-              )
-              # while the service fails intermittently;
-              or
-              group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-              )
-              and on (job, service_name) service:rollcall_intermittent_majority:sum
+              or max_over_time(sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state="critical"})[151s:15s]) > 0
+              unless max_over_time(sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state="critical"})[151s:15s])
+                <= sum by (job, target_namespace, check, service_name, protocol) (rollcall_targets{state!="unknown"})
               # while its daemon is away;
-              or
-              group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallCheckDown", protocol!="kubernetes", alertstate="firing"}
-              )
+              or ALERTS{alertname="RollcallCheckDown"}
               and on (job, check, service_name) instance_check:rollcall_critical_unobserved:group
               # and until the tickets of targets that have recovered have ended.
-              or
-              group by (job, target_namespace, check, service_name, protocol) (
-                ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
-              )
-              unless
-              sum by (job, target_namespace, check, service_name, protocol) (
-                rollcall_targets{state="critical"}
-              ) > 0
+              or ALERTS{alertname="RollcallTargetDown", alertstate="firing"}
+              unless on (job, target_namespace, check, service_name, protocol) rollcall_targets{state="critical"} > 0
             )
           )
           unless on (job, service_name) service:rollcall_page_exported:group
@@ -798,13 +770,21 @@ groups:
         for: 1m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: Most instances of a service are failing.
+          summary: >-
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q, title!=''}"
+            $labels.job $labels.service_name | query }}{{ first . | label "title" }}{{ else
+            }}{{ $labels.service_name }} {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}fails intermittently{{ else }}is down{{ end }}{{ end }}
           description: >-
             {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}Service {{ $labels.service_name }} fails intermittently.
             At the moment, {{ else if ne $value 1.0 }}Only {{ end }}{{ $value | humanizePercentage }} of the targets of
             {{ $labels.protocol }} check {{ $labels.check }} of service {{ $labels.service_name }} are healthy.
+            {{- with printf "service:rollcall_failure_since:min{job=%q, service_name=%q, cause!=''}"
+            $labels.job $labels.service_name | query }} Cause: {{ first . | label "cause" }}{{ end }}
           condition: >-
             {{ if printf "service:rollcall_intermittent_majority:sum{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}intermittent{{ end }}
@@ -813,21 +793,15 @@ groups:
             {{ if printf "rollcall_targets{job=%q, service_name=%q, state" $labels.job $labels.service_name
             | printf "%[1]s='maintenance'} > 0 unless on () %[1]s!='maintenance'} > 0" | query }}maintenance{{ end }}
           cause: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
-            | query }}{{ first . | label "cause" }}{{ end }}
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
-            | query }}{{ first . | value | humanizeTimestamp
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q}"
-            $labels.job $labels.service_name
-            | printf "bottomk(1, (%[1]s or on () last_over_time(%[1]s[150s])) unless on (job, instance) rollcall_hub_ready)"
-            | query }}{{ first . | label "link" }}{{ end }}
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
+            $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           lasted: >-
             {{ with printf "max(last_over_time(rollcall_service_outage_seconds{job=%q, service_name=%q}[150s]))"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeDuration | reReplaceAll " " "" }}{{ end }}
@@ -850,9 +824,14 @@ groups:
         for: 0m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
           now_down: '{{ $labels.now_down }}'
         annotations:
-          summary: An outage has grown.
+          summary: >-
+            {{ with printf "job=%q, service_name=%q, title!=''" $labels.job $labels.service_name
+            | printf "service:rollcall_hub_incident:max{%[1]s} or service:rollcall_failure_since:min{%[1]s}"
+            | query }}{{ first . | label "title" }}{{ else }}{{ $labels.now_down }} is now down{{ end }}
           description: 'The outage has grown: {{ $labels.now_down }} is now down.'
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallCheckDown.md'
 
@@ -889,6 +868,7 @@ groups:
               unless on (job, instance, check, service_name, protocol, target)
               rollcall_alert_delivered{alert="RollcallTargetDown"} == 1
               unless on (job, service_name) service:rollcall_tickets_left_to_hub:group
+              unless on (job, service_name) (rollcall_service_page and on (job, instance) rollcall_pages_replace_tickets)
               unless
               (
                 (
@@ -900,13 +880,7 @@ groups:
                 and on (job) rollcall_hub_ready == 1
                 unless rollcall_target_healthy offset 1m == 0
               )
-              unless on (job, instance, target_node)
-              (
-                count by (job, instance) (rollcall_target_healthy{service_name="rollcall-peers"} == 0) > 1
-                unless on (job, instance) instance:rollcall_hub_peers_outdated:group
-                unless on (job, instance)
-                rollcall_target_healthy{service_name="rollcall-peers"} == 1
-              )
+              unless on (job, instance, target_node) instance:rollcall_cut_off:group
             ) == 0
             or
             min by (job, target_namespace, target_node, check, service_name, protocol, target) (
@@ -951,23 +925,27 @@ groups:
         for: 1m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.target }}'
         annotations:
-          summary: A target is failing its health check.
+          summary: '{{ $labels.target }} of {{ $labels.service_name }} fails its check {{ $labels.check }}'
           description: >-
             Target {{ $labels.target }} of service {{ $labels.service_name }} has been failing its
             {{ $labels.protocol }} check {{ $labels.check }} for more than a minute.
+            {{- with printf "service:rollcall_failure_since:min{job=%q, service_name=%q, cause!=''}"
+            $labels.job $labels.service_name | query }} Cause: {{ first . | label "cause" }}{{ end }}
           closed_by: >-
             {{ if printf "target:rollcall_closed_by_maintenance:group{job=%q, service_name=%q, check=%q, target=%q}"
             $labels.job $labels.service_name $labels.check $labels.target | query }}maintenance{{ end }}
           cause: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | label "cause" }}{{ end }}
           since: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | value | humanizeTimestamp
             | reReplaceAll " ([0-9:]+).*" "T${1}Z" }}{{ end }}
           link: >-
-            {{ with printf "bottomk(1, rollcall_service_failing_timestamp_seconds{job=%q, service_name=%q})"
+            {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q}"
             $labels.job $labels.service_name | query }}{{ first . | label "link" }}{{ end }}
           service_description: >-
             {{ with printf "service:rollcall_info:timestamp{job=%q, service_name=%q}"
@@ -1041,8 +1019,10 @@ groups:
         for: 2m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: Targets of a check have no current result.
+          summary: '{{ $labels.service_name }} cannot be checked'
           description: >-
             {{ $value }} of the targets of {{ $labels.protocol }} check {{ $labels.check }} of service
             {{ $labels.service_name }} stay unknown or stale, or answer only 429. Their failure would go unnoticed.
@@ -1071,8 +1051,13 @@ groups:
         for: 1m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: A service is slow or warns.
+          summary: >-
+            {{ with printf "topk(1, last_over_time(rollcall_service_warning{job=%q, service_name=%q, symptom!=''}[1h]))"
+            $labels.job $labels.service_name | query }}{{ first . | label "symptom" }}{{ else
+            }}{{ $labels.service_name }} is slow or warns{{ end }}
           description: >-
             {{ with printf "topk(1, last_over_time(rollcall_service_warning{job=%q, service_name=%q, symptom!=''}[1h]))"
             $labels.job $labels.service_name | query }}{{ first . | label "symptom" }}{{ else
@@ -1104,8 +1089,10 @@ groups:
         for: 0m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.target }}'
         annotations:
-          summary: A target is flapping.
+          summary: '{{ $labels.target }} of {{ $labels.service_name }} is flapping'
           description: >-
             Target {{ $labels.target }} of service {{ $labels.service_name }} changed state
             {{ $value | printf "%.0f" }} times within 30 minutes, according to its
@@ -1150,8 +1137,10 @@ groups:
         for: 10m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: Probes of a check are close to their timeout.
+          summary: 'the probes of {{ $labels.service_name }} are close to their timeout'
           description: >-
             The slowest 1% of the {{ $labels.protocol }} probes of check {{ $labels.check }} of
             service {{ $labels.service_name }} take {{ $value | humanizeDuration }} or longer, more
@@ -1192,9 +1181,13 @@ groups:
         for: 1h
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.target }}'
           incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
-          summary: The certificate of a target expires soon.
+          summary: >-
+            the certificate of {{ $labels.service_name }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration | reReplaceAll " .*" "" }}{{ else }}has expired{{ end }}
           description: >-
             The certificate presented by target {{ $labels.target }} of service
             {{ $labels.service_name }} (check {{ $labels.check }})
@@ -1229,9 +1222,13 @@ groups:
         for: 10m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.target }}'
           incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
-          summary: The certificate of a target expires soon.
+          summary: >-
+            the certificate of {{ $labels.service_name }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration | reReplaceAll " .*" "" }}{{ else }}has expired{{ end }}
           description: >-
             The certificate presented by target {{ $labels.target }} of service
             {{ $labels.service_name }} (check {{ $labels.check }})
@@ -1276,8 +1273,10 @@ groups:
         for: 2m
         labels:
           severity: critical
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: Probes of a check have stopped.
+          summary: 'the probes of {{ $labels.service_name }} have stopped'
           description: >-
             No target of check {{ $labels.check }} of service {{ $labels.service_name }} has been
             probed for {{ $value | humanizeDuration }}, more than five intervals. Its status is out
@@ -1304,15 +1303,15 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
 
       # The direct alerts that fired when the last daemon was last scraped. If that has died, they expire, which
-      # Alertmanager would tell as a recovery. alertmanager.yml mutes them while this fires. It ends after their
-      # expiry, since the daemon may be alive, and may have a new outage of the same check to tell.
+      # Alertmanager would tell as a recovery. alertmanager.yml mutes them while this fires. It ends soon after
+      # their expiry, since the daemon may be alive. That repeats an end for 15 minutes, so one that was muted is told then.
       - alert: RollcallAlertUnconfirmed
         expr: |
           group by (job, service_name, check, protocol, target) (
             last_over_time(rollcall_alert_delivered{protocol!="kubernetes", alert=~"Rollcall(CheckDown|TargetDown|ServiceWarning|CertificateExpiry)"}[150s]) == 1
             or
             ALERTS{alertname="RollcallAlertUnconfirmed"}
-            and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[20m])
+            and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[13m])
           )
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallAlertUnconfirmed"}
@@ -1467,8 +1466,10 @@ groups:
         for: 10m
         labels:
           severity: warning
+          service: '{{ $labels.service_name }}'
+          instance: '{{ $labels.service_name }}'
         annotations:
-          summary: Many probes of a check are inconclusive.
+          summary: 'many probes of {{ $labels.service_name }} are inconclusive'
           description: >-
             {{ $value | humanizePercentage }} of the {{ $labels.protocol }} probes of check
             {{ $labels.check }} of service {{ $labels.service_name }} are inconclusive because of

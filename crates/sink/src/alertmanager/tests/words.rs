@@ -1,0 +1,121 @@
+//! What an alert says by itself, in the labels and annotations that other people's routes and templates use.
+
+use rollcall_model::compact::Pairs;
+
+use super::*;
+
+impl Rig {
+    fn with_settings(mut self, settings: &AlertingConfig) -> Self {
+        self.alerter.rules = Rules::new(settings, ALONE);
+        self
+    }
+
+    /// The last alert of this name that is sent within so many seconds, as Alertmanager gets it.
+    async fn last_posted(&self, name: &str, seconds: u64) -> Value {
+        sleep(Duration::from_secs(seconds)).await;
+        let sent = self.sent.borrow();
+        let alert = sent.iter().rfind(|alert| label(&alert.labels, "alertname") == name).unwrap();
+        serde_json::to_value(alert.postable(clock::now(), Duration::ZERO, 0)).unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_summary_follows_the_title_of_the_incident_and_the_description_has_the_cause() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+    rig.run(async {
+        for (id, outcome) in [("a", FAILS), ("b", FAILS), ("c", Outcome::Success)] {
+            rig.observe(id, outcome);
+        }
+        let page = &rig.last_posted(alert::CHECK_DOWN, 5).await["annotations"];
+        assert_eq!(page["summary"], "2 of 3 instances of web.shop fail: connection refused");
+        let (_, cause) = page["description"].as_str().unwrap().split_once(" Cause: ").unwrap();
+        assert!(cause.contains("connection refused") && page["cause"] == cause, "{page}");
+        assert!(
+            page["incident_text"].as_str().unwrap().starts_with("web.shop (a and b)"),
+            "{page}"
+        );
+
+        rig.observe("c", FAILS);
+        let page = rig.last_posted(alert::CHECK_DOWN, 2).await;
+        assert_eq!(page["annotations"]["summary"], "web.shop is down: connection refused");
+        let ticket = rig.last_posted(alert::TARGET_DOWN, 0).await;
+        let summary = "c of web.shop fails its check tcp: connection refused";
+        assert_eq!(ticket["annotations"]["summary"], summary);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn alerts_have_a_service_and_an_instance_unless_the_settings_give_them() {
+    for (configured, service) in [(None, "web.shop"), (Some("billing"), "billing")] {
+        let labels = configured.map(|value| ("service".to_owned(), value.to_owned()));
+        let settings =
+            AlertingConfig { labels: labels.into_iter().collect(), ..AlertingConfig::default() };
+        let folder = Folder::new();
+        let rig = Rig::new(folder.path(), &["a"]).with_settings(&settings);
+        rig.observe("a", FAILS);
+        rig.run(async {
+            for (name, instance) in [(alert::CHECK_DOWN, "web.shop"), (alert::TARGET_DOWN, "a")] {
+                let labels = &rig.last_posted(name, 5).await["labels"];
+                assert_eq!([&labels["service"], &labels["instance"]], [service, instance]);
+            }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_of_an_earlier_release_goes_on_without_the_new_labels() {
+    let folder = Folder::new();
+    let before = Rig::new(folder.path(), &["a"]);
+    before.observe("a", FAILS);
+    before.run(sleep(Duration::from_secs(5))).await;
+    let without_labels =
+        |alert: &Arc<Alert>| Alert { service_labels: Pairs::default(), ..Alert::clone(alert) };
+    let saved: Vec<_> = before.sent.borrow().iter().map(without_labels).collect();
+    std::fs::write(folder.path().join(FILE), serde_json::to_vec(&saved).unwrap()).unwrap();
+
+    let rig = Rig::new(folder.path(), &["a"]).restarting(Some(&before));
+    rig.observe("a", FAILS);
+    rig.run(async {
+        let labels = &rig.last_posted(alert::CHECK_DOWN, 70).await["labels"];
+        assert!(labels["service_name"] == "web.shop" && labels["service"].is_null(), "{labels}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_length_of_an_outage_includes_the_wait_for_its_page() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a"]);
+    rig.services.set_notify_after(Duration::from_secs(30));
+    rig.run(async {
+        for _ in 0..10 {
+            rig.observe("a", FAILS);
+            sleep(Duration::from_secs(10)).await;
+        }
+        rig.observe("a", Outcome::Success);
+        let end = rig.last_posted(alert::CHECK_DOWN, 100).await;
+        // `since` is cut to whole seconds.
+        let lasted = end["annotations"]["lasted"].as_str();
+        assert!(matches!(lasted, Some("1m40s" | "1m41s" | "1m42s")), "{end}");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_setting_leaves_out_the_tickets_of_a_service_that_pages_and_no_others() {
+    let settings = AlertingConfig { target_down_with_page: false, ..AlertingConfig::default() };
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a", "b"]).with_settings(&settings);
+    rig.run(async {
+        rig.observe("a", FAILS);
+        rig.observe("b", FAILS);
+        assert_eq!(rig.sent_within(10_000).await, "+*");
+        rig.observe("b", Outcome::Success);
+        assert_eq!(rig.sent_within(80_000).await, "+*", "the page is closing");
+        assert_eq!(rig.sent_within(20_000).await, "+a -*");
+    })
+    .await;
+}
