@@ -21,6 +21,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: a workload is down from minute 2 to 6 and again for 30 s, while its cause changes

@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: the agents take over a day after minute 12, when the hub was last scraped

@@ -16,6 +16,7 @@ group_eval_order:
   - rollcall-annotations.rules
   - rollcall-checks.alerts
   - rollcall-trends.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: the agents page only for the outage that the hub had not delivered when it was last scraped

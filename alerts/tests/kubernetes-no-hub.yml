@@ -21,6 +21,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: alerts keep their annotations and are not doubled, until a hub finds all well at minute 16

@@ -20,6 +20,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: an alert that has ended is pending once, which stops the repeats of its end, and does not fire again

@@ -22,6 +22,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: a node is cut off from minute 2 to 6, and its agent is still scraped
@@ -118,9 +119,9 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 14m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http", service="web.shop", instance="web-3.shop"}'
             value: 1
 
   - name: the probes of a Service that fail while its agent is cut off do not page
@@ -150,7 +151,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 60m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
             value: 1
 
   - name: a node dies with its agent
@@ -170,7 +171,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3.example.org"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3.example.org", instance="n3.example.org"}'
             value: 1
 
   - name: with one peer each, the node that only the cut-off agent probes is not named
@@ -186,7 +187,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
             value: 1
 
   - name: one broken path names no node
@@ -216,9 +217,9 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n1"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n1", instance="n1"}'
             value: 1
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n2"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n2", instance="n2"}'
             value: 1
 
   - name: an agent that reaches some peer is believed about a Service
@@ -240,13 +241,13 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
             value: 1
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n4"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n4", instance="n4"}'
             value: 1
-          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http"}'
+          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", service="web.shop.svc", instance="web.shop.svc"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", target="web.shop.svc"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", target="web.shop.svc", service="web.shop.svc", instance="web.shop.svc"}'
             value: 1
 
   - name: agents are replaced one after the other, scraped every 15 s

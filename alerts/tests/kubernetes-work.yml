@@ -21,6 +21,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: an agent of the previous release loses permissions at minute 2, and is replaced at minute 31

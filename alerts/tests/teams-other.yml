@@ -21,6 +21,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: error budgets, with a label that changes in minute 21

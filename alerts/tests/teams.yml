@@ -21,6 +21,7 @@ group_eval_order:
   - rollcall-trends.alerts
   - rollcall-daemon.alerts
   - rollcall-operation.alerts
+  - rollcall-files.alerts
 
 tests:
   - name: labels that change, appear, vanish or are disputed leave an alert and its times alone
@@ -164,8 +165,8 @@ tests:
       - expr: ALERTS{service_name!=""}
         eval_time: 2m
         exp_samples:
-          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="own", severity="critical", team="shop", env="dev"}', value: 1 }
-          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="plain", severity="critical"}', value: 1 }
+          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="own", severity="critical", team="shop", env="dev", service="own", instance="own"}', value: 1 }
+          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="plain", severity="critical", service="plain", instance="plain"}', value: 1 }
 
   - name: the hub's labels come first, also after it has gone in minute 3
     interval: 30s

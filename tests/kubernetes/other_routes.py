@@ -103,6 +103,9 @@ class Alertmanager:
     def incidents_of(self, outage):
         return {it.key for it in self.inbox.messages if OUTAGES[outage] in it.text}
 
+    def text_of(self, outage):
+        return next(it.text for it in self.inbox.messages if OUTAGES[outage] in it.text)
+
     def untold(self):
         expect("refusals", self.inbox.refusals, [])
         return [it for it in OUTAGES if not self.incidents_of(it)]
@@ -154,8 +157,12 @@ def start_daemon(stack, binary, settings):
     config = settings | {"services": services, "data_dir": str(WORK / "data")}
     file = lab.write_yaml("sites.yml", config)
     stack.enter_context(lab.background("sites", binary, "run", f"--config={file}"))
-    passing = "http://127.0.0.1:8500/v1/health/state/passing"
-    until("the sites pass", lambda: lab.fetch(passing)[1].count('"ServiceName"'), 3)
+
+    def unready():
+        _, passing = lab.fetch("http://127.0.0.1:8500/v1/health/state/passing")
+        return [it["name"] for it in services if f'"{it["name"]}"' not in passing]
+
+    until("the sites that do not pass", unready, [])
     return blog.__exit__
 
 
@@ -201,6 +208,8 @@ def outages():
                 (WORK / f"told {each.name}.txt").write_text("\n\n".join(said))
         for each in everyone:
             each.check()
+        (description,) = re.findall("description = .*shop.*", everyone[0].text_of("shop"))
+        expect(f"the status in {description!r}", "503 Service Unavailable" in description)
 
 
 if __name__ == "__main__":

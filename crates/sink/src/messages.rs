@@ -59,7 +59,7 @@ pub(crate) use self::{
     notices::certificate_title,
     template::Template,
     urgency::{Urgency, idle_mention},
-    wording::lasted,
+    wording::{inert, lasted},
 };
 use super::{
     delivery::{Delivery, Receiver},

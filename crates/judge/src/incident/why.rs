@@ -274,7 +274,7 @@ fn of_component(report: &str) -> String {
 }
 
 /// The words for a reason, unless the detail says more.
-fn of_probe(reason: Option<Reason>, detail: &str) -> String {
+pub fn of_probe(reason: Option<Reason>, detail: &str) -> String {
     match reason {
         Some(Reason::TlsExpired) if detail.contains(" expired at ") => {
             "its certificate has expired".to_owned()

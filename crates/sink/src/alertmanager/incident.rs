@@ -13,7 +13,7 @@ use rollcall_monitor::profiles::Profile;
 use super::{
     accounts::Accounts,
     alert::{
-        Alert, CAUSE, CHECK_DOWN, DESCRIPTION, INCIDENT_TEXT, NODE_LOST, SINCE, SUMMARY,
+        Alert, CAUSE, CHECK_DOWN, DESCRIPTION, INCIDENT_TEXT, NODE_LOST, NOW_DOWN, SINCE, SUMMARY,
         TARGET_DOWN, WORKLOAD_DEGRADED, label,
     },
     findings::Findings,
@@ -67,8 +67,8 @@ impl Context<'_> {
             alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
             // The description of a stated verdict has its cause already.
             if !alert.is_stated() && !failure.cause.is_empty() {
-                let description = alert.annotations.entry(DESCRIPTION.to_owned()).or_default();
-                description.extend([" Cause: ", &failure.cause]);
+                let description = with_cause(alert, &failure.cause);
+                alert.annotations.insert(DESCRIPTION.to_owned(), description);
             }
             // A ticket must not read like the page for another service, or be about more than its target.
             let applies =
@@ -165,6 +165,19 @@ impl Context<'_> {
         for page in pages {
             page.incident.clone_from(incident);
         }
+    }
+}
+
+/// The description of an alert whose service fails for this `cause`.
+fn with_cause(alert: &Alert, cause: &str) -> String {
+    let annotation = |name: &str| alert.annotations.get(name).map_or("", String::as_str);
+    if !alert.is_page() || alert.labels.contains_key(NOW_DOWN) {
+        return format!("{} Cause: {cause}", annotation(DESCRIPTION));
+    }
+    // The cause counts the instances, as the page's own words would.
+    match annotation("detail") {
+        "" => cause.to_owned(),
+        detail => format!("{cause}. {detail}"),
     }
 }
 

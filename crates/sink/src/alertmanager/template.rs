@@ -22,7 +22,11 @@ use super::{
     },
     blind_spots,
 };
-use crate::{AlertingConfig, links::Links, messages::certificate_title};
+use crate::{
+    AlertingConfig,
+    links::Links,
+    messages::{certificate_title, inert},
+};
 
 /// The settings that all alerts of a daemon are made with.
 #[derive(Debug)]
@@ -116,23 +120,24 @@ impl Template {
         let definition = &check.definition;
         let protocol = definition.probe.probe_type().as_str();
         let id = &definition.id;
+        // Its service has a cause too, but another target may fail in another way.
+        let stats = check.slot.read();
+        let detail = stats.detail.as_deref().unwrap_or_default().trim_end_matches('.');
+        let reason = stats.last_outcome.and_then(Outcome::reason);
+        let finding = why::slowness(detail).unwrap_or_else(|| why::of_probe(reason, detail));
+        let after_colon =
+            |text: &str| if text.is_empty() { String::new() } else { format!(": {text}") };
         let words = Words {
-            summary: format!("{instance} of {service} fails its check {id}"),
+            summary: inert(&format!(
+                "{instance} of {service} fails its check {id}{}",
+                after_colon(&finding)
+            )),
             description: format!(
-                "Target {instance} of service {service} is failing its {protocol} check {id}"
+                "Target {instance} of service {service} is failing its {protocol} check {id}{}.",
+                after_colon(detail)
             ),
         };
-        let mut alert = self.alert(TARGET_DOWN, check, words, now);
-        // Its service has a cause too, but another target may fail in another way.
-        for (name, evidence, end) in [(SUMMARY, "finding", ""), (DESCRIPTION, "detail", ".")] {
-            let evidence = alert
-                .annotations
-                .get(evidence)
-                .map(|text| format!(": {}", text.trim_end_matches('.')));
-            let text = alert.annotations.entry(name.to_owned()).or_default();
-            text.extend([evidence.as_deref().unwrap_or_default(), end]);
-        }
-        alert
+        self.alert(TARGET_DOWN, check, words, now)
     }
 
     pub(super) fn check_down(&self, check: &Check, targets: Counts, now: Timestamp) -> Alert {

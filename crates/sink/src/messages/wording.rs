@@ -376,7 +376,7 @@ pub(crate) fn lasted(time: Millis) -> String {
 
 /// A text of somebody else's on one line. A zero-width space keeps `@here` and `<!channel>` from
 /// mentioning anybody, in whichever chat a template is for.
-pub(super) fn inert(text: &str) -> String {
+pub(crate) fn inert(text: &str) -> String {
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
     // It may have been made inert before.
     let bare = printable::line(&words).replace("@\u{200b}", "@").replace("<\u{200b}", "<");
