@@ -251,6 +251,23 @@ class WorstFirst(Case):
             with self.subTest(name):
                 self.lists(name, "Alerts", given, rows, "red orange orange")
 
+    def test_an_alert_of_a_rule_names_its_subject_once(self) -> None:
+        firing = {"alertstate": "firing", "severity": "critical"}
+        page = {"service_name": "db", "service": "db", "instance": "db"}
+        node = {"node": "n1", "instance": "n1"}
+        given = [
+            *DAEMON,
+            series("ALERTS", alertname="RollcallCheckDown", **firing, **page),
+            series("ALERTS", alertname="RollcallNodeUnreachable", **firing, **node),
+        ]
+        rows: list[Row] = [
+            ({"severity": "critical", "alertname": name, "about": about}, 0)
+            for name, about in [("RollcallNodeUnreachable", "n1"), ("RollcallCheckDown", "db")]
+        ]
+        for name in "overview", "kubernetes":
+            with self.subTest(name):
+                self.lists(name, "Alerts", given, rows, "red red")
+
     def test_a_direct_alert_is_critical_in_a_certificate_s_last_days(self) -> None:
         for days, severity in (11, "warning"), (2, "critical"):
             of = {"service_name": "shop"}

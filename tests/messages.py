@@ -285,7 +285,7 @@ def ended_now(alert: Json) -> Json:
 
 def incidents() -> None:
     """A dead host is one page. A team gets its own, which names its service, and so does another incident."""
-    title, text = "4 services fail: host 10.0.0.1 does not answer", "mail: silent\nauth: silent\nand 2 more"
+    title, text = "4 services fail: host 10.0.0.1 does not answer", "mail: silent\nauth: silent\ncart-v2: silent"
     said = {"summary": title, "incident_text": text}
     names = [("auth", "http"), ("auth", "tcp"), ("cdn", "http"), ("mail", "smtp")]
     host = [of_incident("a1", *name, **said) for name in names]

@@ -150,10 +150,10 @@ tests:
               summary: Nobody knows whether an alert still holds.
               description: rollcall had an alert about service web when Prometheus last scraped it. If that alert ends now, it may only have expired.
               runbook_url: docs/runbooks/RollcallAlertUnconfirmed.md
-      - eval_time: 21m
+      - eval_time: 23m
         alertname: RollcallAlertUnconfirmed
         exp_alerts: *unconfirmed
-      - eval_time: 23m
+      - eval_time: 25m
         alertname: RollcallAlertUnconfirmed
         exp_alerts: []
 

@@ -218,6 +218,11 @@ impl Tracker {
         self.wait().is_some_and(|wait| wait.is_past_settling(now))
     }
 
+    /// Since when the verdict pages, if it does.
+    pub(crate) const fn verdict_began(&self) -> Option<Millis> {
+        self.downtime.since
+    }
+
     /// When the verdict last ceased to page.
     pub(crate) const fn verdict_ended(&self) -> Option<Millis> {
         self.downtime.ended

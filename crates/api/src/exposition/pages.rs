@@ -44,9 +44,13 @@ impl Series {
 
     fn write_lengths(&self, to: &mut Writer) {
         let now = clock::now().millis();
-        let lengths = self.firing().map(|(name, state)| {
+        let dated = self.firing().filter(|(_, state)| state.firing.since > 0);
+        let lengths = dated.map(|(name, state)| {
             let end = state.recovered.filter(|_| state.page != Page::Open).unwrap_or(now);
-            (vec![name.to_string()], u64::try_from((end - state.began) / 1000).unwrap_or(0))
+            (
+                vec![name.to_string()],
+                u64::try_from((end - state.firing.began()) / 1000).unwrap_or(0),
+            )
         });
         write(to, &catalogue::SERVICE_OUTAGE, lengths);
     }

@@ -26,6 +26,9 @@ const MAX_NOW_DOWN: usize = 8;
 pub struct Firing {
     /// When the page opened.
     pub since: Millis,
+    /// When its outage began. Earlier releases have not stored that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) began: Option<Millis>,
     /// The id of an incident, which it shares with the pages that are to ring as one.
     pub group: Option<ArcStr>,
     /// The checks that it names.
@@ -70,6 +73,11 @@ impl Agreement {
 }
 
 impl Firing {
+    /// When its outage began, which is before the holds and `notify_after`. Neither an older ticket nor a relapse moves it.
+    pub fn began(&self) -> Millis {
+        self.began.unwrap_or(self.since)
+    }
+
     /// Takes in that a service has just gone down. That is no news until all that the outage has hit has had a probe.
     pub(super) fn note_down(&mut self, service: &ArcStr, now: Millis) {
         if has_passed(self.since, SCHEDULED_PROBE, now) && self.now_down.len() < MAX_NOW_DOWN {

@@ -15,7 +15,7 @@ use rollcall_model::Millis;
 use super::{membership::Memberships, record::Member, sample::Sample};
 use crate::{
     error_rate::NOTABLE,
-    page::timing::{MAX_GRACE, RELAPSE, TOGETHER, together_at},
+    page::timing::{GRACE, MAX_GRACE, RELAPSE, TOGETHER, together_at},
     service::Health,
 };
 
@@ -39,6 +39,9 @@ pub(super) struct Outage {
     /// When that last fell notably. What dependents did before says nothing about the time since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     worsened: Option<Millis>,
+    /// When a dependent that follows it last had only mild errors, since its recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    doubted: Option<Millis>,
     /// The latest relapse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     relapse: Option<Relapse>,
@@ -95,8 +98,14 @@ impl Outages {
             };
             let in_doubt = followed_by_mild_errors(sample, memberships);
             self.by_service.retain(|name, outage| {
-                let grace = if in_doubt.contains(name) { RELAPSE } else { MAX_GRACE };
-                outage.until.is_none_or(|until| now < until + grace) || has_page(name)
+                let Some(until) = outage.until else { return true };
+                if in_doubt.contains(name) {
+                    outage.doubted = Some(now);
+                }
+                // If those errors rise, the service has probably relapsed, and its own probes need the time to show that.
+                let is_doubted = outage.doubted.is_some_and(|at| now < at + GRACE);
+                let grace = if is_doubted { RELAPSE } else { MAX_GRACE };
+                now < until + grace || has_page(name)
             });
         }
 

@@ -16,7 +16,7 @@ use super::{
     firing::{Agreement, Firing},
     record::{Incident, Member},
     roots::Roots,
-    sample::Sample,
+    sample::{Failing, Sample},
 };
 use crate::{
     page::{
@@ -91,13 +91,15 @@ impl Incident {
                 continue;
             };
             let is_down = sample.health_of(name).is_down();
+            let pages_since = member.tracker.verdict_began().unwrap_or(now);
             let firing = member.firing.get_or_insert_with(|| {
                 let needs_group = is_shared || (is_uncovered && may_get_company(name, sample));
                 // A daemon that cannot hear the others learns only later that their instances were down too. This is set in
                 // advance, so that it is not told as news then.
                 let was_down = !is_down && matches!(sample.agreement, Agreement::Impossible);
                 let group = sample.agreement.group(name, needs_group.then(|| group.clone()));
-                Firing { since: now, group, was_down, ..Firing::default() }
+                let began = Some(outage_began(failing, pages_since));
+                Firing { since: now, began, group, was_down, ..Firing::default() }
             });
             firing.name_checks(failing);
             if is_down && !mem::replace(&mut firing.was_down, true) {
@@ -189,6 +191,13 @@ impl Incident {
             Page::Open | Page::Closing { .. } => false,
         })
     }
+}
+
+/// When the outage of a service began whose verdict has paged since then.
+fn outage_began(failing: &Failing, pages_since: Millis) -> Millis {
+    let tipped_at = failing.tipped_at().min(pages_since);
+    // Errors take minutes to be found. Any that are older have only been a ticket.
+    if failing.errors.is_some() { tipped_at.max(pages_since - RELAPSE) } else { tipped_at }
 }
 
 /// Whether other pages may yet join that of a service. It then needs a group from its start, since an alert cannot get

@@ -42,8 +42,6 @@ pub struct ServiceState {
     pub page: Page,
     /// Empty unless the page is open or closing.
     pub firing: Firing,
-    /// When the failure behind its page began, which is before that opened. 0 without a page.
-    pub began: Millis,
     /// The targets of each check that the page names, by the id of the check.
     pub targets: BTreeMap<ArcStr, Counts>,
     /// Whether the page of a dependency stands for it, or is about to.
@@ -250,7 +248,6 @@ impl FromIterator<(ArcStr, ServiceState)> for ServiceStates {
 impl ServiceState {
     fn set_page(&mut self, page: Page, member: &Member, failing: Option<&Failing>) {
         self.page = page;
-        self.began = member.since;
         self.firing = member.firing.clone().unwrap_or_default();
         let targets = |check: &ArcStr| Some(failing?.checks.get(check)?.counts);
         let checks = self.firing.checks.iter();

@@ -526,6 +526,20 @@ fn mild_errors_follow_a_dependency_for_five_minutes_after_its_recovery() {
 }
 
 #[test]
+fn mild_errors_that_rise_leave_their_dependency_30_seconds_to_relapse() {
+    let mut world = three_of_db_and_api();
+    world.fail("db").err("api").wait(60).heal("db");
+    for (percent, seconds, follows) in [(20, 150, true), (60, 25, true), (60, 10, false)] {
+        world.errors[0].percent = percent;
+        for _ in 0..seconds {
+            world.errors[0].last_failed = world.now;
+            world.wait(1);
+        }
+        assert_eq!(world.failure("api").follows.is_some(), follows, "{percent} % for {seconds} s");
+    }
+}
+
+#[test]
 fn errors_explain_a_dependent_that_is_dead_unless_it_has_long_done_without_their_service() {
     for is_cluster in [false, true] {
         let mut world = World { is_cluster, ..three_of_db_and_api() };

@@ -171,7 +171,7 @@ families! {
     SERVICE_PAGE = "rollcall_service_page" Gauge Check ["service_name", "check", "incident"]
         "For each check that the [page](../paging.md#what-holds-a-page-back) of a service names, 1 while somebody is to be woken, and 0 while the page is closing or withheld; otherwise absent. `incident` is set if it may be [one page with others](rules.md#one-page-for-an-incident).";
     SERVICE_OUTAGE = "rollcall_service_outage_seconds" Gauge Check ["service_name"]
-        "For how long a service that pages has been failing, without the time in which its page is closing; absent once that has closed.";
+        "The length of the outage behind the page of a service, without the time in which that is closing; absent once it has closed.";
     SERVICE_NOW_DOWN = "rollcall_service_now_down" Gauge Check ["service_name", "check", "now_down"]
         "1 for each service that has [gone down since](receivers.md#when-an-outage-grows) the page of `service_name` opened; otherwise absent.";
     PAGES_EXPORTED = "rollcall_pages_exported" Gauge Process []

@@ -45,7 +45,7 @@ pub(super) const DESCRIPTION: &str = "description";
 /// The annotation of a page with the lines that a chat gets below the title.
 pub(super) const INCIDENT_TEXT: &str = "incident_text";
 
-/// The annotation that says when the service began to fail.
+/// The annotation that says when the service began to fail, or on a page when its outage began.
 pub(super) const SINCE: &str = "since";
 
 /// The annotation of an end that says for how long the service has failed.

@@ -20,7 +20,7 @@ use super::{
     ledger::Ledger,
     rules::{Rules, Service},
 };
-use crate::messages::{Account, whole_seconds};
+use crate::messages::{Account, inert, whole_seconds};
 
 /// What decides about the alerts of one service.
 #[derive(Debug)]
@@ -65,9 +65,13 @@ impl Context<'_> {
         let account = self.accounts.of(&failure.outline.incident);
         for alert in findings.firing.iter_mut().filter(|alert| is_of_outage(alert)) {
             alert.annotations.extend(said.clone().map(|(key, value)| (key.to_owned(), value)));
+            let firing = &self.service.state.firing;
+            if alert.is_page() && firing.since > 0 {
+                alert.annotations.insert(SINCE.to_owned(), whole_seconds(firing.began()));
+            }
             // The description of a stated verdict has its cause already.
             if !alert.is_stated() && !failure.cause.is_empty() {
-                let description = with_cause(alert, &failure.cause);
+                let description = inert(&with_cause(alert, &failure.cause));
                 alert.annotations.insert(DESCRIPTION.to_owned(), description);
             }
             // A ticket must not read like the page for another service, or be about more than its target.

@@ -50,7 +50,7 @@ pub(super) struct Kind<'a> {
     pub(super) severity: &'a str,
 }
 
-/// The two annotations that most templates show.
+/// The two annotations that most templates show. They may quote a target, so they are made inert.
 #[derive(Debug)]
 struct Words {
     summary: String,
@@ -104,9 +104,12 @@ impl Template {
     pub(super) fn add_common_labels(&self, alert: &mut Alert) {
         let own = |name: &str| alert.labels.get(name).map(ArcStr::from);
         let service = own("service_name");
-        let node = own("node").filter(|_| label(&alert.labels, "alertname") == NODE_LOST);
-        let instance =
-            own("target").or(node).or_else(|| service.clone()).or_else(|| alert.daemon.clone());
+        let instance = match service.as_deref() {
+            // The checks of every node have the same service and target.
+            None | Some(NODE_INSTANCE) => alert.daemon.clone().or_else(|| service.clone()),
+            Some(_) if label(&alert.labels, "alertname") == NODE_LOST => own("node"),
+            Some(_) => own("target").or_else(|| service.clone()),
+        };
         let common = [(SERVICE, service), (INSTANCE, instance)].into_iter();
         let common = common.filter(|(name, _)| !self.labels.contains_key(*name));
         let common = common.filter_map(|(name, value)| Some((name.into(), value?)));
@@ -128,10 +131,10 @@ impl Template {
         let after_colon =
             |text: &str| if text.is_empty() { String::new() } else { format!(": {text}") };
         let words = Words {
-            summary: inert(&format!(
+            summary: format!(
                 "{instance} of {service} fails its check {id}{}",
                 after_colon(&finding)
-            )),
+            ),
             description: format!(
                 "Target {instance} of service {service} is failing its {protocol} check {id}{}.",
                 after_colon(detail)
@@ -269,7 +272,7 @@ impl Template {
         let annotations = [
             ("link", link.clone()),
             (SUMMARY, Some(format!("{service} is {condition}"))),
-            (DESCRIPTION, Some(description.clone())),
+            (DESCRIPTION, Some(inert(description))),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             ("pods", (!pods.is_empty()).then(|| pods.join(", "))),
             ("hint", (!hint.is_empty()).then(|| hint.clone())),
@@ -314,8 +317,8 @@ impl Template {
         let own = [("alertname", name), ("severity", severity)];
         labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let annotations = [
-            (SUMMARY, summary.to_owned()),
-            (DESCRIPTION, format!("{description}.")),
+            (SUMMARY, inert(summary)),
+            (DESCRIPTION, inert(&format!("{description}."))),
             ("runbook_url", format!("{}/{name}.md", self.runbook_base)),
         ];
         Alert {
@@ -391,8 +394,8 @@ impl Template {
         };
         let annotations = [
             ("link", link.clone()),
-            (SUMMARY, Some(words.summary)),
-            (DESCRIPTION, Some(words.description)),
+            (SUMMARY, Some(inert(&words.summary))),
+            (DESCRIPTION, Some(inert(&words.description))),
             ("runbook_url", Some(format!("{}/{name}.md", self.runbook_base))),
             (
                 "address",

@@ -107,6 +107,36 @@ async fn the_length_of_an_outage_includes_the_wait_for_its_page() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_length_of_an_outage_has_its_relapses_and_not_the_ticket_before_it() {
+    let folder = Folder::new();
+    let rig = Rig::new(folder.path(), &["a", "b", "c"]);
+    rig.run(async {
+        for (id, outcome) in [("a", FAILS), ("b", Outcome::Success), ("c", Outcome::Success)] {
+            rig.observe(id, outcome);
+        }
+        sleep(Duration::from_secs(100)).await;
+        for outcome in [FAILS, Outcome::Success, FAILS, Outcome::Success] {
+            rig.observe("a", outcome);
+            rig.observe("b", outcome);
+            sleep(Duration::from_secs(20)).await;
+        }
+        let end = rig.last_posted(alert::CHECK_DOWN, 100).await;
+        let lasted = end["annotations"]["lasted"].as_str();
+        assert!(matches!(lasted, Some("1m" | "1m1s" | "1m2s")), "{end}");
+    })
+    .await;
+}
+
+#[test]
+fn a_description_mentions_nobody() {
+    let template = template::Template::new(&AlertingConfig::default(), "n1", false);
+    let kind = template::Kind { name: "Any", severity: "warning" };
+    let alert = template.of_daemon(kind, "@here", "<!channel>", clock::now());
+    assert_eq!(alert.annotations["summary"], "@\u{200b}here");
+    assert_eq!(alert.annotations["description"], "<\u{200b}!channel>.");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_setting_leaves_out_the_tickets_of_a_service_that_pages_and_no_others() {
     let settings = AlertingConfig { target_down_with_page: false, ..AlertingConfig::default() };
     let folder = Folder::new();

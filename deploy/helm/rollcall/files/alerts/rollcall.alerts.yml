@@ -1303,15 +1303,15 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallDown.md'
 
       # The direct alerts that fired when the last daemon was last scraped. If that has died, they expire, which
-      # Alertmanager would tell as a recovery. alertmanager.yml mutes them while this fires. It ends soon after
-      # their expiry, since the daemon may be alive. That repeats an end for 15 minutes, so one that was muted is told then.
+      # Alertmanager would tell as a recovery. alertmanager.yml mutes them while this fires. It ends once
+      # Alertmanager has dropped them, since the daemon may be alive. That repeats an end for 15 minutes, so one that was muted is told then.
       - alert: RollcallAlertUnconfirmed
         expr: |
           group by (job, service_name, check, protocol, target) (
             last_over_time(rollcall_alert_delivered{protocol!="kubernetes", alert=~"Rollcall(CheckDown|TargetDown|ServiceWarning|CertificateExpiry)"}[150s]) == 1
             or
             ALERTS{alertname="RollcallAlertUnconfirmed"}
-            and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[13m])
+            and on (job, service_name, check, protocol, target) last_over_time(rollcall_alert_delivered[15m])
           )
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallAlertUnconfirmed"}
