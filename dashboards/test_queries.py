@@ -252,21 +252,20 @@ class WorstFirst(Case):
                 self.lists(name, "Alerts", given, rows, "red orange orange")
 
     def test_an_alert_of_a_rule_names_its_subject_once(self) -> None:
-        firing = {"alertstate": "firing", "severity": "critical"}
         page = {"service_name": "db", "service": "db", "instance": "db"}
         node = {"node": "n1", "instance": "n1"}
-        given = [
-            *DAEMON,
-            series("ALERTS", alertname="RollcallCheckDown", **firing, **page),
-            series("ALERTS", alertname="RollcallNodeUnreachable", **firing, **node),
-        ]
-        rows: list[Row] = [
-            ({"severity": "critical", "alertname": name, "about": about}, 0)
-            for name, about in [("RollcallNodeUnreachable", "n1"), ("RollcallCheckDown", "db")]
-        ]
+        given = [*DAEMON]
+        rows: list[Row] = []
+        for name, severity, labels, about in [
+            ("RollcallCheckDown", "critical", page, "db"),
+            ("RollcallNodeUnreachable", "warning", node, "n1"),
+        ]:
+            kind = {"alertname": name, "severity": severity}
+            given.append(series("ALERTS", 1, alertstate="firing", **kind, **labels))
+            rows.append((kind | {"about": about}, 0))
         for name in "overview", "kubernetes":
             with self.subTest(name):
-                self.lists(name, "Alerts", given, rows, "red red")
+                self.lists(name, "Alerts", given, rows, "red orange")
 
     def test_a_direct_alert_is_critical_in_a_certificate_s_last_days(self) -> None:
         for days, severity in (11, "warning"), (2, "critical"):
