@@ -159,10 +159,8 @@ impl Rules {
             ..Findings::default()
         };
         let mut checks = BTreeMap::<_, Targets<'_>>::new();
-        let state = service.state;
-        // An alert that outlasted a page would no longer be inhibited by it. Errors that count end before their page.
-        let has_errors = state.failure.as_ref().is_some_and(|it| it.health.errors().is_some())
-            || (state.has_suspected_errors && !state.page.is_firing());
+        let failure = service.state.failure.as_ref();
+        let has_errors = failure.is_some_and(|failure| failure.health.errors().is_some());
         let may_relapse = |check: &Check| {
             has_errors && check.slot.read_numbers().streak.signed() < PASSES_AFTER_ERRORS
         };
