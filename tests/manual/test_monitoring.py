@@ -40,7 +40,8 @@ class Monitoring(Walk):
             # Step by step, so that no deadline has to cover the whole way.
             self.await_output(self.take("promtool query"), 'service_name="down".* => ')
             self.await_series('ALERTS{alertname="RollcallCheckDown", service_name="down"}')
-            self.await_output(self.take("amtool alert"), "RollcallCheckDown .* Most instances")
+            page = "RollcallCheckDown .* down is down: connection refused"
+            self.await_output(self.take("amtool alert"), page)
             eventually(lambda: self.assertIn(("RollcallCheckDown", "down"), pages))
             self.assert_panels_have_data()
         self.assertEqual(self.commands, [])
