@@ -566,6 +566,11 @@ def secrets_of_hub():
             found = settings(part(**values(**config)))
             expect(secret, {it: found[it] for it in config if it in found}, wanted)
 
+    tenant = [{"url": "http://a", "headers": {"X-Key": {"file": "/secrets/chat/key"}}}]
+    for part, wanted in (of_hub, tenant), (of_agents, None):
+        found = settings(part(**values(alertmanagers=tenant)))
+        expect("Alertmanagers with a header", found.get("alertmanagers"), wanted)
+
 
 def mounts_of_hub():
     """the hub does not mount what only the agents' settings name"""

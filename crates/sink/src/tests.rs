@@ -65,6 +65,13 @@ fn no_world_has_a_false_lost_or_double_page() {
 }
 
 #[test]
+fn two_silent_outages_stay_apart_when_all_checks_are_renamed() {
+    let script = Script::of(72, 0);
+    assert!(script.acts.iter().any(|(_, act)| matches!(act, Act::RenameChecks)));
+    assert_eq!(fault_of(&script), None);
+}
+
+#[test]
 fn no_world_of_three_daemons_has_a_false_lost_or_double_page() {
     let faults = find(seeds(3, 60), |seed| fault_of(&Script::of(seed, 2)));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));

@@ -44,6 +44,8 @@ pub(super) struct CommonCause {
 pub(super) struct Candidate<'a> {
     /// When it began to fail.
     pub(super) since: Millis,
+    /// Since when its verdict pages, if it does.
+    pub(super) out_since: Option<Millis>,
     /// The end of the chain of declared dependencies that it follows, or else itself.
     pub(super) root: &'a ArcStr,
 }
@@ -89,7 +91,7 @@ fn casualties_by_foundation<'a>(
     candidates: &Candidates<'a>,
 ) -> BTreeMap<&'a Foundation, Vec<Casualty<'a>>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    for (&service, &Candidate { since, root }) in candidates {
+    for (&service, &Candidate { since, out_since, root }) in candidates {
         // What is declared comes first: a service that follows a dependency is explained by that.
         let failing = &sample.failing[service];
         let reliances = failing.rests_on.iter();
@@ -102,9 +104,10 @@ fn casualties_by_foundation<'a>(
                 window: reliance.foundation.window(),
                 role: &reliance.role,
             };
-            // A likeness is about pages, so it dates from the failure that has tipped the verdict.
+            // A likeness is about pages, so it dates from the failure that has tipped the verdict. Checks that are
+            // renamed fail anew, and all at once.
             if reliance.foundation.is_likeness() {
-                casualty.since = failing.tipped_at();
+                casualty.since = failing.tipped_at().min(out_since.unwrap_or(Millis::MAX));
                 casualty.window = lag_of(failing);
             } else if reliance.foundation.place().is_some() && failing.errors.is_some() {
                 // The place is that of the critical instances, and the errors of another may be much older.

@@ -18,7 +18,7 @@ use rollcall_model::Millis;
 use super::{
     common_cause::{self, Candidate, Candidates, CommonCause},
     membership::Memberships,
-    outages::Outages,
+    outages::{Outage, Outages},
     record::Member,
     sample::Sample,
 };
@@ -63,7 +63,8 @@ impl<'a> Situation<'a> {
         let mut candidates = Candidates::new();
         for name in failing.keys() {
             let root = root_of(name, &follows, &mut known_roots);
-            candidates.insert(name, Candidate { since: self.failing_since(name), root });
+            let out_since = self.outages.get(name).and_then(Outage::unbroken_since);
+            candidates.insert(name, Candidate { since: self.failing_since(name), out_since, root });
             let group = by_root
                 .entry(root)
                 .or_insert_with(|| Group { roots: vec![root.clone()], ..Group::default() });

@@ -213,6 +213,11 @@ impl Outages {
 }
 
 impl Outage {
+    /// Since when the service has been out without a recovery; `None` if it is not out.
+    pub(super) fn unbroken_since(&self) -> Option<Millis> {
+        self.until.is_none().then(|| self.relapse.map_or(self.since, |relapse| relapse.since))
+    }
+
     /// For how long the service was down between two moments, at least.
     fn down_between(&self, from: Millis, to: Millis) -> Millis {
         let latest = self.relapse.unwrap_or(Relapse { since: self.since, down_before: 0 });

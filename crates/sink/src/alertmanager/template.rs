@@ -140,7 +140,7 @@ impl Template {
                 after_colon(detail)
             ),
         };
-        self.alert(TARGET_DOWN, check, words, now)
+        self.alert(TARGET_DOWN, check, &words, now)
     }
 
     pub(super) fn check_down(&self, check: &Check, targets: Counts, now: Timestamp) -> Alert {
@@ -154,7 +154,7 @@ impl Template {
             check.instance,
         );
         let summary = format!("{} is down", check.service);
-        self.alert(CHECK_DOWN, check, Words { summary, description }, now)
+        self.alert(CHECK_DOWN, check, &Words { summary, description }, now)
     }
 
     /// A page under the name of a check that need not be critical: it has intermittent errors, or others fail.
@@ -173,7 +173,7 @@ impl Template {
         };
         let predicate = if counts.errors().is_some() { "fails intermittently" } else { "is down" };
         let summary = format!("{service} {predicate}");
-        let mut alert = self.alert(CHECK_DOWN, check, Words { summary, description }, now);
+        let mut alert = self.alert(CHECK_DOWN, check, &Words { summary, description }, now);
         // The last probe of one target is no evidence of that, and has probably passed.
         alert.annotations.retain(|name, _| !OF_PROBE.contains(&name.as_str()));
         if counts.errors().is_some() {
@@ -192,7 +192,7 @@ impl Template {
         );
         let words = Words { summary: format!("{} cannot be checked", check.service), description };
         // It is about this daemon's probes, which no other daemon continues.
-        Alert { is_shared: false, ..self.alert(CHECK_UNKNOWN, check, words, now) }
+        Alert { is_shared: false, ..self.alert(CHECK_UNKNOWN, check, &words, now) }
     }
 
     pub(super) fn certificate(&self, check: &Check, notice: &Notice, now: Timestamp) -> Alert {
@@ -207,7 +207,7 @@ impl Template {
                 why::moment(expiry)
             ),
         };
-        self.alert(CERTIFICATE, check, words, now)
+        self.alert(CERTIFICATE, check, &words, now)
     }
 
     /// The labels of the warning about the service of a check. They do not say which check it is, since that changes.
@@ -382,7 +382,7 @@ impl Template {
     }
 
     /// An alert with the evidence of a check's last result.
-    fn alert(&self, name: &str, check: &Check, words: Words, now: Timestamp) -> Alert {
+    fn alert(&self, name: &str, check: &Check, words: &Words, now: Timestamp) -> Alert {
         let stats = check.slot.read();
         let reason = stats.last_outcome.and_then(Outcome::reason);
         let address = check.target.destination().unwrap_or(check.target.endpoint());
