@@ -15,9 +15,9 @@
 # Several daemons that probe the same targets count as one: everything about a check
 # or a target is aggregated over `instance`.
 #
-# The summary of an alert about a service names it, since many templates show nothing else. Such an alert also has
-# the labels `service` and `instance`, by which common configurations of Alertmanager group and inhibit. These rules
-# and the shipped routes go by `service_name` and `target`.
+# The summary of an alert about a service names it, since many templates show nothing else. Its labels
+# `service` and `instance` are commented out, as the daemon sends them only with `alerting.common_labels`. README.md
+# says how to turn them on. These rules and the shipped routes go by `service_name` and `target`.
 #
 # Every alert about a service ends in the same join, which adds the service's labels. README.md says how to
 # change their names. It takes the first of these that exists:
@@ -96,8 +96,8 @@ groups:
         for: 0m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           long: 1h
           short: 5m
         annotations:
@@ -161,8 +161,8 @@ groups:
         for: 0m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           long: 6h
           short: 30m
         annotations:
@@ -197,8 +197,8 @@ groups:
         for: 1h
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           long: 1d
           short: 2h
         annotations:
@@ -233,8 +233,8 @@ groups:
         for: 3h
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           long: 3d
           short: 6h
         annotations:
@@ -770,8 +770,8 @@ groups:
         for: 1m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: >-
             {{ with printf "service:rollcall_failure_since:min{job=%q, service_name=%q, title!=''}"
@@ -824,8 +824,8 @@ groups:
         for: 0m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           now_down: '{{ $labels.now_down }}'
         annotations:
           summary: >-
@@ -925,8 +925,8 @@ groups:
         for: 1m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.target }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.target }}'
         annotations:
           summary: '{{ $labels.target }} of {{ $labels.service_name }} fails its check {{ $labels.check }}'
           description: >-
@@ -1019,8 +1019,8 @@ groups:
         for: 2m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: '{{ $labels.service_name }} cannot be checked'
           description: >-
@@ -1051,8 +1051,8 @@ groups:
         for: 1m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: >-
             {{ with printf "topk(1, last_over_time(rollcall_service_warning{job=%q, service_name=%q, symptom!=''}[1h]))"
@@ -1089,8 +1089,8 @@ groups:
         for: 0m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.target }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.target }}'
         annotations:
           summary: '{{ $labels.target }} of {{ $labels.service_name }} is flapping'
           description: >-
@@ -1137,8 +1137,8 @@ groups:
         for: 10m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: 'the probes of {{ $labels.service_name }} are close to their timeout'
           description: >-
@@ -1181,8 +1181,8 @@ groups:
         for: 1h
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.target }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.target }}'
           incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
           summary: >-
@@ -1222,8 +1222,8 @@ groups:
         for: 10m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.target }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.target }}'
           incident: 'certificate-{{ printf "%f + time()" $value | query | first | value | printf "%.0f" }}'
         annotations:
           summary: >-
@@ -1273,8 +1273,8 @@ groups:
         for: 2m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: 'the probes of {{ $labels.service_name }} have stopped'
           description: >-
@@ -1466,8 +1466,8 @@ groups:
         for: 10m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: 'many probes of {{ $labels.service_name }} are inconclusive'
           description: >-

@@ -162,7 +162,6 @@ def direct(service: str, target: str = "", **annotations: str) -> Json:
     name = "RollcallTargetDown" if target else "RollcallCheckDown"
     labels = {"alertname": name, "severity": "critical", "job": "rollcall", "daemon": "a"}
     labels |= {"service_name": service, "check": "http", "protocol": "http"}
-    labels |= {"service": service, "instance": target or service}
     said = {
         "summary": f"{service} is down: connection refused",
         "description": f"3 of 3 targets of http check http of service {service} are critical.",
@@ -361,7 +360,7 @@ def of_hub(name: str, severity: str, service: str, labels: Json, **annotations: 
     labels = labels | {"alertname": name, "severity": severity, "service_name": service}
     condition = "degraded" if name == "RollcallWorkloadDegraded" else "down"
     return {
-        "labels": labels | {"job": "hub", "service": service},
+        "labels": labels | {"job": "hub"},
         "annotations": {"summary": f"{service} is {condition}"} | annotations,
         "startsAt": START.isoformat(),
     }
@@ -467,8 +466,8 @@ def rules() -> None:
                 continue
             # Labels of its own keep it from being muted by another.
             labels = {"alertname": name, "severity": severity, "job": name}
-            labels |= {"service_name": name, "service": name, "check": "c", "namespace": "shop"}
-            said = {"summary": f"Title of {name}.", "description": f"About {name}."}
+            labels |= {"service_name": name, "check": "c", "namespace": "shop"}
+            said = {"summary": f"Title of {name}", "description": f"About {name}."}
             said["runbook_url"] = f"docs/runbooks/{name}.md"
             query = urllib.parse.quote_plus(rule.split("expr:")[1].split("labels:")[0])
             link = f"{PROMETHEUS}/graph?g0.expr={query}&g0.tab=1"
@@ -496,7 +495,6 @@ def sparse() -> None:
     expect("[critical] a.example: It expires (2 alerts)", "In 2 days.", "In 3 days.")
     expect("[warning] Bare", "Since ", links=[])
     former = of_rule("former", summary="Most instances of a service are failing.", cause="it is full")
-    del former["labels"]["service"], former["labels"]["instance"]
     post([former])
     expect("[critical] former: Most instances of a service are failing", "3 of 3")
 

@@ -57,8 +57,6 @@ tests:
               service_name: web
               protocol: http
               severity: critical
-              service: web
-              instance: web
             exp_annotations:
               summary: web is down
               lasted: ""
@@ -99,8 +97,6 @@ tests:
               protocol: http
               target: web-1
               severity: warning
-              service: web
-              instance: web-1
             exp_annotations: &web_1_down
               summary: web-1 of web fails its check http
               description: "Target web-1 of service web has been failing its http check http for more than a minute."
@@ -153,8 +149,6 @@ tests:
               protocol: tcp
               target: db-1
               severity: warning
-              service: db
-              instance: db-1
             exp_annotations:
               summary: db-1 of db is flapping
               description: "Target db-1 of service db changed state 6 times within 30 minutes, according to its tcp check tcp."
@@ -201,8 +195,6 @@ tests:
               service_name: web
               protocol: http
               severity: warning
-              service: web
-              instance: web
             exp_annotations:
               summary: the probes of web are close to their timeout
               description: "The slowest 1% of the http probes of check http of service web take 495ms or longer, more than 80% of the timeout."
@@ -236,8 +228,6 @@ tests:
               target: web-1
               incident: certificate-1209000
               severity: warning
-              service: web
-              instance: web-1
             exp_annotations:
               summary: the certificate of web expires in 13d
               description: "The certificate presented by target web-1 of service web (check https) expires in 13d 22h 50m 0s."
@@ -249,8 +239,6 @@ tests:
               target: web-2
               incident: certificate-435600
               severity: warning
-              service: web
-              instance: web-2
             exp_annotations:
               summary: the certificate of web expires in 5d
               description: "The certificate presented by target web-2 of service web (check https) expires in 5d 0h 0m 0s."
@@ -280,8 +268,6 @@ tests:
               target: web-1
               incident: certificate-258900
               severity: critical
-              service: web
-              instance: web-1
             exp_annotations:
               summary: the certificate of web expires in 2d
               description: "The certificate presented by target web-1 of service web (check https) expires in 2d 23h 40m 0s."
@@ -293,8 +279,6 @@ tests:
               target: web-2
               incident: certificate-300
               severity: critical
-              service: web
-              instance: web-2
             exp_annotations:
               summary: the certificate of web has expired
               description: "The certificate presented by target web-2 of service web (check https) has expired."
@@ -329,8 +313,6 @@ tests:
               check: http
               service_name: web
               severity: critical
-              service: web
-              instance: web
             exp_annotations:
               summary: the probes of web have stopped
               description: "No target of check http of service web has been probed for 5m 0s, more than five intervals. Its status is out of date."

@@ -74,8 +74,6 @@ tests:
               service_name: web
               protocol: http
               severity: warning
-              service: web
-              instance: web
             exp_annotations:
               summary: many probes of web are inconclusive
               description: "20% of the http probes of check http of service web are inconclusive because of problems on the side of the daemon. The targets are monitored less than they should be."

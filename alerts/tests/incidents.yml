@@ -55,8 +55,6 @@ tests:
               check: http
               service_name: redis
               protocol: http
-              service: redis
-              instance: redis
             exp_annotations:
               summary: "redis is down: connection refused (affects web)"
               lasted: ""
@@ -144,8 +142,6 @@ tests:
               check: http
               service_name: redis
               protocol: http
-              service: redis
-              instance: redis
             exp_annotations:
               summary: redis is down
               lasted: ""

@@ -197,8 +197,6 @@ tests:
               check: http
               service_name: api
               protocol: http
-              service: api
-              instance: api
             exp_annotations:
               summary: api fails intermittently
               lasted: ""

@@ -56,8 +56,6 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
-              service: web.shop
-              instance: web.shop
             exp_annotations:
               summary: "web.shop is down: crash loop"
               lasted: ""
@@ -82,8 +80,6 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
-              service: web.shop
-              instance: web.shop
             exp_annotations:
               summary: "web.shop is down: crash loop"
               lasted: ""
@@ -199,8 +195,6 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
-              service: web.shop
-              instance: web.shop
             exp_annotations:
               summary: web.shop is degraded
               description: >-
@@ -224,8 +218,6 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
-              service: web.shop
-              instance: web.shop
             exp_annotations:
               summary: web.shop is degraded
               description: >-
@@ -699,8 +691,6 @@ tests:
               service_name: n2.node
               node: n2
               severity: critical
-              service: n2.node
-              instance: n2
             exp_annotations:
               summary: node n2 is lost
               description: >-
@@ -764,8 +754,6 @@ tests:
               service_name: n2.node
               node: n2
               severity: warning
-              service: n2.node
-              instance: n2
             exp_annotations:
               summary: node n2 is lost
               description: "Node n2 stopped being ready over an hour before the hub was installed."

@@ -71,8 +71,6 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
-              service: web.shop
-              instance: web.shop
             exp_annotations:
               summary: web.shop is down
               lasted: ""
@@ -95,8 +93,6 @@ tests:
               namespace: shop
               target_namespace: shop
               severity: warning
-              service: api.shop
-              instance: api.shop
             exp_annotations:
               summary: api.shop is degraded
               description: >-
@@ -118,8 +114,6 @@ tests:
               service_name: n3.node
               node: n3
               severity: critical
-              service: n3.node
-              instance: n3
             exp_annotations:
               summary: node n3 is lost
               description: >-

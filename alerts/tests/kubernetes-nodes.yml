@@ -95,7 +95,6 @@ tests:
               job: rollcall
               node: n3
               severity: critical
-              instance: n3
             exp_annotations:
               summary: no other node reaches n3 over the pod network
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
@@ -107,7 +106,6 @@ tests:
               job: rollcall
               node: n3
               severity: critical
-              instance: n3
             exp_annotations:
               summary: no other node reaches n3 over the pod network
               description: "None of the agents that probe the agent on node n3 reach it. The node is down or cut off from the pod network, or its agent is not running."
@@ -119,9 +117,9 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 14m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http", service="web.shop", instance="web-3.shop"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http"}'
             value: 1
 
   - name: the probes of a Service that fail while its agent is cut off do not page
@@ -151,7 +149,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 60m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
 
   - name: a node dies with its agent
@@ -171,7 +169,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3.example.org", instance="n3.example.org"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3.example.org"}'
             value: 1
 
   - name: with one peer each, the node that only the cut-off agent probes is not named
@@ -187,7 +185,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
 
   - name: one broken path names no node
@@ -217,9 +215,9 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n1", instance="n1"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n1"}'
             value: 1
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n2", instance="n2"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n2"}'
             value: 1
 
   - name: an agent that reaches some peer is believed about a Service
@@ -241,13 +239,13 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3", instance="n3"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n3"}'
             value: 1
-          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n4", instance="n4"}'
+          - labels: '{alertname="RollcallNodeUnreachable", job="rollcall", severity="critical", node="n4"}'
             value: 1
-          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", service="web.shop.svc", instance="web.shop.svc"}'
+          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", target="web.shop.svc", service="web.shop.svc", instance="web.shop.svc"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="http", service_name="web.shop.svc", protocol="http", target="web.shop.svc"}'
             value: 1
 
   - name: agents are replaced one after the other, scraped every 15 s

@@ -467,8 +467,6 @@ tests:
               severity: critical
               check: available
               protocol: kubernetes
-              service: web.shop.svc
-              instance: web.shop.svc
             exp_annotations:
               summary: web.shop.svc is down
               lasted: ""

@@ -50,7 +50,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http", service="web.shop", instance="web-3.shop"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http"}'
             value: 1
 
   - name: two broken pods of three are one broken workload
@@ -78,11 +78,11 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 5m
         exp_samples:
-          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http", service="web.shop", instance="web.shop"}'
+          - labels: '{alertname="RollcallCheckDown", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n2", target_node="n2", target="web-2.shop", protocol="http", service="web.shop", instance="web-2.shop"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n2", target_node="n2", target="web-2.shop", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http", service="web.shop", instance="web-3.shop"}'
+          - labels: '{alertname="RollcallTargetDown", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n3", target_node="n3", target="web-3.shop", protocol="http"}'
             value: 1
 
   - name: a rolling update, scraped every 15 s
@@ -218,17 +218,17 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 20m
         exp_samples:
-          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", long="1h", short="5m", service="web.shop", instance="web.shop"}'
+          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", long="1h", short="5m"}'
             value: 1
-          - labels: '{alertname="RollcallTargetFlapping", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http", service="web.shop", instance="web-1.shop"}'
+          - labels: '{alertname="RollcallTargetFlapping", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallCertificateExpiry", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", incident="certificate-9000", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", service="web.shop", instance="web-1.shop"}'
+          - labels: '{alertname="RollcallCertificateExpiry", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", incident="certificate-9000", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop"}'
             value: 1
-          - labels: '{alertname="RollcallProbesStalled", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", service="web.shop", instance="web.shop"}'
+          - labels: '{alertname="RollcallProbesStalled", job="rollcall", severity="critical", namespace="shop", target_namespace="shop", check="web", service_name="web.shop"}'
             value: 1
-          - labels: '{alertname="RollcallProbesInconclusive", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http", service="web.shop", instance="web.shop"}'
+          - labels: '{alertname="RollcallProbesInconclusive", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http"}'
             value: 1
-          - labels: '{alertname="RollcallProbeLatencyHigh", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http", service="web.shop", instance="web.shop"}'
+          - labels: '{alertname="RollcallProbeLatencyHigh", job="rollcall", severity="warning", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", protocol="http"}'
             value: 1
 
   - name: a pod that was never reached is no outage
@@ -260,8 +260,6 @@ tests:
               target: web-1.shop
               protocol: http
               severity: warning
-              service: web.shop
-              instance: web-1.shop
             exp_annotations:
               summary: rollcall has never reached web-1.shop of web.shop
               description: "Kubelet calls pod web-1.shop ready, but no probe of its http check web has ever reached it. This is not an outage: the pod is not monitored, probably because of a NetworkPolicy."
@@ -273,7 +271,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 10m
         exp_samples:
-          - labels: '{alertname="RollcallPodUnreachable", job="rollcall", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http", severity="warning", service="web.shop", instance="web-1.shop"}'
+          - labels: '{alertname="RollcallPodUnreachable", job="rollcall", namespace="shop", target_namespace="shop", check="web", service_name="web.shop", node="n1", target_node="n1", target="web-1.shop", protocol="http", severity="warning"}'
             value: 1
 
   - name: bad annotations raise one alert for each object

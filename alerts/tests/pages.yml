@@ -252,7 +252,7 @@ tests:
       - eval_time: 6m15s
         alertname: RollcallCheckDown
         exp_alerts:
-          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, service: db, instance: db }
+          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical }
             exp_annotations:
               summary: db is down
               cause: ""
@@ -265,7 +265,7 @@ tests:
               service_description: ""
               service_runbook_url: ""
               runbook_url: docs/runbooks/RollcallCheckDown.md
-          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, now_down: api, service: db, instance: db }
+          - exp_labels: { job: rollcall, service_name: db, check: http, protocol: http, severity: critical, now_down: api }
             exp_annotations:
               summary: api is now down
               description: "The outage has grown: api is now down."

@@ -128,11 +128,11 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 8m
         exp_samples:
-          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="fast", severity="critical", service="fast", instance="fast"}'
+          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="fast", severity="critical"}'
             value: 1
-          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="hourly", severity="critical", service="hourly", instance="hourly"}'
+          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="hourly", severity="critical"}'
             value: 1
-          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="dead", severity="critical", service="dead", instance="dead"}'
+          - labels: '{alertname="RollcallProbesStalled", job="rollcall", check="http", service_name="dead", severity="critical"}'
             value: 1
 
   - name: one failed probe of a check that is seldom probed does not page, three do
@@ -158,7 +158,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 40m
         exp_samples:
-          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", check="http", service_name="thrice", severity="critical", long="1h", short="5m", service="thrice", instance="thrice"}'
+          - labels: '{alertname="RollcallErrorBudgetBurn", job="rollcall", check="http", service_name="thrice", severity="critical", long="1h", short="5m"}'
             value: 1
 
   - name: targets without a verdict, or with a stale one, are not down
@@ -186,9 +186,9 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 10m
         exp_samples:
-          - labels: '{alertname="RollcallCheckDown", job="rollcall", check="http", service_name="down", protocol="http", severity="critical", service="down", instance="down"}'
+          - labels: '{alertname="RollcallCheckDown", job="rollcall", check="http", service_name="down", protocol="http", severity="critical"}'
             value: 1
-          - labels: '{alertname="RollcallCheckUnknown", job="rollcall", check="http", service_name="stale", protocol="http", severity="warning", service="stale", instance="stale"}'
+          - labels: '{alertname="RollcallCheckUnknown", job="rollcall", check="http", service_name="stale", protocol="http", severity="warning"}'
             value: 1
 
   - name: changes of state count once, however many daemons see them
@@ -208,7 +208,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 40m
         exp_samples:
-          - labels: '{alertname="RollcallTargetFlapping", job="rollcall", check="http", service_name="web", protocol="http", target="six", severity="warning", service="web", instance="six"}'
+          - labels: '{alertname="RollcallTargetFlapping", job="rollcall", check="http", service_name="web", protocol="http", target="six", severity="warning"}'
             value: 1
 
   - name: latency is judged by real durations, not by the bounds of a bucket
@@ -244,7 +244,7 @@ tests:
       - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing", alertname!~"RollcallWatchdog|RollcallDown"}[1d]))
         eval_time: 20m
         exp_samples:
-          - labels: '{alertname="RollcallProbeLatencyHigh", job="rollcall", check="http", service_name="slow", protocol="http", severity="warning", service="slow", instance="slow"}'
+          - labels: '{alertname="RollcallProbeLatencyHigh", job="rollcall", check="http", service_name="slow", protocol="http", severity="warning"}'
             value: 1
 
   - name: trouble that a single scrape sees

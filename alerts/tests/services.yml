@@ -120,8 +120,6 @@ tests:
               check: http
               service_name: shop/web
               protocol: http
-              service: shop/web
-              instance: shop/web
             exp_annotations:
               summary: shop/web is down
               lasted: ""

@@ -85,7 +85,7 @@ tests:
       - expr: count_over_time(ALERTS{alertname="RollcallTargetDown", alertstate="firing"}[9m30s])
         eval_time: 13m
         exp_samples:
-          - labels: '{alertname="RollcallTargetDown", alertstate="firing", check="tcp", job="rollcall", protocol="tcp", service_name="db", severity="warning", target="rds/db-1", service="db", instance="rds/db-1"}'
+          - labels: '{alertname="RollcallTargetDown", alertstate="firing", check="tcp", job="rollcall", protocol="tcp", service_name="db", severity="warning", target="rds/db-1"}'
             value: 10
 
   - name: the failures of an owner that is cut off page nobody

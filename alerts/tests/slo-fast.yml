@@ -55,8 +55,6 @@ tests:
               severity: critical
               long: 1h
               short: 5m
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check strict of service web failed 6.667% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
@@ -76,8 +74,6 @@ tests:
               severity: critical
               long: 1h
               short: 5m
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check lax of service web failed 20% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."
@@ -102,8 +98,6 @@ tests:
               severity: warning
               long: 1d
               short: 2h
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check strict of service web failed 5.761% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
@@ -134,8 +128,6 @@ tests:
               severity: critical
               long: 1h
               short: 5m
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check lax of service web failed 100% of the time over the last 1h and is still failing over the last 5m: more than 14.4 times what its 30-day objective allows."

@@ -56,8 +56,6 @@ tests:
               severity: critical
               long: 6h
               short: 30m
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check burn-6-2 of service web failed 6.2% of the time over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
@@ -69,8 +67,6 @@ tests:
               severity: critical
               long: 6h
               short: 30m
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check burn-14 of service web failed 14% of the time over the last 6h and is still failing over the last 30m: more than 6 times what its 30-day objective allows."
@@ -117,8 +113,6 @@ tests:
               severity: warning
               long: 1d
               short: 2h
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check burn-3-1 of service web failed 3.1% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
@@ -130,8 +124,6 @@ tests:
               severity: warning
               long: 1d
               short: 2h
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check burn-5-8 of service web failed 5.8% of the time over the last 1d and is still failing over the last 2h: more than 3 times what its 30-day objective allows."
@@ -168,8 +160,6 @@ tests:
               severity: warning
               long: 3d
               short: 6h
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check lax of service web failed 1.5% of the time over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."
@@ -181,8 +171,6 @@ tests:
               severity: warning
               long: 3d
               short: 6h
-              service: web
-              instance: web
             exp_annotations:
               summary: web is burning its error budget too fast
               description: "Check strict of service web failed 0.15% of the time over the last 3d and is still failing over the last 6h: more than its 30-day objective allows."

@@ -165,8 +165,8 @@ tests:
       - expr: ALERTS{service_name!=""}
         eval_time: 2m
         exp_samples:
-          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="own", severity="critical", team="shop", env="dev", service="own", instance="own"}', value: 1 }
-          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="plain", severity="critical", service="plain", instance="plain"}', value: 1 }
+          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="own", severity="critical", team="shop", env="dev"}', value: 1 }
+          - { labels: '{__name__="ALERTS", alertstate="firing", job="rollcall", check="http", protocol="http", alertname="RollcallCheckDown", service_name="plain", severity="critical"}', value: 1 }
 
   - name: the hub's labels come first, also after it has gone in minute 3
     interval: 30s
@@ -391,8 +391,6 @@ tests:
               check: available
               protocol: kubernetes
               severity: critical
-              service: db
-              instance: db
             exp_annotations:
               summary: db is down
               description: "Most pods of workload db are failing, or none serves."
@@ -411,8 +409,6 @@ tests:
               check: http
               protocol: http
               severity: critical
-              service: web
-              instance: web
             exp_annotations:
               summary: web is down
               description: "Only 0% of the targets of http check http of service web are healthy."
@@ -435,8 +431,6 @@ tests:
               protocol: http
               target: web-a
               severity: warning
-              service: web
-              instance: web-a
             exp_annotations:
               summary: web-a of web fails its check http
               description: "Target web-a of service web has been failing its http check http for more than a minute."
@@ -456,8 +450,6 @@ tests:
               target_namespace: shop
               service_name: api
               severity: warning
-              service: api
-              instance: api
             exp_annotations:
               summary: api is degraded
               description: "Pods of workload api are failing or cannot start, or its rollout or job has failed."

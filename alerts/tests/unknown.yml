@@ -47,8 +47,6 @@ tests:
               service_name: stale
               protocol: http
               severity: warning
-              service: stale
-              instance: stale
             exp_annotations:
               summary: stale cannot be checked
               description: "2 of the targets of http check http of service stale stay unknown or stale, or answer only 429. Their failure would go unnoticed."

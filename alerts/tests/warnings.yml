@@ -34,8 +34,6 @@ tests:
               service_name: login
               team: shop
               severity: warning
-              service: login
-              instance: login
             exp_annotations:
               summary: "login is slow: 1.2 s, where 300 ms is expected"
               description: "login is slow: 1.2 s, where 300 ms is expected."

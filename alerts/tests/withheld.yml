@@ -422,8 +422,6 @@ tests:
               service_name: web
               protocol: http
               target: web-1
-              service: web
-              instance: web-1
             exp_annotations:
               summary: web-1 of web fails its check http
               description: Target web-1 of service web has been failing its http check http for more than a minute.
@@ -444,8 +442,6 @@ tests:
               service_name: web
               protocol: http
               target: web-1
-              service: web
-              instance: web-1
             exp_annotations:
               summary: web-1 of web fails its check http
               description: Target web-1 of service web has been failing its http check http for more than a minute.

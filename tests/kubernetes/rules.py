@@ -11,8 +11,8 @@ KEYS = ["team", "app.kubernetes.io/part-of", "example.org/team"]
 SHIPPED, OWN = "team, owner, env, environment, tier", "team, part_of"
 
 
-def of_chart(keys):
-    config = {"alerting": {"service_labels": keys}}
+def of_chart(keys, **more):
+    config = {"alerting": {"service_labels": keys, **more}}
     objects = rendered(prometheusRule={"enabled": True}, config=config)
     return only("PrometheusRule", objects)["spec"]["groups"]
 
@@ -39,18 +39,37 @@ def every_alert_has_labels():
 
 
 def command_of_readme():
-    """the command in alerts/README.md gives the plain files the same rules as the chart"""
+    """the commands in alerts/README.md give the plain files the same rules as the chart"""
     folder = WORK / "own-labels"
     folder.mkdir()
     files = [shutil.copy(it, folder) for it in sorted(ROOT.glob("alerts/rollcall*.yml"))]
     readme = (ROOT / "alerts/README.md").read_text()
-    (command,) = re.findall(rf"(?m)^sed .*{SHIPPED}.*", readme)
-    run("env", f"--chdir={folder}", "sh", "-c", command)
+    for replaced in SHIPPED, "common_labels":
+        (command,) = re.findall(rf"(?m)^sed .*{replaced}.*", readme)
+        run("env", f"--chdir={folder}", "sh", "-c", command)
     groups = []
     for name in files:
         with open(name) as file:
             groups += yaml.load(file, LOADER)["groups"]
-    expect("the rules are the same", groups == of_chart(KEYS))
+    expect("the rules are the same", groups == of_chart(KEYS, common_labels=True))
 
 
-SCENARIOS = every_alert_has_labels, command_of_readme
+def common_labels():
+    """with config.alerting.common_labels, and only then, the rules' alerts have a service and an instance"""
+
+    def labels(name, **settings):
+        rules = [rule for group in of_chart([], **settings) for rule in group["rules"]]
+        own = [rule["labels"] for rule in rules if rule.get("alert") == name]
+        return {(it.get("service"), it.get("instance")) for it in own}
+
+    for name, instance in (
+        ("RollcallCheckDown", "service_name"),
+        ("RollcallTargetDown", "target"),
+        ("RollcallNodeLost", "node"),
+    ):
+        wanted = {("{{ $labels.service_name }}", f"{{{{ $labels.{instance} }}}}")}
+        expect(name, labels(name, common_labels=True), wanted)
+        expect(f"{name} by default", labels(name), {(None, None)})
+
+
+SCENARIOS = every_alert_has_labels, common_labels, command_of_readme

@@ -25,8 +25,6 @@ pub(crate) fn a_killed_target_opens_a_ticket(stage: &mut Stage) {
     assert_eq!(ticket.label("check"), "redis");
     assert_eq!(ticket.label("protocol"), "tcp");
     assert_eq!(ticket.label("job"), "rollcall");
-    assert_eq!(ticket.label("service"), "cache");
-    assert_eq!(ticket.label("instance"), "redis-1");
     assert_eq!(ticket.annotation("summary"), "redis-1 of cache fails its check redis");
     // The cause follows, unless its rule is behind: the waits here are shorter than an evaluation.
     let (own, _) = ticket.annotation("description").split_once('.').unwrap();

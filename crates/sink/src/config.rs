@@ -51,6 +51,9 @@ pub struct AlertingConfig {
     /// Whether the instances of a service that pages also get `RollcallTargetDown`. The shipped inhibitions mute those
     /// alerts; with [routes of your own](../alerts.md#routes-of-your-own), `false` saves a second notification.
     pub target_down_with_page: bool,
+    /// Whether alerts also have [the labels `service` and `instance`](receivers.md#the-labels-service-and-instance), by
+    /// which many configurations of Alertmanager group and inhibit.
+    pub common_labels: bool,
     /// How long an outage must last before chats, pagers and alerts [tell of it](../paging.md#short-outages), at
     /// most 1d. A service can set its own.
     pub notify_after: Period,
@@ -103,6 +106,7 @@ impl Default for AlertingConfig {
             service_labels: LabelKeys::default(),
             check_down: None,
             target_down_with_page: true,
+            common_labels: false,
             notify_after: Period::from_secs(0),
             resend_interval: Period::from_secs(60),
             external_url: None,

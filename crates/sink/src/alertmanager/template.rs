@@ -38,6 +38,8 @@ pub(super) struct Template {
     /// Whether the settings have that label, and so give it to every alert.
     is_daemon_configured: bool,
     is_in_cluster: bool,
+    /// Whether alerts get the labels `service` and `instance`.
+    has_common_labels: bool,
     runbook_base: String,
     links: Links,
 }
@@ -68,6 +70,7 @@ impl Template {
             labels,
             label_keys: config.service_labels.clone(),
             is_in_cluster,
+            has_common_labels: config.common_labels,
             runbook_base: config.runbook_base.trim_end_matches('/').to_owned(),
             links: config.links(),
         }
@@ -99,9 +102,13 @@ impl Template {
         Arc::new(labels)
     }
 
-    /// Adds the labels `service` and `instance`, unless the settings have them. An alert about a whole service is its own
-    /// instance, since Alertmanager takes a label that two alerts lack for equal, and one would inhibit the other.
+    /// Adds the labels `service` and `instance` if the settings ask for them, and do not give their values. An alert about
+    /// a whole service is its own instance, since Alertmanager takes a label that two alerts lack for equal, and one would
+    /// inhibit the other.
     pub(super) fn add_common_labels(&self, alert: &mut Alert) {
+        if !self.has_common_labels {
+            return;
+        }
         let own = |name: &str| alert.labels.get(name).map(ArcStr::from);
         let service = own("service_name");
         let instance = match service.as_deref() {

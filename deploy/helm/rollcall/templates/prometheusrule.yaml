@@ -18,6 +18,9 @@
   {{- with $.Values.prometheusRule.runbookBase -}}
     {{- $text = replace `{{ or $externalLabels.runbook_base "docs/runbooks" }}` (trimSuffix "/" .) $text -}}
   {{- end -}}
+  {{- if (($.Values.config | default dict).alerting | default dict).common_labels -}}
+    {{- $text = replace "#common_labels " "" $text -}}
+  {{- end -}}
   {{- with $names -}}
     {{- $text = replace "team, owner, env, environment, tier" (uniq . | join ", ") $text -}}
   {{- end -}}

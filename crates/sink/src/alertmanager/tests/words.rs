@@ -1,7 +1,5 @@
 //! What an alert says by itself, in the labels and annotations that other people's routes and templates use.
 
-use rollcall_model::compact::Pairs;
-
 use super::*;
 
 impl Rig {
@@ -49,11 +47,14 @@ async fn the_summary_follows_the_title_of_the_incident_and_the_description_has_t
 }
 
 #[tokio::test(start_paused = true)]
-async fn alerts_have_a_service_and_an_instance_unless_the_settings_give_them() {
+async fn common_labels_are_the_service_and_the_instance_unless_the_settings_give_others() {
     for (configured, service) in [(None, "web.shop"), (Some("billing"), "billing")] {
         let labels = configured.map(|value| ("service".to_owned(), value.to_owned()));
-        let settings =
-            AlertingConfig { labels: labels.into_iter().collect(), ..AlertingConfig::default() };
+        let settings = AlertingConfig {
+            labels: labels.into_iter().collect(),
+            common_labels: true,
+            ..AlertingConfig::default()
+        };
         let folder = Folder::new();
         let rig = Rig::new(folder.path(), &["a"]).with_settings(&settings);
         rig.observe("a", FAILS);
@@ -68,17 +69,14 @@ async fn alerts_have_a_service_and_an_instance_unless_the_settings_give_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_of_an_earlier_release_goes_on_without_the_new_labels() {
+async fn a_page_that_began_without_the_common_labels_goes_on_without_them() {
     let folder = Folder::new();
     let before = Rig::new(folder.path(), &["a"]);
     before.observe("a", FAILS);
     before.run(sleep(Duration::from_secs(5))).await;
-    let without_labels =
-        |alert: &Arc<Alert>| Alert { service_labels: Pairs::default(), ..Alert::clone(alert) };
-    let saved: Vec<_> = before.sent.borrow().iter().map(without_labels).collect();
-    std::fs::write(folder.path().join(FILE), serde_json::to_vec(&saved).unwrap()).unwrap();
 
-    let rig = Rig::new(folder.path(), &["a"]).restarting(Some(&before));
+    let settings = AlertingConfig { common_labels: true, ..AlertingConfig::default() };
+    let rig = Rig::new(folder.path(), &["a"]).with_settings(&settings).restarting(Some(&before));
     rig.observe("a", FAILS);
     rig.run(async {
         let labels = &rig.last_posted(alert::CHECK_DOWN, 70).await["labels"];

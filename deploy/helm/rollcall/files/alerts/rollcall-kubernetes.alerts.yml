@@ -302,8 +302,8 @@ groups:
         for: 1m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
           check: available
           protocol: kubernetes
         annotations:
@@ -371,8 +371,8 @@ groups:
         for: 1m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.service_name }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
         annotations:
           summary: '{{ $labels.service_name }} is degraded'
           description: >-
@@ -433,8 +433,8 @@ groups:
         for: 1m
         labels:
           severity: critical
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.node }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.node }}'
         annotations:
           summary: >-
             {{ with printf "service:rollcall_hub_incident:max{job=%q, service_name=%q, title!=''}"
@@ -471,8 +471,8 @@ groups:
         for: 1m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.node }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.node }}'
         annotations:
           summary: 'node {{ $labels.node }} is lost'
           description: Node {{ $labels.node }} stopped being ready over an hour before the hub was installed.
@@ -555,7 +555,7 @@ groups:
         keep_firing_for: 90s
         labels:
           severity: critical
-          instance: '{{ $labels.node }}'
+          #common_labels instance: '{{ $labels.node }}'
         annotations:
           summary: 'no other node reaches {{ $labels.node }} over the pod network'
           description: >-
@@ -619,8 +619,8 @@ groups:
         for: 2m
         labels:
           severity: warning
-          service: '{{ $labels.service_name }}'
-          instance: '{{ $labels.target }}'
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.target }}'
         annotations:
           summary: 'rollcall has never reached {{ $labels.target }} of {{ $labels.service_name }}'
           description: >-
