@@ -133,6 +133,13 @@ impl<'a> Prospect<'a> {
         self.outlook.sample.undecided.contains_key(self.service) && !self.health.pages()
     }
 
+    /// Whether a failure that does not page has yet to show in one further probe, as that of a page has to. With 1 % of
+    /// errors, a few instances turn critical by chance about once a month. A ticket can wait for the scheduled probe.
+    pub(super) fn awaits_next_probe(&self) -> bool {
+        let is_repeated = self.failing.last_seen(self.outlook.now) > Some(self.member.since);
+        !self.health.pages() && !is_repeated && self.is_within(SCHEDULED_PROBE)
+    }
+
     /// One that has outlasted the outage of a dependency is known to fail by itself.
     const fn is_unexplained(&self) -> bool {
         self.member.dependency.is_none() && self.member.outlasted.is_none()

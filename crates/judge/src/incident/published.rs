@@ -222,7 +222,8 @@ impl ServiceStates {
             let is_settled = !member.tracker.hold().is_some_and(Hold::is_brief)
                 && awaited.dependencies.is_empty()
                 && !prospect.is_extent_open()
-                && !prospect.is_being_measured();
+                && !prospect.is_being_measured()
+                && !prospect.awaits_next_probe();
             let health = sample.health_of(name);
             self.entry(name).failure = Some(ServiceFailure {
                 outline: Outline::new(incident, member, &facts),

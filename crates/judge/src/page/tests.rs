@@ -222,6 +222,17 @@ fn repeated_failures_keep_a_page_from_closing_for_five_minutes_at_most() {
 }
 
 #[test]
+fn a_ticket_is_settled_once_its_instance_has_failed_a_further_probe() {
+    let mut world = World::of(&["web-1", "web-2", "web-3"]);
+    // The others have passed since, so only the failing instance's own probe is missing.
+    world.probed = Some(world.now);
+    assert!(!world.fail("web-1").wait(5).failure("web").is_settled);
+    assert!(world.clone().wait(10).failure("web").is_settled, "its interval may be long");
+    world.probed = Some(world.now);
+    assert!(world.wait(1).failure("web").is_settled);
+}
+
+#[test]
 fn the_first_page_waits_for_the_probes_of_dependents_but_no_longer_than_three_seconds() {
     let mut world = World::shop();
     world.probed = Some(world.now - 1);
