@@ -42,6 +42,8 @@ groups:
   # exceed factor * (1 - objective); the short one makes the alert end soon after the
   # trouble does. One rule serves all checks: each exports its own objective.
   #
+  # The first four rules are for the checks of services that no daemon sees whole. The other four are for all other services.
+  #
   # Only an objective that the user has set pages. Older daemons do not say which those are, but any
   # other than the default of 0.99 is one.
   #
@@ -85,7 +87,8 @@ groups:
             (
               max_over_time(service:rollcall_hub_failing:group[10m])
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}
-            ),
+            )
+            unless on (job, service_name) service:rollcall_slo_objective:ratio,
           "namespace", "$1", "target_namespace", "(.+)")
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallErrorBudgetBurn", long="1h"}
@@ -150,7 +153,8 @@ groups:
             (
               max_over_time(service:rollcall_hub_failing:group[30m])
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="6h", alertstate="firing"}
-            ),
+            )
+            unless on (job, service_name) service:rollcall_slo_objective:ratio,
           "namespace", "$1", "target_namespace", "(.+)")
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallErrorBudgetBurn", long="6h"}
@@ -187,7 +191,8 @@ groups:
             (
               max_over_time(service:rollcall_hub_failing:group[2h])
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1d", alertstate="firing"}
-            ),
+            )
+            unless on (job, service_name) service:rollcall_slo_objective:ratio,
           "namespace", "$1", "target_namespace", "(.+)")
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallErrorBudgetBurn", long="1d"}
@@ -223,7 +228,8 @@ groups:
             (
               max_over_time(service:rollcall_hub_failing:group[6h])
               unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="3d", alertstate="firing"}
-            ),
+            )
+            unless on (job, service_name) service:rollcall_slo_objective:ratio,
           "namespace", "$1", "target_namespace", "(.+)")
           * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
             ALERTS{alertname="RollcallErrorBudgetBurn", long="3d"}
@@ -243,6 +249,142 @@ groups:
             Check {{ $labels.check }} of service {{ $labels.service_name }} failed
             {{ $value | humanizePercentage }} of the time over the last 3d and is still failing
             over the last 6h: more than its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      # A service has downtime only while its verdict pages, which is for RollcallCheckDown to tell. So these two page
+      # only for outages that come again and again, each too short for that rule. `for` outlasts the short window, so
+      # one such outage is never enough, and a longer one has its page first.
+      #
+      # The check "available" stands for the whole service, as in the alerts of a hub.
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            service:rollcall_downtime:ratio_rate1h
+              > on (job, service_name) group_left (target_namespace) (14.4 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name)
+            service:rollcall_downtime:ratio_rate5m > on (job, service_name) (14.4 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name) (rollcall_check_slo_configured or service:rollcall_slo_objective:ratio != 0.99)
+            unless on (job, service_name) max_over_time(service:rollcall_outage_handled:group[10m]),
+          "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="1h"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_slo_objective:ratio)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
+        for: 10m
+        labels:
+          severity: critical
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
+          check: available
+          long: 1h
+          short: 5m
+        annotations:
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
+          description: >-
+            Service {{ $labels.service_name }} was down {{ $value | humanizePercentage }} of the time over the last 1h,
+            and also in the last 5m: more than 14.4 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            service:rollcall_downtime:ratio_rate6h
+              > on (job, service_name) group_left (target_namespace) (6 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name)
+            service:rollcall_downtime:ratio_rate30m > on (job, service_name) (6 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name) (rollcall_check_slo_configured or service:rollcall_slo_objective:ratio != 0.99)
+            unless on (job, service_name) max_over_time(service:rollcall_outage_handled:group[30m])
+            unless on (job, service_name)
+            max_over_time(ALERTS{alertname="RollcallErrorBudgetBurn", long="1h", alertstate="firing"}[30m]),
+          "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="6h"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_slo_objective:ratio)
+          ) ^ 0
+          unless on (job, service_name) service:rollcall_never_pages:group
+        for: 35m
+        labels:
+          severity: critical
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
+          check: available
+          long: 6h
+          short: 30m
+        annotations:
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
+          description: >-
+            Service {{ $labels.service_name }} was down {{ $value | humanizePercentage }} of the time over the last 6h,
+            and also in the last 30m: more than 6 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      # The tickets do not begin beside a page. The shipped inhibition cannot see to that, since it goes by `check`.
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            service:rollcall_downtime:ratio_rate1d
+              > on (job, service_name) group_left (target_namespace) (3 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name)
+            service:rollcall_downtime:ratio_rate2h > on (job, service_name) (3 * (1 - service:rollcall_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              service:rollcall_outage_handled:group
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="1d", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="1d"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_slo_objective:ratio)
+          ) ^ 0
+        for: 1h
+        labels:
+          severity: warning
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
+          check: available
+          long: 1d
+          short: 2h
+        annotations:
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
+          description: >-
+            Service {{ $labels.service_name }} was down {{ $value | humanizePercentage }} of the time over the last 1d,
+            and also in the last 2h: more than 3 times what its 30-day objective allows.
+          runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
+
+      - alert: RollcallErrorBudgetBurn
+        expr: |
+          label_replace(
+            service:rollcall_downtime:ratio_rate3d
+              > on (job, service_name) group_left (target_namespace) (1 * (1 - service:rollcall_slo_objective:ratio))
+            and on (job, service_name)
+            service:rollcall_downtime:ratio_rate6h > on (job, service_name) (1 * (1 - service:rollcall_slo_objective:ratio))
+            unless on (job, service_name)
+            (
+              service:rollcall_outage_handled:group
+              unless on (job, service_name) ALERTS{alertname="RollcallErrorBudgetBurn", long="3d", alertstate="firing"}
+            ),
+          "namespace", "$1", "target_namespace", "(.+)")
+          * on (job, service_name) group_left (team, owner, env, environment, tier) topk by (job, service_name) (1,
+            ALERTS{alertname="RollcallErrorBudgetBurn", long="3d"}
+            or on (job, service_name) service:rollcall_labels:timestamp
+            or on (job, service_name) group by (job, service_name) (service:rollcall_slo_objective:ratio)
+          ) ^ 0
+        for: 3h
+        labels:
+          severity: warning
+          #common_labels service: '{{ $labels.service_name }}'
+          #common_labels instance: '{{ $labels.service_name }}'
+          check: available
+          long: 3d
+          short: 6h
+        annotations:
+          summary: '{{ $labels.service_name }} is burning its error budget too fast'
+          description: >-
+            Service {{ $labels.service_name }} was down {{ $value | humanizePercentage }} of the time over the last 3d,
+            and also in the last 6h: more than its 30-day objective allows.
           runbook_url: '{{ or $externalLabels.runbook_base "docs/runbooks" }}/RollcallErrorBudgetBurn.md'
 
   # The other two files record their version, and have rules that depend on this one's. Raise the number in all

@@ -62,6 +62,19 @@ OUTAGES = {
             f"rollcall_probe_failures_total{{{CHECK}}}": "0+6x30",
         },
     ),
+    "budget-of-a-service": (
+        "RollcallErrorBudgetBurn",
+        {
+            f'rollcall_targets{{{CHECK}, state="passing"}}': ALWAYS,
+            f"rollcall_check_slo_objective_ratio{{{CHECK}}}": "0.999x30",
+            f"rollcall_check_observed_seconds_total{{{CHECK}}}": "0+60x30",
+            f"rollcall_check_failing_seconds_total{{{CHECK}}}": "0+20x30",
+            f"rollcall_probes_total{{{CHECK}}}": "0+18x30",
+            f"rollcall_probe_failures_total{{{CHECK}}}": "0+6x30",
+            f'rollcall_service_observed_seconds_total{{{DAEMON}, service_name="web"}}': "0+60x30",
+            f'rollcall_service_downtime_seconds_total{{{DAEMON}, service_name="web"}}': "0+20x30",
+        },
+    ),
     "workload": (
         "RollcallCheckDown",
         READY_HUB

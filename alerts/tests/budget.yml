@@ -1,4 +1,4 @@
-# The time that a check has spent of its error budget, in minutes or hours.
+# The time that a check or a service has spent of its error budget, in minutes or hours.
 
 rule_files:
   - ../rollcall.rules.yml
@@ -55,3 +55,64 @@ tests:
         eval_time: 48h
         exp_samples:
           - { labels: '{service_name="web"}', value: 4 }
+
+  - name: a service spends its downtime once, however many daemons count it
+    interval: 1m
+    input_series:
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="a", service_name="new"}
+        values: _x175 0+60x5
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="a", service_name="new"}
+        values: _x175 0 0 0 60 120 180
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="a", service_name="well"}
+        values: 0+60x180
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="a", service_name="well"}
+        values: 0x180
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="a", service_name="cluster"}
+        values: 0+60x180
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="a", service_name="cluster"}
+        values: 0x60 60+60x29 1800x89
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="b", service_name="cluster"}
+        values: 0+60x180
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="b", service_name="cluster"}
+        values: 0x60 60+60x29 1800x89
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="c", service_name="cluster"}
+        values: 0+60x180
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="c", service_name="cluster"}
+        values: 0x60 60+60x29 1800x89
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="a", service_name="restarted"}
+        values: 0+60x89 0+60x90
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="a", service_name="restarted"}
+        values: 0x30 60+60x9 600x48 0x30 60+60x9 600x49
+    promql_expr_test:
+      - expr: sum by (service_name) (round(service:rollcall_downtime_seconds:increase30d / 60))
+        eval_time: 3h
+        exp_samples:
+          - { labels: '{service_name="new"}', value: 3 }
+          - { labels: '{service_name="well"}', value: 0 }
+          - { labels: '{service_name="cluster"}', value: 30 }
+          - { labels: '{service_name="restarted"}', value: 20 }
+
+  - name: hubs that replace each other add up
+    interval: 1m
+    input_series:
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="hub-1", service_name="web"}
+        values: 0+60x1440 stale
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="hub-1", service_name="web"}
+        values: 0x59 0+60x120 7200x1259 stale
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="hub-2", service_name="web"}
+        values: 0+60x1440 stale
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="hub-2", service_name="web"}
+        values: 0x59 0+60x120 7200x1259 stale
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="hub-3", service_name="web"}
+        values: _x1440 0+60x1440
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="hub-3", service_name="web"}
+        values: _x1440 0x59 0+60x120 7200x1259
+      - series: rollcall_service_observed_seconds_total{job="rollcall", instance="hub-4", service_name="web"}
+        values: _x1440 0+60x1440
+      - series: rollcall_service_downtime_seconds_total{job="rollcall", instance="hub-4", service_name="web"}
+        values: _x1440 0x59 0+60x120 7200x1259
+    promql_expr_test:
+      - expr: sum(round(service:rollcall_downtime_seconds:increase30d / 3600, 0.25))
+        eval_time: 48h
+        exp_samples:
+          - { labels: '{}', value: 4 }

@@ -7,7 +7,7 @@ not counted.
 
 import json
 import subprocess
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import accumulate
 
 from lab import ROOT, Failure
@@ -28,6 +28,8 @@ class Span:
     steps: tuple = (60,)
     # Whether the user has set the objective. It is 99 % either way.
     has_objective: bool = True
+    # Whether the daemon counts the service's downtime, which agents and older releases do not.
+    counts_downtime: bool = True
 
 
 SPANS = [
@@ -47,13 +49,20 @@ SPANS = [
     Span(
         "hours-of-partial-outage",
         [(60, WELL), (120, ONE_DOWN), (45, WELL)],
+        {"RollcallTargetDown": 1},
+    ),
+    Span(
+        "hours-of-partial-outage-by-checks",
+        [(60, WELL), (120, ONE_DOWN), (45, WELL)],
         {"RollcallTargetDown": 1, "RollcallErrorBudgetBurn": 1},
+        counts_downtime=False,
     ),
     Span(
         "hours-of-partial-outage-by-default",
         [(60, WELL), (120, ONE_DOWN), (45, WELL)],
         {"RollcallTargetDown": 1},
         has_objective=False,
+        counts_downtime=False,
     ),
     Span("hours-of-maintenance", [(30, WELL), (120, (MAINTENANCE,) * 3), (45, WELL)], {}),
     Span(
@@ -61,6 +70,13 @@ SPANS = [
         [(30, WELL), (120, (STALE,) * 3), (15, WELL)],
         {"RollcallCheckUnknown": 1},
     ),
+]
+
+# An outage is one page by either way of counting.
+SPANS += [
+    replace(span, name=f"{span.name}-by-checks", counts_downtime=False)
+    for span in SPANS
+    if "RollcallCheckDown" in span.told
 ]
 
 SENT_DIRECTLY = ("RollcallCheckDown", "RollcallTargetDown", "RollcallCheckUnknown")
@@ -77,7 +93,7 @@ AUDIBLE = """group by (alertname) (
 )"""
 
 
-def series_of(scrapes, step, is_direct, has_objective):
+def series_of(scrapes, step, is_direct, span):
     """What the daemon exports, given the states of the targets at each scrape."""
     check = {"job": "rollcall", "instance": "d1", "service_name": "web", "check": "http"}
 
@@ -96,10 +112,15 @@ def series_of(scrapes, step, is_direct, has_objective):
 
     yield series("up", [1] * len(scrapes), service_name="", check="", protocol="")
     yield series("rollcall_check_slo_objective_ratio", [0.99] * len(scrapes), protocol="")
-    if has_objective:
+    if span.has_objective:
         yield series("rollcall_check_slo_configured", [1] * len(scrapes), protocol="")
     yield series("rollcall_check_observed_seconds_total", seconds_in(PASSING, CRITICAL))
     yield series("rollcall_check_failing_seconds_total", seconds_in(CRITICAL))
+    if span.counts_downtime:
+        observed = [step * (PASSING in it or CRITICAL in it) for it in scrapes]
+        down = [step * it.count(CRITICAL) // 3 * (it.count(CRITICAL) > it.count(PASSING)) for it in scrapes]
+        for name, seconds in (("observed", observed), ("downtime", down)):
+            yield series(f"rollcall_service_{name}_seconds_total", accumulate(seconds), check="", protocol="")
     for state in (PASSING, CRITICAL, MAINTENANCE, STALE):
         yield series("rollcall_targets", [states.count(state) for states in scrapes], state=state)
     yield delivered("RollcallCheckDown", lambda it: it.count(CRITICAL) > it.count(PASSING))
@@ -131,7 +152,7 @@ def test_of(span, step, is_direct):
     }
     return {
         "interval": f"{step}s",
-        "input_series": list(series_of(scrapes, step, is_direct, span.has_objective)),
+        "input_series": list(series_of(scrapes, step, is_direct, span)),
         "promql_expr_test": [question],
     }
 

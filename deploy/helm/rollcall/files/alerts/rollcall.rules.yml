@@ -1,7 +1,7 @@
 # Recording rules over the metrics of the rollcall daemon.
 #
-# Names follow level:metric:operations. Every level keeps `job`, and always both
-# `check` and `service_name`: check ids repeat across services. `target_namespace`
+# Names follow level:metric:operations. Every level keeps `job`, and never `check`
+# without `service_name`: check ids repeat across services. `target_namespace`
 # exists in Kubernetes only. The service rollcall-peers, the agents' probes of each other,
 # is left out: it has an alert of its own.
 # The `> 0` on denominators keeps 0/0 = NaN out of the recorded series: a check that
@@ -355,6 +355,99 @@ groups:
             and on (job, service_name) service:rollcall_paging:bool == 0
           )
 
+  # The share of a service's observed time that counts against it, from the daemons that see it whole. Each daemon of
+  # a cluster and each replica of a hub counts all of the time, so only ratios and maxima may be taken over them.
+  # An outage is dated back once it is confirmed, so a window can hold more downtime than time.
+  - name: rollcall-availability.rules
+    rules:
+      # The highest objective of the service's checks. Where this series exists, the burn alerts go by the service and
+      # not by its checks. It outlasts a restart of the daemon.
+      #
+      # A hub's counters do not name the namespace. It is taken from other series, and kept when those end.
+      - record: service:rollcall_slo_objective:ratio
+        expr: |
+          (
+            max by (job, service_name) (last_over_time(rollcall_check_slo_objective_ratio[5m1s]))
+            or
+            0.99 * group by (job, service_name) (last_over_time(rollcall_service_observed_seconds_total[5m1s]))
+          )
+          * on (job, service_name) group_left (target_namespace) topk by (job, service_name) (1,
+            group by (job, target_namespace, service_name) (
+              service:rollcall_slo_objective:ratio{target_namespace!=""}
+              or on (job, service_name) rollcall_check_slo_objective_ratio{target_namespace!=""}
+              or on (job, service_name) rollcall_workload_condition_timestamp_seconds{target_namespace!=""}
+              or on (job, service_name) last_over_time(rollcall_service_observed_seconds_total[5m1s])
+            )
+          )
+          and on (job, service_name)
+          last_over_time(rollcall_service_observed_seconds_total{service_name!="rollcall-peers"}[5m1s])
+
+      - record: service:rollcall_downtime:ratio_rate5m
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[5m1s]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[5m1s])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate30m
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[30m1s]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[30m1s])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate1h
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[1h]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[1h])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate2h
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[2h]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[2h])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate6h
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[6h]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[6h])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate1d
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[1d]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[1d])) > 0),
+          1)
+
+      - record: service:rollcall_downtime:ratio_rate3d
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[3d]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[3d])) > 0),
+          1)
+
+      # 1 while an outage of the service has its page, or is meant to have none of its own; otherwise absent. A hub
+      # decides on the page of every workload that is down.
+      - record: service:rollcall_outage_handled:group
+        expr: |
+          group by (job, service_name) (
+            check:rollcall_down:group
+            or on (job, service_name) rollcall_workload_condition_timestamp_seconds{condition="down"}
+            or on (job, service_name) (rollcall_service_muted or rollcall_service_delayed or rollcall_service_follows)
+          )
+
   # For the error-budget panels only. Reading 30 days is dear and the answer moves
   # slowly, so this group runs every 5 minutes.
   - name: rollcall-slo-30d.rules
@@ -412,4 +505,27 @@ groups:
             or
             0 * check:rollcall_probe_failures_per_probes:ratio_rate30d,
             30, 30 * 86400
+          )
+
+      - record: service:rollcall_downtime:ratio_rate30d
+        expr: |
+          clamp_max(
+            sum by (job, service_name) (rate(rollcall_service_downtime_seconds_total{service_name!="rollcall-peers"}[30d]))
+            /
+            (sum by (job, service_name) (rate(rollcall_service_observed_seconds_total[30d])) > 0),
+          1)
+
+      # What a service has spent of its budget: the ratio above, times the time for which it was observed. That is the
+      # most that one daemon has counted. If daemons have replaced each other, as pods do, the half hours in which any
+      # of them counted are more.
+      - record: service:rollcall_downtime_seconds:increase30d
+        expr: |
+          service:rollcall_downtime:ratio_rate30d
+          *
+          max by (job, service_name) (
+            increase(rollcall_service_observed_seconds_total[30d])
+            or
+            1800 * (count_over_time(
+              group by (job, service_name) (rate(rollcall_service_observed_seconds_total[3m]) > 0)[30d:30m]
+            ) - 1)
           )
