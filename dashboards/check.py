@@ -70,11 +70,9 @@ HOUSE_RULES = {
     "variables-used", "variables-defined", "variable-chain", "panel-type", "panel-id", "panel-grid",
     "panel-complete", "panel-options", "panel-targets", "health-mappings", "transformations",
     "query-range", "query-le", "links", "data-links", "annotations", "series-limit", "no-false-calm",
-    "worst-first", "honest-colours", "whole-days",
+    "worst-first", "honest-colours", "distinct-colours", "whole-days",
 }
 
-# The titles of graphs in which more is worse.
-BAD_THINGS = re.compile(r"^(Fail(ure|ing)|Unhealthy|Lost|Burn|Skipped)\b|\b(errors|refused)$")
 # The metrics that tell since when something fails. A table of them has a column that ranks its rows.
 FAILURES = re.compile(r"rollcall_(incident_start|alert_start|\w+_failing|\w+_condition)_timestamp_seconds")
 
@@ -969,13 +967,11 @@ class Checker:
         columns = {(override.get("matcher") or {}).get("options"): {item.get("id"): item.get("value") for item in override.get("properties") or []}
                    for override in overrides}
 
-        if kind == "timeseries" and BAD_THINGS.search(panel.get("title") or ""):
-            colour = defaults.get("color") or {}
-            highest = ((defaults.get("thresholds") or {}).get("steps") or [{}])[-1].get("color")
-            gradient = (defaults.get("custom") or {}).get("gradientMode")
-            by_value = colour.get("mode") == "thresholds" and (gradient == "scheme" or colour.get("seriesBy") == "max")
-            report((highest if by_value else colour.get("fixedColor")) in ("orange", "red"), "honest-colours",
-                   "a failure can be drawn green: colour by thresholds, as a scheme or by the maximum, or in shades")
+        if kind == "timeseries":
+            report((defaults.get("color") or {}).get("mode") == "palette-classic", "distinct-colours",
+                   "series can share a colour: use the classic palette")
+            fixed = [column["color"].get("fixedColor") for column in columns.values() if column.get("color")]
+            report(len(set(fixed)) == len(fixed), "distinct-colours", f"a colour is given twice: {fixed}")
         if kind == "table" and FAILURES.search(queries):
             first = ((panel.get("options") or {}).get("sortBy") or [{}])[0]
             colours = [item.get("color") for mapping in columns.get(first.get("displayName"), {}).get("mappings") or []

@@ -16,7 +16,7 @@ from typing import Any
 HERE = Path(__file__).resolve().parent
 RULES = HERE.parent / "alerts" / "rollcall.rules.yml"
 DAY = 86400
-RANGES = {"__range": "1h", "__interval": "1m"}
+RANGES = {"__range": "1h", "__interval": "1m", "__rate_interval": "4m"}
 
 Json = dict[str, Any]
 Labels = dict[str, str]
@@ -35,6 +35,12 @@ def panel(name: str, title: str) -> Json:
 
 def query(name: str, title: str) -> str:
     return str(panel(name, title)["targets"][0]["expr"])
+
+
+def annotations(name: str) -> dict[str, str]:
+    """The queries of a dashboard's annotations, by their names."""
+    notes = load(name)["annotations"]["list"]
+    return {it["name"]: it["expr"] for it in notes if "expr" in it}
 
 
 def column(shown: Json, name: str) -> Json:
@@ -115,7 +121,7 @@ class Case(unittest.TestCase):
         asked = {"expr": filled, "eval_time": at, "exp_samples": wanted}
         test = {"interval": "1m", "input_series": given, "promql_expr_test": [asked]}
         suite = {
-            "rule_files": [str(RULES)] if "check:" in expr else [],
+            "rule_files": [str(RULES)] if ":rollcall_" in expr else [],
             "evaluation_interval": "1m",
             "tests": [test],
         }
@@ -132,7 +138,7 @@ class Case(unittest.TestCase):
         """A table has these rows in this order, and its first column these colours."""
         self.answers(given, query(name, title), rows)
         table = panel(name, title)
-        renamed = table["transformations"][0]["options"]["renameByName"]
+        renamed = table["transformations"][-1]["options"]["renameByName"]
         label = {shown: label for label, shown in renamed.items()}
         keys = table["options"]["sortBy"]
         cells: list[Json] = [{**labels, "Value": value} for labels, value in rows]
@@ -150,7 +156,7 @@ class Case(unittest.TestCase):
 class WorstFirst(Case):
     def test_incidents(self) -> None:
         ranks = [("1 outage", "db"), ("3 failing", "old"), ("4 warning", "search")]
-        for name in "overview", "kubernetes", "slo", "daemon", "incident":
+        for name in "overview", "kubernetes", "daemon", "incident":
             label = "state" if name == "incident" else "severity"
             rows: list[Row] = [
                 (
@@ -332,21 +338,131 @@ class Figures(Case):
             series("rollcall_check_failing_seconds_total", failing, **of),
         ]
 
+    def service(self, downtime: str, instance: str = "a:8500") -> list[Json]:
+        """What a daemon that sees the service whole adds."""
+        of = {"service_name": "db", "instance": instance}
+        return [
+            series("rollcall_service_observed_seconds_total", "0+60x60", **of),
+            series("rollcall_service_downtime_seconds_total", downtime, **of),
+        ]
+
+    def row(self, given: list[Json], cells: dict[str, float]) -> None:
+        """The SLO table has only the row of db, with these cells to three decimals."""
+        table = panel("slo", "Services (30d)")
+        names = table["transformations"][-1]["options"]["renameByName"]
+        exprs = {names[f"Value #{it['refId']}"]: it["expr"] for it in table["targets"]}
+        for name, value in cells.items():
+            with self.subTest(name):
+                rows: list[Row] = [({"service_name": "db"}, round(1000 * value))]
+                self.answers(given, f"round(1000 * ({exprs[name]}))", rows)
+
     def test_three_minutes_of_a_new_service_spend_three_minutes(self) -> None:
-        given = self.budget(0.99, "0 0 0 60 120 180x55")
-        of = {"service_name": "db", "check": "tcp"}
-        for title in "Least budget left", "Error budget left (30d)":
-            self.answers(given, f"round(1000 * {query('slo', title)})", [(of, 993)])
-        left = query("slo", "Failing time left (30d)")
-        self.answers(given, f"round({left})", [(of, 0.01 * 30 * DAY - 180)])
-        self.answers(given, query("slo", "Checks without budget"), [({}, 0)])
+        down = "0 0 0 60 120 180x55"
+        cells = {"Objective": 0.99, "Availability": 0.7, "Budget left": 0.993}
+        cells |= {"Downtime": 180, "Burn rate 1h": 30, "Alerts": 0}
+        self.row(self.budget(0.99, down), cells | {"Counted by": 0})
+        hubs = [*self.service(down, "hub-1"), *self.service(down, "hub-2")]
+        self.row(hubs, cells | {"Counted by": 1})
 
     def test_no_less_than_nothing_is_left(self) -> None:
         given = self.budget(0.9999, "0+60x60")
+        self.row(given, {"Budget left": 0})
+        self.row([*given, *self.service("0+60x60")], {"Budget left": 0})
+
+    def test_a_dead_replica_costs_nothing(self) -> None:
+        by_check = self.budget(0.999, "0+15x60")
+        given = [*by_check, *self.service("0x60")]
+        cells = {"Objective": 0.999, "Availability": 1, "Budget left": 1}
+        self.row(given, cells | {"Downtime": 0, "Burn rate 1h": 0})
+        graph = query("slo", "Burn rate 1h")
+        self.answers(given, graph, [({"service_name": "db"}, 0)])
+        tile = f"round(100 * ({query('overview', 'Availability')}))"
+        self.answers(given, tile, [({}, 100)])
+        self.answers(by_check, tile, [({}, 75)])
+
+    def test_a_service_shows_its_worst_alert(self) -> None:
+        given = self.service("0x60")
+        burn = {"alertname": "RollcallErrorBudgetBurn", "alertstate": "firing"}
+        for rank, severity in (1, "warning"), (2, "critical"):
+            given.append(series("ALERTS", service_name="db", severity=severity, **burn))
+            self.row(given, {"Alerts": rank})
+        self.row([*given, *alert("RollcallCheckDown", "db", 100)], {"Alerts": 3})
+        self.answers(given, f"count({annotations('slo')['Firing alerts']})", [({}, 2)])
+
+    def test_a_percentile_is_not_above_the_slowest_probe(self) -> None:
         of = {"service_name": "db", "check": "tcp"}
-        for title in "Least budget left", "Error budget left (30d)":
-            self.answers(given, query("slo", title), [(of, 0)])
-        self.answers(given, query("slo", "Checks without budget"), [({}, 1)])
+        name = "rollcall_probe_duration_seconds"
+        # The ten probes of each minute, the one that a scrape sees, and the p99 in ms.
+        for probes, seen, shown in [
+            ([0.109] * 10, 0.109, 109),
+            ([1.4] * 10, 1.4, 1400),
+            ([1.4] * 10, None, 1400),
+            ([0.05] * 9 + [1.4], 1.4, 1400),
+            ([0.05] * 9 + [1.4], 0.05, 1000),
+            ([2.5] * 10, 2.5, 2485),
+        ]:
+            given = [
+                series(f"{name}_sum", f"0+{sum(probes)}x60", **of),
+                series(f"{name}_count", "0+10x60", **of),
+            ]
+            for le in "0.1", "0.25", "1.0", "2.5", "+Inf":
+                count = sum(it <= float(le) for it in probes)
+                given.append(series(f"{name}_bucket", f"0+{count}x60", le=le, **of))
+            if seen:
+                last = "rollcall_target_last_probe_duration_seconds"
+                given.append(series(last, seen, target="db", **of))
+            p99 = panel("check", "Probe duration and timeout")["targets"][2]["expr"]
+            for expr in p99, query("overview", "p99 duration by check"):
+                with self.subTest(probes=probes, seen=seen):
+                    self.answers(given, f"round(1000 * sum({expr}))", [({}, shown)])
+
+    def test_an_incident_has_an_end_and_a_length(self) -> None:
+        over = incident("db", 30)[0] | {"values": "_ 30x3 stale"}
+        given = [*DAEMON, *WARNING, over]
+        _, end, length = panel("incident", "Incidents")["targets"]
+        db, search = {"incident": "db"}, {"incident": "search"}
+        self.answers(given, end["expr"], [(db, 240_000), (search, 0)])
+        self.answers(given, length["expr"], [(db, 210), (search, 300)])
+
+    def test_reloads_versions_and_changes_are_marked(self) -> None:
+        loaded = "rollcall_config_last_reload_success_timestamp_seconds"
+        change = {"service_name": "db", "change": "version from 1.4 to 1.5"}
+        given = [
+            series("process_start_time_seconds", 0),
+            series(loaded, "1x7 450x9"),
+            series("rollcall_build_info", "1x9 stale", version="1"),
+            series("rollcall_build_info", "_x10 1x9", version="2"),
+            series("rollcall_service_change_timestamp_seconds", "_x9 500x9", **change),
+        ]
+        marks: dict[str, Row] = {
+            "Reloads": ({"instance": "a:8500"}, 450_000),
+            "New versions": ({"job": "rollcall", "version": "2"}, 1),
+            "Changes": (change, 500_000),
+        }
+        for name in "overview", "incident", "check", "target", "slo", "kubernetes":
+            notes = annotations(name)
+            for title, row in marks.items():
+                with self.subTest(f"{name}, {title}"):
+                    self.answers(given, notes[title], [row])
+                    self.answers(given, notes[title], [], at="0m")
+        self.answers(given, notes["New versions"], [], at="12m")
+
+    def test_a_slow_service_is_orange(self) -> None:
+        check = {"service_name": "db", "check": "tcp"}
+        well = [
+            series("rollcall_targets", 1, state="passing", **check),
+            series("rollcall_target_healthy", 1, target="db", **check),
+        ]
+        self.answers(well, query("overview", "Slow"), [({}, 0)])
+        for slow in (
+            series("rollcall_targets", 1, state="warning", **check),
+            series("rollcall_service_warning", 1, service_name="db"),
+        ):
+            given = [*well, slow]
+            self.answers(given, query("overview", "Slow"), [({}, 1)])
+            self.answers(given, query("overview", "Check health"), [(check, 0.25)])
+        tile = panel("overview", "Slow")["fieldConfig"]["defaults"]
+        self.assertEqual(tile["thresholds"]["steps"][-1]["color"], "orange")
 
     def test_a_certificate_has_days(self) -> None:
         of = {"service_name": "shop", "check": "tls", "target": "shop"}
@@ -367,17 +483,18 @@ class Figures(Case):
 
     def test_a_target_in_warning_is_not_called_healthy(self) -> None:
         check = {"service_name": "login", "check": "http"}
+        pod = {"target_namespace": "shop", "target_node": "n1"}
         given = [
             series("rollcall_targets", 1, state="passing", **check),
             series("rollcall_targets", 1, state="warning", **check),
             series("rollcall_target_healthy", 1, target="fast", **check),
-            series("rollcall_target_healthy", 1, target="slow", **check),
-            series("rollcall_target_warning", 1, target="slow", **check),
+            series("rollcall_target_healthy", 1, target="slow", **check, **pod),
+            series("rollcall_target_warning", 1, target="slow", **check, **pod),
         ]
         slow: Row = ({"target": "slow"}, 0.25)
         self.answers(given, query("overview", "Targets healthy"), [({}, 1)])
         note = {"note": "No target is known to fail, but some are in warning"}
-        for name in ("overview", "check", "target"):
+        for name in ("overview", "check", "target", "kubernetes"):
             self.answers(given, query(name, "Failing targets"), [(note, 0)])
         shown: dict[tuple[str, str], list[Row]] = {
             ("overview", "Check health"): [(check, 0.25)],

@@ -45,7 +45,7 @@ pub(crate) fn what_is_down(stage: &mut Stage) {
 
 /// The shipped rule is evaluated every five minutes, which is also when Prometheus forgets a series.
 pub(crate) fn the_budget_stays(stage: &mut Stage) {
-    let budget = panel("rollcall-slo", "Error budget left (30d)");
+    let budget = panel("rollcall-slo", "Services (30d)");
     let (closed, ok) = wait_for("both services have a budget", SOON, || {
         let rows = stage.monitoring.query_later(budget.own(), 400.0);
         let left = |service: &str| {

@@ -9,6 +9,9 @@ use crate::monitoring::{Monitoring, Series, dashboards};
 /// What excuses a query: dashboard, title of the panel or annotation, and why.
 type Excuse = (&'static str, &'static str, &'static str);
 
+/// Stands for every dashboard in an excuse.
+const ANY: &str = "any dashboard";
+
 /// Queries that have no data here although nothing is wrong.
 const EMPTY_OK: &[Excuse] = &[
     (
@@ -24,6 +27,7 @@ const EMPTY_OK: &[Excuse] = &[
     ("rollcall-overview", "Maintenance", MAINTAINS),
     ("rollcall-slo", "Maintenance", MAINTAINS),
     ("rollcall-target", "Maintenance", MAINTAINS),
+    (ANY, "New versions", "only one version runs here"),
     ("rollcall-daemon", "Members", "this daemon is in no cluster"),
     ("rollcall-daemon", "Instances waiting for etcd", "this daemon is in no cluster"),
 ];
@@ -37,10 +41,14 @@ const MAINTAINS: &str = "nothing is in maintenance yet";
 /// Queries that may or may not have data here. `dashboards/test_queries.py` gives them some.
 const EITHER_OK: &[Excuse] = &[
     ("rollcall-check", "Warnings", BURSTS),
+    ("rollcall-daemon", "Warnings", BURSTS),
     ("rollcall-incident", "Warnings", BURSTS),
     ("rollcall-overview", "Warnings", BURSTS),
     ("rollcall-slo", "Warnings", BURSTS),
     ("rollcall-target", "Warnings", BURSTS),
+    ("rollcall-slo", "Firing alerts", "no burn alert begins beside a page"),
+    (ANY, "Changes", "no service has to change here"),
+    (ANY, "Reloads", "the configuration is reloaded only later"),
 ];
 
 const BURSTS: &str = "so much fails at once that the only warning may join an outage";
@@ -191,9 +199,9 @@ impl Query {
     }
 
     fn is_among(&self, table: &[Excuse]) -> bool {
-        table
-            .iter()
-            .any(|(dashboard, title, _)| *dashboard == self.dashboard && *title == self.title)
+        table.iter().any(|(dashboard, title, _)| {
+            (*dashboard == ANY || *dashboard == self.dashboard) && *title == self.title
+        })
     }
 
     /// The expression without what stands in for missing data.
