@@ -42,6 +42,7 @@ mod recheck;
 mod register;
 mod reload;
 mod replay;
+mod report;
 mod run;
 mod schema;
 mod snapshot;
@@ -103,10 +104,12 @@ enum Command {
     Ls(ls::Args),
     /// Explain why a check has its status, and what would change it.
     Explain(explain::Args),
-    /// List outages with their causes, or show one of them.
+    /// List outages with their causes, show one of them, or add a note to it.
     Incidents(incidents::Args),
     /// Acknowledge an incident, which stops its reminders until it gets worse.
     Ack(ack::Args),
+    /// Show each service's availability, downtime and outages in a month.
+    Report(report::Args),
     /// Try the receivers of alerts and messages.
     #[command(subcommand)]
     Notify(notify::Command),
@@ -241,6 +244,7 @@ impl Command {
             Self::Explain(args) => asynchronously(explain::run(args, out)),
             Self::Incidents(args) => asynchronously(incidents::run(args, out)),
             Self::Ack(args) => asynchronously(ack::run(args, out)),
+            Self::Report(args) => asynchronously(report::run(args, out)),
             Self::Notify(args) => asynchronously(notify::run(args, out)),
             Self::StatusPage(args) => asynchronously(status_page::run(args, out)),
             Self::Watch(args) => asynchronously(watch::run(args, out)),

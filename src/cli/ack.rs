@@ -67,7 +67,7 @@ fn subject(id: &str) -> String {
     if is_incident { format!("incident {id}") } else { id.to_owned() }
 }
 
-fn login() -> Option<String> {
+pub(super) fn login() -> Option<String> {
     let names = ["SUDO_USER", "USER", "LOGNAME"].into_iter();
     names.filter_map(|name| std::env::var(name).ok()).find(|login| !login.is_empty())
 }

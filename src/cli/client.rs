@@ -88,6 +88,10 @@ impl<'a> Call<'a> {
         Self::new(Method::PUT, path, body.into())
     }
 
+    pub(super) fn post(path: &'a str, body: impl Into<Bytes>) -> Self {
+        Self::new(Method::POST, path, body.into())
+    }
+
     pub(super) fn delete(path: &'a str) -> Self {
         Self::new(Method::DELETE, path, Bytes::new())
     }

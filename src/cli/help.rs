@@ -5,7 +5,7 @@ use clap::Command;
 /// By task: to set up, to see what is wrong, to change what is checked, and so on. Others come last.
 const ORDER: [&[&str]; 6] = [
     &["init", "validate", "doctor", "run", "reload", "import", "blackbox"],
-    &["ls", "watch", "explain", "incidents", "ack", "probe", "recheck"],
+    &["ls", "watch", "explain", "incidents", "ack", "report", "probe", "recheck"],
     &["register", "deregister", "undo", "maint", "tag-expiry"],
     &["notify", "status-page", "gate", "replay"],
     &["kv", "lock"],

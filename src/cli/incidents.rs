@@ -3,7 +3,7 @@
 use std::{io::Write, num::NonZeroU32};
 
 use rollcall_api::native::{
-    acknowledgement::Acknowledgement,
+    acknowledgement::{Acknowledgement, Draft},
     incidents::{Incident, PATH, Report},
 };
 use rollcall_judge::incident;
@@ -11,6 +11,7 @@ use rollcall_runtime::printable;
 
 use super::{
     Exit,
+    ack::login,
     client::{Call, Client, escape, path_with},
     columns::{cut, table, time},
     print_json,
@@ -29,6 +30,9 @@ pub(super) struct Args {
     /// Show this incident with all its evidence, its services and its timeline.
     #[arg(conflicts_with_all = ["service", "open", "limit"])]
     id: Option<String>,
+    /// Add this line to the timeline of the incident, also after its end.
+    #[arg(long, value_name = "TEXT", requires = "id")]
+    note: Option<String>,
     /// List only the incidents of this service.
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -46,6 +50,10 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     if let Some(id) = &args.id {
         let path = format!("{PATH}/{}", escape(id));
+        if let Some(note) = args.note {
+            let draft = serde_json::to_vec(&Draft { by: login(), note: Some(note) })?;
+            args.client.call(&Call::post(&format!("{path}/notes"), draft)).await?.success()?;
+        }
         let incident: Incident = args.client.call(&Call::get(&path)).await?.json()?;
         return if args.json { print_json(out, &incident) } else { show(incident, out) };
     }
@@ -121,8 +129,14 @@ fn show(incident: Incident, out: &mut impl Write) -> anyhow::Result<Exit> {
     if incident.more_services > 0 {
         writeln!(out, "and {} more", incident.more_services)?;
     }
-    let timeline = incident.timeline.into_iter().map(|it| [seconds(&it.at), it.service, it.event]);
-    write!(out, "\n{}", table(["TIME", "SERVICE", "EVENT"], timeline))?;
+    // An older daemon has only the timeline.
+    let steps = incident.timeline.into_iter().filter(|_| incident.log.is_empty());
+    let steps = steps.map(|step| [seconds(&step.at), step.service, step.event, String::new()]);
+    let log = incident.log.iter().map(|line| {
+        let services = incident::list(&line.services, MAX_NAMED);
+        [seconds(&line.at), services, line.event.clone(), line.text.to_string()]
+    });
+    write!(out, "\n{}", table(["TIME", "SERVICE", "EVENT", "DETAIL"], steps.chain(log)))?;
     Ok(Exit::Ok)
 }
 

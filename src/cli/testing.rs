@@ -89,6 +89,7 @@ pub(super) async fn run(
     let exit = match cli.command {
         super::Command::Explain(args) => super::explain::run(args, &mut out).await,
         super::Command::Incidents(args) => super::incidents::run(args, &mut out).await,
+        super::Command::Report(args) => super::report::run(args, &mut out).await,
         super::Command::Probe(args) => super::probe::run(args, &mut out).await,
         super::Command::Register(args) => super::register::run(args, &mut out).await,
         super::Command::Deregister(args) => super::register::deregister(args, &mut out).await,

@@ -66,6 +66,8 @@ pub(super) enum Receiver {
 pub(super) struct Surroundings {
     /// The number of earlier ones like it.
     nth: usize,
+    /// Such as `webhook 2 (slack)`.
+    name: String,
     selection: Selection,
     leaves_blind_spots: bool,
     links: Links,
@@ -77,7 +79,7 @@ pub(super) struct Surroundings {
 pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
     let (alerting, mut hooks) = (&config.alerting, Vec::<Hook>::new());
     let mut all = Vec::new();
-    for webhook in &config.webhooks {
+    for (webhook, recipient) in config.webhooks.iter().zip(config.recipients().webhooks) {
         let hook = webhook.read()?;
         let address = Address::of(&hook, &hooks);
         let is_alike = |it: &&Hook| {
@@ -89,6 +91,7 @@ pub(super) fn of(config: &Settings) -> Result<Vec<Receiver>, String> {
             Some(format) => {
                 let around = Surroundings {
                     nth: hooks.iter().filter(is_alike).count(),
+                    name: recipient.to_string(),
                     selection: Selection::of(webhook, &config.webhooks),
                     leaves_blind_spots: Selection::has_general_peer(webhook, &config.webhooks),
                     links: alerting.links(),
@@ -395,11 +398,12 @@ impl Receivers {
     }
 
     fn announcer(&self, hook: &Hook, around: Surroundings) -> Announcer {
-        let Surroundings { nth, selection, leaves_blind_spots, links, sees_all, .. } = around;
+        let Surroundings { nth, name, selection, leaves_blind_spots, links, sees_all, .. } = around;
         let is_pager = matches!(hook.format, Some(Format::PagerDuty { .. }));
         let min_severity = hook.config.min_incident_severity(sees_all);
         let keeps_state = hook.format.as_ref().is_some_and(Format::keeps_state);
         let audience = Audience {
+            name,
             selection,
             delay: hook.config.delay(),
             exempt: kubernetes::PEERS,

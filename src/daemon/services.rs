@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use rollcall_api::Readiness;
 use rollcall_cluster::{acknowledgements::Key, shared::Catalog};
 use rollcall_monitor::{
+    availability,
     hub::Workloads,
     incidents::rechecks,
     services::{Local, population::Population},
@@ -57,7 +58,12 @@ pub(super) async fn start(
             if stop.run_until_cancelled(is_ready).await == Some(true) {
                 let sampling = services.follow(population, &incidents, &metrics);
                 let all = join3(sampling, waking, rechecks::run(&incidents, &check_table));
-                tokio::join!(biased; services.keep(&directory, &stop), stop.run_until_cancelled(all));
+                let infos = {
+                    let (check_table, incidents) = (Arc::clone(&check_table), incidents.clone());
+                    move || availability::infos(&check_table, &incidents.present())
+                };
+                let keeping = services.keep(&directory, infos, &stop);
+                tokio::join!(biased; keeping, stop.run_until_cancelled(all));
             }
         };
         // The savers are first, so that they know the state that was loaded.

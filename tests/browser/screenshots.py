@@ -32,6 +32,7 @@ VIEWS = {
     "service": "service?name=web",
     "instance": "instance?id=web-2",
     "status": "status",
+    "report": "report",
 }
 SCREENS = {
     "desktop": {"viewport": {"width": 1200, "height": 700}},

@@ -465,12 +465,15 @@ fn what_is_exported_is_what_is_documented() {
     let daemon = Daemon::start(folder.path(), Some(&config));
     wait_for("it is passing", || daemon.transitions().len() == 1);
     // Services are sampled beside the probes, and not more often than four times a second.
-    let is_sampled = || daemon.get("/metrics").text().contains("rollcall_service_instances{");
+    let is_sampled =
+        || daemon.get("/metrics").text().contains("rollcall_service_downtime_seconds_total{");
     wait_for("its service is sampled", is_sampled);
     let text = daemon.get("/metrics").text();
     let shown: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
-    let documented: BTreeSet<&str> = catalogue::ALL.iter().map(|family| family.name).collect();
+    let of_services = [&catalogue::SERVICE_OBSERVED, &catalogue::SERVICE_DOWNTIME];
+    let documented: BTreeSet<&str> =
+        catalogue::ALL.iter().chain(&of_services).map(|family| family.name).collect();
     let extra: Vec<_> = shown.difference(&documented).collect();
     assert!(extra.is_empty(), "exported and not documented: {extra:?}");
     let missing: Vec<_> =

@@ -67,7 +67,8 @@ fn an_outage_of_a_dependency_is_one_incident_across_a_restart() {
     assert_eq!((after["timeline"].as_array().unwrap().len(), &after["relapses"]), (6, &json!(0)));
     let shown = printed(&daemon, &[id]);
     assert!(shown.starts_with(&format!("incident {id} is ended: began ")), "{shown}");
-    assert!(shown.contains(cause) && shown.contains("redis    recovered"), "{shown}");
+    let has_recovered = |line: &str| line.contains("redis") && line.ends_with("recovered");
+    assert!(shown.contains(cause) && shown.lines().any(has_recovered), "{shown}");
     assert!(printed(&daemon, &["none"]).contains("unknown incident \"none\""));
 }
 

@@ -271,6 +271,7 @@ fn metric_names_are_in_step() {
     let families = catalogue::ALL
         .iter()
         .chain(catalogue::OBJECTIVES)
+        .chain(catalogue::SERVICES)
         .chain(catalogue::FAILURES)
         .chain(catalogue::JOBS)
         .chain(catalogue::KUBERNETES)

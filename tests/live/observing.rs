@@ -52,6 +52,7 @@ pub(crate) fn every_metric_is_in_the_catalogue(stage: &mut Stage) {
         .iter()
         .chain(catalogue::FAILURES)
         .chain([&&catalogue::SERVICE_FAILING, &&catalogue::SERVICE_OUTAGE])
+        .chain([&&catalogue::SERVICE_OBSERVED, &&catalogue::SERVICE_DOWNTIME])
         .chain([&&catalogue::SERVICE_PAGE, &&catalogue::PAGES_EXPORTED])
         .map(|family| (family.name.to_owned(), family.kind.as_str().to_owned()))
         .filter(|(name, _)| of_ours(name))

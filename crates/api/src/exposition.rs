@@ -15,6 +15,7 @@ use std::{sync::Arc, time::Duration};
 use arcstr::ArcStr;
 
 mod answer;
+mod availability;
 mod class;
 mod failures;
 mod hub;
@@ -124,6 +125,7 @@ pub struct Scrape {
     unreachable: Vec<Arc<Check>>,
     failures: Failures,
     warnings: warnings::Series,
+    availability: availability::Series,
     present: Arc<IncidentState>,
     pages: Option<pages::Series>,
     hub: Option<hub::Series>,
@@ -187,6 +189,7 @@ impl Scrape {
             targets: Targets::new(checks),
             failures: Failures::default(),
             warnings: warnings::Series::default(),
+            availability: availability::Series::default(),
             present: Arc::default(),
             pages: None,
             hub,
@@ -215,13 +218,23 @@ impl Scrape {
             if self.hub.is_some() { pages::Trigger::Verdicts } else { pages::Trigger::Pages };
         let mut failures = Failures::new(targets, &present, view.reload.links.load_full(), trigger);
         let mut pages = None;
-        if !view.incidents.is_partial && !view.services.is_partial() {
+        if view.sees_all() {
             failures.add_titles(&present);
             let replace_tickets = view.services.pages_replace_tickets();
             pages = Some(pages::Series { present: Arc::clone(&present), trigger, replace_tickets });
         }
         let warnings = warnings::Series::new(&view.check_table, &view.incidents);
-        Self { failures, warnings, present, pages, services, jobs: view.jobs.timings(), ..self }
+        let availability = availability::Series::new(view);
+        Self {
+            failures,
+            warnings,
+            availability,
+            present,
+            pages,
+            services,
+            jobs: view.jobs.timings(),
+            ..self
+        }
     }
 
     /// The next chunk; `None` at the end.
@@ -325,6 +338,7 @@ impl Scrape {
         }
         self.failures.write_services(writer);
         self.warnings.write(writer);
+        self.availability.write(writer);
         profiles::write_all(writer, &self.present);
         if let Some(pages) = &self.pages {
             pages.write(writer);

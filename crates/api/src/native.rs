@@ -40,6 +40,7 @@ pub mod maintenance;
 pub mod notify;
 mod probe;
 pub mod replay;
+pub mod report;
 pub mod self_health;
 mod snapshot;
 pub mod status_messages;
@@ -189,6 +190,8 @@ pub(super) fn routes() -> Routes {
         .route(incidents::PATH, get(rule::READ_SERVICES, incidents::list))
         .route(&format!("{}/{{id}}", incidents::PATH), get(rule::READ_SERVICES, incidents::show))
         .route(&format!("{}/{{id}}/acknowledgement", incidents::PATH), acknowledgement::methods())
+        .route(&format!("{}/{{id}}/notes", incidents::PATH), acknowledgement::notes())
+        .route(report::PATH, get(rule::READ_SERVICES, report::show))
         .route(replay::PATH, get(rule::READ_SERVICES, replay::run))
         .route(tag_expiry::PATH, get(rule::READ_SERVICES, tag_expiry::list))
         .route(SELF, get(rule::READ_OPERATOR, self_health::show))

@@ -64,6 +64,7 @@ mod mistyped;
 mod page;
 mod probing;
 mod public;
+mod record;
 mod register;
 mod routes;
 mod serve;

@@ -90,6 +90,11 @@ impl DaemonView {
         self.hub.as_ref().map(hub::Handle::present)
     }
 
+    /// Whether the daemon knows all instances of its services, so that its verdicts are about the whole.
+    pub(crate) fn sees_all(&self) -> bool {
+        !self.incidents.is_partial && !self.services.is_partial()
+    }
+
     /// What is to be said of the blind spots of the daemon and, at a hub, of its agents.
     pub(crate) fn blind_spots(&self) -> Vec<Statement> {
         blind_spots::statements(&self.check_table, self.hub().and_then(|hub| hub.notices.clone()))

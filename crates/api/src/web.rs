@@ -33,6 +33,7 @@ mod evidence;
 pub(super) mod filter;
 mod format;
 mod headline;
+mod history;
 pub(super) mod incident;
 pub(super) mod instance;
 mod latency;
@@ -40,6 +41,7 @@ mod markup;
 pub(super) mod overview;
 mod page;
 mod prose;
+mod report;
 mod row;
 pub(super) mod service;
 mod status;
@@ -57,12 +59,14 @@ pub(super) fn routes() -> Routes {
         .route("/ui/instance", get(READ_CHECKS, instance::show))
         .route("/ui/incidents", get(READ_CHECKS, incident::list))
         .route("/ui/incident", get(READ_CHECKS, incident::show))
+        .route("/ui/report", get(READ_CHECKS, report::show))
         .route("/ui/catalog", get(READ_CHECKS, catalog::show))
         .route("/ui/badge.svg", get(READ_CHECKS, badge::of_visible))
         .route("/ui/changes", get(READ_CHECKS, changes))
         .route("/ui/recheck", on(Method::POST, PROBE, action::recheck))
         .route("/ui/maintenance", on(Method::POST, WRITE_SERVICES, action::maintain))
         .route("/ui/acknowledgement", on(Method::POST, WRITE_CHECKS, action::acknowledge))
+        .route("/ui/note", on(Method::POST, WRITE_CHECKS.logged(), action::note))
 }
 
 /// The routes for everybody.

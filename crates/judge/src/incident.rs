@@ -23,6 +23,7 @@
 //! **What is kept**
 //!
 //! - `record`: an [`Incident`] and its [`Member`]s, as they are stored.
+//! - `journal`: what is added to an incident for the post-mortem.
 //! - `history`: all incidents. It assigns groups to them, and closes and forgets them.
 //! - `acknowledgement`: who deals with which services, until they get worse.
 //!
@@ -59,6 +60,7 @@ mod foundation;
 mod grouping;
 mod history;
 mod impact;
+mod journal;
 mod likeness;
 mod membership;
 mod outages;
@@ -85,13 +87,14 @@ pub use self::{
     fact::{Fact, Kind as FactKind},
     firing::Agreement,
     foundation::{Foundation, Reliance, Role},
-    history::History,
+    history::{History, KEPT_DAYS},
     impact::sort_worst_first,
+    journal::{Event, EventKind, MAX_REMARKS, RECENT_CHANGE},
     phrase::list,
     place::{Place, Symptom, Trace},
-    published::{Outline, ServiceFailure, ServiceState, ServiceStates},
-    record::{Entry, Incident, Member, Step},
-    sample::Sample,
+    published::{Loss, Outline, ServiceFailure, ServiceState, ServiceStates},
+    record::{Entry, Incident, Member, Remark, Step, Topic},
+    sample::{Change, Sample},
     stated::{StatedCause, StatedFailure, StatedVerdict},
     surroundings::{Neighbour, PlaceReport},
 };

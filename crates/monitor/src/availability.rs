@@ -1,15 +1,18 @@
-//! How long each service has been up and down, over the last 30 days.
+//! The availability of each service. The web page, the status page, badges, the metrics and reports all read it here.
+//!
+//! Time in which the verdict on a service pages counts as down, by the share that fails. The ledger has that for the last
+//! 30 days, with the `outages` behind it. Days that are over go to the `archive`, and a `report` reads both.
 //!
 //! Times are counted in the seconds for which the daemon has been running ([`uptime`]), so that time
 //! without a daemon is neither up nor down, and a restart adds nothing to the [`history`] of any service.
 //!
 //! A history takes at most 1.2 KB, and outlives its service's last instance by 30 days.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 
-use rollcall_judge::service::Condition;
+use rollcall_judge::incident::{Loss, Millis};
 use rollcall_model::{
     ServiceName,
     clock::{self, Timestamp},
@@ -17,14 +20,27 @@ use rollcall_model::{
 };
 use rollcall_runtime::housekeeping;
 
+mod archive;
 mod file;
 mod history;
+mod outages;
+mod report;
 #[cfg(test)]
 mod tests;
 mod uptime;
 
-use history::History;
-use uptime::{HOUR, Uptime};
+use self::{
+    archive::{Archive, Day},
+    history::{History, Point},
+    outages::{Losing, Outages},
+    uptime::{HOUR, Uptime},
+};
+pub use self::{
+    archive::{ServiceInfo, ServiceInfos},
+    outages::Outage,
+    report::{Report, ServiceReport},
+};
+use crate::{checks::CheckTable, incidents::IncidentState};
 
 /// Of how many services without instances the history is kept, in case they come back.
 const MAX_ABSENT: usize = 10_000;
@@ -34,6 +50,12 @@ const TICK: Duration = Duration::from_secs(1);
 
 /// How often the file is written. After a crash, the time since is unknown.
 const SAVE_EVERY: Duration = Duration::from_secs(60);
+
+/// By how many seconds a loss is dated back at most.
+const MAX_BACKDATING: u32 = 600;
+
+/// How long after its end a day is archived. No loss can be dated back into it then.
+const ARCHIVE_AFTER: Millis = 15 * 60_000;
 
 /// A time span that ends now. It consists of buckets that are aligned to UTC, the last of which is
 /// not over yet.
@@ -73,6 +95,13 @@ pub struct Bucket {
     pub unknown: u32,
 }
 
+/// The seconds in which a service has had a verdict, and the part of them that counts against it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Times {
+    pub observed: u32,
+    pub down: u32,
+}
+
 /// The availability of all services. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Availability(Arc<Mutex<Ledger>>);
@@ -81,16 +110,79 @@ pub struct Availability(Arc<Mutex<Ledger>>);
 struct Ledger {
     uptime: Uptime,
     services: BTreeMap<ServiceName, History>,
+    /// The running time when this process started, and the totals then. Its counters begin there: a crash sets the totals
+    /// back, which Prometheus would take for a counter that has begun anew and has grown by all of them.
+    started: u32,
+    at_start: BTreeMap<ServiceName, Point>,
+    outages: Outages,
+    /// Whether `outages` is complete. Releases up to 0.4.0 have kept only incidents.
+    has_outages: bool,
+    /// When the daemon first counted.
+    began: Option<Millis>,
+    /// `None` without a data directory.
+    archive: Option<Archive>,
+    /// The running time up to which the days have their files.
+    archived: u32,
+}
+
+/// The labels and objectives that services have now.
+pub fn infos(check_table: &CheckTable, present: &IncidentState) -> ServiceInfos {
+    let mut infos = ServiceInfos::new();
+    for (service, profile) in present.profiles.iter() {
+        infos.entry(service.clone()).or_default().labels = profile.labels.clone();
+    }
+    for (service, objective) in check_table.objectives() {
+        let highest = &mut infos.entry(service.shared()).or_default().objective;
+        *highest = Some(highest.map_or(objective, |known| known.max(objective)));
+    }
+    infos
+}
+
+impl Ledger {
+    /// Whether the daemon has run on a day at a time that the day's file lacks.
+    fn has_unarchived_time(&self, day: Day) -> bool {
+        let hours = day.hours();
+        self.uptime.at(hours.end) > self.uptime.at(hours.start).max(self.archived)
+    }
+
+    /// The first day that is due for the archive.
+    fn next_to_archive(&self, now: Timestamp) -> Option<Day> {
+        let days = self.uptime.hours().iter().map(|(hour, _)| Day::of(hour * HOUR * 1000));
+        let mut over = days.take_while(|day| day.period().end + ARCHIVE_AFTER <= now.millis());
+        over.find(|day| self.has_unarchived_time(*day))
+    }
+
+    /// Stops counting for the services that are not present, and forgets the oldest of too many.
+    fn follow_absent(&mut self, edges: &[u32]) {
+        let mut absent = Vec::new();
+        for (service, history) in
+            self.services.iter_mut().filter(|(_, history)| !history.is_present)
+        {
+            history.enter(None, self.uptime.seconds(), edges);
+            absent.push((history.changed(), service.clone()));
+        }
+        absent.sort_unstable();
+        for (_, service) in &absent[..absent.len().saturating_sub(MAX_ABSENT)] {
+            self.services.remove(service);
+            self.at_start.remove(service);
+        }
+    }
 }
 
 impl Availability {
-    /// Continues from the file in a data directory. Blocks.
+    /// Continues from the files in a data directory. Blocks.
     pub(super) fn load(&self, directory: &Path) {
-        *self.0.lock() = file::load(&file::at(directory));
+        let archive = Some(Archive::in_data_directory(directory));
+        *self.0.lock() = Ledger { archive, ..file::load(&file::at(directory)) };
     }
 
-    /// Counts the running time, and saves the file in a data directory, until `stop`.
-    pub(super) async fn keep(&self, directory: &Path, stop: &CancellationToken) {
+    /// Counts the running time, and saves the files in a data directory, until `stop`.
+    pub(super) async fn keep(
+        &self,
+        directory: &Path,
+        infos: impl Fn() -> ServiceInfos + Clone + Send + 'static,
+        stop: &CancellationToken,
+    ) {
         let counting = async {
             loop {
                 let is_empty = self.0.lock().services.is_empty();
@@ -99,50 +191,103 @@ impl Availability {
             }
         };
         let (file, own) = (file::at(directory), self.clone());
-        let saving = file.save_every(SAVE_EVERY, stop, move |to| file::save(&own, to));
+        let saving = file.save_every(SAVE_EVERY, stop, move |to| {
+            let archived = own.archive(clock::now(), infos);
+            file::save(&own, to).and(archived)
+        });
         tokio::join!(stop.run_until_cancelled(counting), saving);
+    }
+
+    /// Writes the days that are over to the archive. Blocks.
+    fn archive(&self, now: Timestamp, infos: impl Fn() -> ServiceInfos) -> io::Result<()> {
+        loop {
+            let ledger = self.0.lock();
+            let due = ledger.next_to_archive(now).filter(|_| ledger.has_outages);
+            let Some((day, archive)) = due.zip(ledger.archive.clone()) else { return Ok(()) };
+            // Samples wait for the ledger, so it is held neither for the check table nor for the disk.
+            drop(ledger);
+            let infos = infos();
+            let record = self.0.lock().record_of(day, &infos);
+            if !record.services.is_empty() {
+                archive.write(day, &record)?;
+            }
+            let ledger = &mut *self.0.lock();
+            ledger.archived = ledger.uptime.at(day.hours().end);
+        }
     }
 
     /// Counts the time since the last call, in which all services stayed as they were.
     pub fn advance(&self, now: Timestamp) {
-        let Ledger { uptime, services, .. } = &mut *self.0.lock();
+        let Ledger { uptime, services, at_start, outages, began, .. } = &mut *self.0.lock();
+        began.get_or_insert(now.millis());
         if uptime.advance(now) {
             let oldest = uptime.oldest();
             services.retain(|_, history| history.is_present || history.changed() > oldest);
+            at_start.retain(|service, _| services.contains_key(service));
             for history in services.values_mut() {
                 history.forget_before(oldest);
+            }
+            if uptime.is_full() {
+                outages.forget_before(uptime.first_hour().unwrap_or_default());
             }
         }
     }
 
-    /// Takes these as the conditions from now on, and all other services as absent.
-    pub(crate) fn record(&self, now: Timestamp, conditions: Vec<(ServiceName, Condition)>) {
-        let Ledger { uptime, services, .. } = &mut *self.0.lock();
-        let (at, present) = (uptime.seconds(), conditions.len());
-        let starts = Window::ALL.into_iter().flat_map(|window| window.starts(now));
-        let mut edges: Vec<_> = starts.map(|hour| uptime.at(hour)).collect();
-        edges.sort_unstable();
-        edges.dedup();
-        for history in services.values_mut() {
+    /// Takes these as the losses from now on, and all other services as absent. A service whose time does not count has
+    /// none, and one that is up has the default.
+    pub(crate) fn record(
+        &self,
+        now: Timestamp,
+        losses: Vec<(ServiceName, Option<Loss>)>,
+        incidents: &IncidentState,
+    ) {
+        let ledger = &mut *self.0.lock();
+        if !std::mem::replace(&mut ledger.has_outages, true) {
+            ledger.outages = Outages::of_incidents(&incidents.history);
+        }
+        let at = ledger.uptime.seconds();
+        let present = losses.len();
+        let edges = ledger.uptime.edges();
+        for history in ledger.services.values_mut() {
             history.is_present = false;
         }
-        for (service, condition) in conditions {
-            let history = services.entry(service).or_insert_with(|| History::new(at));
+        for (service, loss) in losses {
+            let history =
+                ledger.services.entry(service.clone()).or_insert_with(|| History::new(at));
             history.is_present = true;
-            history.enter(condition, at, &edges);
+            let Some(Loss { percent: percent @ 1.., since }) = loss else {
+                history.enter(loss.map(|loss| loss.percent), at, &edges);
+                continue;
+            };
+            let late = now.since(Timestamp::from_millis(since)).as_secs();
+            let late = u32::try_from(late).unwrap_or(u32::MAX).min(MAX_BACKDATING);
+            let from = history.start_of(percent, at.saturating_sub(late).max(ledger.started), at);
+            history.enter(Some(percent), from, &edges);
+            let losing = Losing {
+                since: now.millis() - Millis::from(at - from) * 1000,
+                down_before: history.at(from).down,
+                failure: incidents.services.failure(service.as_str()),
+            };
+            ledger.outages.follow(service.shared(), losing);
         }
-        if services.len() == present {
-            return;
+        if ledger.services.len() > present {
+            ledger.follow_absent(&edges);
         }
-        let mut absent = Vec::new();
-        for (service, history) in services.iter_mut().filter(|(_, history)| !history.is_present) {
-            history.enter(Condition::Unknown, at, &edges);
-            absent.push((history.changed(), service.clone()));
-        }
-        absent.sort_unstable();
-        for (_, service) in &absent[..absent.len().saturating_sub(MAX_ABSENT)] {
-            services.remove(service);
-        }
+        ledger.outages.update(now.millis(), |service| {
+            let history = ledger.services.get(&service.parse::<ServiceName>().ok()?)?;
+            Some((history.at(at).down, history.loss() > Some(0)))
+        });
+    }
+
+    /// The times of the present services since this process started. Both only grow.
+    pub fn counters(&self) -> Vec<(ServiceName, Times)> {
+        let ledger = self.0.lock();
+        let present = ledger.services.iter().filter(|(_, history)| history.is_present);
+        let counter = |(service, history): (&ServiceName, &History)| {
+            let start = ledger.at_start.get(service).copied().unwrap_or_default();
+            (service.clone(), history.at(ledger.uptime.seconds()).since(start))
+        };
+        present.map(counter).collect()
     }
 
     /// For how many seconds a service has ever been up or down. This clock stands while the daemon is

@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+mod change_log;
 mod changes;
 mod check;
 pub mod checkpoint;
@@ -43,6 +44,7 @@ use crate::{
     notices::Warnings, recording::Recorder, state::ClassState, uplink::Uplink,
 };
 use arcstr::ArcStr;
+pub use change_log::ChangeLog;
 pub use changes::Changes;
 use changes::Notifier;
 pub use check::{Check, Shape};
@@ -249,6 +251,7 @@ pub struct CheckTable {
     warnings: Mutex<Arc<Warnings>>,
     outbox: Outbox,
     latencies: Latencies,
+    change_log: Arc<ChangeLog>,
     recorder: Recorder,
 }
 
@@ -258,6 +261,7 @@ impl CheckTable {
     pub fn new(remembered: Checkpoint, commands: CommandSenders) -> Self {
         let state = State::new(remembered.maintenance().clone());
         Self {
+            change_log: Arc::clone(&state.change_log),
             state: RwLock::new(state),
             is_first_run: Mutex::new(remembered.is_empty()),
             remembered: Mutex::new(remembered),
@@ -273,6 +277,22 @@ impl CheckTable {
             latencies: Latencies::default(),
             recorder: Recorder::default(),
         }
+    }
+
+    #[doc(hidden)]
+    pub fn change_log(&self) -> &ChangeLog {
+        &self.change_log
+    }
+
+    /// The objective of each class of checks. A hub does not know those of the checks behind its verdicts.
+    pub(crate) fn objectives(&self) -> Vec<(ServiceName, f64)> {
+        let state = self.state.read();
+        let objectives = state.classes().filter_map(|(service, _, entry)| {
+            let instance = state.instances.of(service).next()?;
+            let objective = entry.definition.upgrade()?.slo_objective;
+            (!discovered::has_stated_verdict(instance.meta())).then(|| (service.clone(), objective))
+        });
+        objectives.collect()
     }
 
     /// Replaces the saved state from which checks registered from now on continue. What is in

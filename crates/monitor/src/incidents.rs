@@ -17,12 +17,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 pub mod acknowledgements;
+mod journal;
 pub mod rechecks;
 mod standby;
 
 use rollcall_judge::{
     incident::{
-        Acknowledgement, Coverage, History, Incident, Sample, ServiceState, ServiceStates,
+        Acknowledgement, Coverage, History, Incident, Remark, Sample, ServiceState, ServiceStates,
         dependencies::Problem,
     },
     page::Page,
@@ -141,6 +142,8 @@ pub struct Incidents {
     /// When the last sample began. It is kept apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
     storage: Arc<acknowledgements::Storage>,
+    /// The notifications that go into the journals with the next sample.
+    deliveries: Arc<Mutex<Vec<Remark>>>,
     pub mutes: Mutes,
     /// Whether there are services that this daemon cannot see, so that an unknown name is no problem.
     pub is_partial: bool,
@@ -209,7 +212,14 @@ impl Incidents {
         let last = self.present();
         let adopted = self.adopted.borrow().clone();
         let mut history = History::clone(adopted.as_ref().unwrap_or(&last.history));
-        let findings = history.observe(sample, clock::now().millis(), is_warming_up);
+        let now = clock::now().millis();
+        if adopted.is_some() {
+            history.keep_past_of(&last.history, now);
+        }
+        for remark in std::mem::take(&mut *self.deliveries.lock()) {
+            history.add_notification(remark);
+        }
+        let findings = history.observe(sample, now, is_warming_up);
         profiles::override_labels(&mut profiles, history.labels_of_pages());
         let mut problems = findings.problems;
         if self.is_partial {
@@ -249,6 +259,7 @@ impl Incidents {
     fn publish_sampled(&self, mut new: IncidentState) {
         self.present.send_if_modified(|present| {
             new.acknowledgements = Arc::clone(&present.acknowledgements);
+            new.transcribe();
             replace(present, new)
         });
     }

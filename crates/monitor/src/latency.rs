@@ -4,7 +4,7 @@
 //! their service once a minute. Only probes that passed count: the time of a refused connection or
 //! of a timeout says nothing about the speed of a service.
 //!
-//! The history is saved every 15 minutes and at shutdown.
+//! The history is saved every 15 minutes and at shutdown. The last hour is also kept by `minutes`, with the failed probes.
 
 use std::{
     collections::BTreeMap,
@@ -32,8 +32,12 @@ use super::{
 };
 
 mod file;
+mod minutes;
 #[cfg(test)]
 mod tests;
+
+use self::minutes::Hour;
+pub use self::minutes::Minute;
 
 /// Of how many services the latency is kept. Each takes at most 82 buckets of 24 bytes.
 const MAX_SERVICES: usize = 10_000;
@@ -50,6 +54,8 @@ pub(crate) struct Pending {
     probes: AtomicU64,
     total: AtomicU64,
     slowest: AtomicU64,
+    /// The number of probes that have failed meanwhile.
+    failures: AtomicU64,
 }
 
 /// A number of probes and their durations.
@@ -62,7 +68,10 @@ pub struct Summary {
 
 /// The latency of all services.
 #[derive(Debug, Default)]
-pub struct Latencies(Mutex<Services>);
+pub struct Latencies {
+    services: Mutex<Services>,
+    last_hours: Mutex<BTreeMap<ServiceName, Box<Hour>>>,
+}
 
 type Services = BTreeMap<ServiceName, History>;
 
@@ -86,6 +95,10 @@ impl Pending {
             self.slowest.fetch_max(nanos, Relaxed);
         }
         self.probes.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn add_failure(&self) {
+        self.failures.fetch_add(1, Relaxed);
     }
 
     fn take(&self) -> Option<Summary> {
@@ -139,7 +152,7 @@ fn hours(window: Window, now: Timestamp) -> impl Iterator<Item = i32> {
 impl Latencies {
     /// Adds probes to the current bucket of each window.
     fn add(&self, service: &ServiceName, summary: Summary, now: Timestamp) {
-        let mut services = self.0.lock();
+        let mut services = self.services.lock();
         if services.len() >= MAX_SERVICES && !services.contains_key(service) {
             return;
         }
@@ -155,7 +168,8 @@ impl Latencies {
 
     /// Drops the services without a probe for 30 days, or for 24 hours if their room is needed.
     fn forget(&self, now: Timestamp) {
-        let mut services = self.0.lock();
+        self.last_hours.lock().retain(|_, hour| !hour.is_empty(now));
+        let mut services = self.services.lock();
         let window = if services.len() >= MAX_SERVICES { Window::Day } else { Window::Month };
         let first = hours(window, now).next().unwrap_or_default();
         services.retain(|_, [day, ..]| day.last().is_some_and(|latest| latest.hour >= first));
@@ -168,7 +182,7 @@ impl Latencies {
         window: Window,
         now: Timestamp,
     ) -> Vec<(Timestamp, Summary)> {
-        let services = self.0.lock();
+        let services = self.services.lock();
         let mut all = services.get(service).into_iter().flatten().zip(Window::ALL);
         let kept = all.find(|(_, of)| *of == window).map_or(&[][..], |(kept, _)| kept.as_slice());
         let bucket = |hour: i32| {
@@ -179,12 +193,28 @@ impl Latencies {
         hours(window, now).map(bucket).collect()
     }
 
+    /// The last sixty minutes with their starts, oldest first. There are none if the service has had no probe.
+    pub fn minutes(&self, service: &ServiceName, now: Timestamp) -> Vec<(Timestamp, Minute)> {
+        self.last_hours.lock().get(service).map(|hour| hour.minutes(now)).unwrap_or_default()
+    }
+
     /// Takes over what the classes of an instance have counted.
     pub fn collect(&self, instance: InstanceRef<'_>, now: Timestamp) {
         let checks = instance.checks().iter();
         for check in checks.filter(|check| check.definition.probe.probe_type().is_probed()) {
-            if let Some(summary) = check.class.slot.latency.take() {
+            let pending = &check.class.slot.latency;
+            let passed = pending.take();
+            let failed = pending.failures.swap(0, Relaxed);
+            if passed.is_none() && failed == 0 {
+                continue;
+            }
+            if let Some(summary) = passed {
                 self.add(&check.service, summary, now);
+            }
+            let mut hours = self.last_hours.lock();
+            if hours.len() < MAX_SERVICES || hours.contains_key(&check.service) {
+                let hour = hours.entry(check.service.clone()).or_default();
+                hour.add(passed.unwrap_or_default(), failed, now);
             }
         }
     }
@@ -204,7 +234,7 @@ fn begin(buckets: &mut Vec<Bucket>, new: Bucket, window: Window, now: Timestamp)
 pub async fn run(check_table: Arc<CheckTable>, directory: PathBuf, stop: CancellationToken) {
     let (latencies, file) = (check_table.latencies(), file::at(&directory));
     let saved = blocking(move || file::load(&file::at(&directory))).await;
-    latencies.0.lock().extend(saved);
+    latencies.services.lock().extend(saved);
     let mut saved_at = Instant::now();
     loop {
         let is_last = stop.run_until_cancelled(housekeeping::tick(COLLECT_EVERY)).await.is_none();

@@ -104,6 +104,8 @@ pub struct Notices {
     pub expiries: BTreeSet<Millis>,
     /// The services that have presented a certificate since the daemon started.
     pub certified: BTreeSet<ArcStr>,
+    /// Those of them whose latest certificate has expired or is rejected.
+    pub rejected: BTreeSet<ArcStr>,
     /// The services with a check that has no present result.
     pub unheard: BTreeSet<ArcStr>,
     /// The services whose warning is not due at this moment, but is not known to be over either.

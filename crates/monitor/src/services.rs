@@ -31,9 +31,9 @@ mod sampler;
 mod tests;
 
 use rollcall_judge::{
-    incident::{Millis, ServiceStates, sample::Routing},
+    incident::{Loss, Millis, ServiceFailure, ServiceStates, sample::Routing},
     page::timing::has_passed,
-    service::{Health, Verdict},
+    service::{Condition, Health, Verdict},
 };
 use rollcall_model::{
     ServiceName,
@@ -53,7 +53,7 @@ use self::{
     sampler::{Context, Sampler, Snapshot},
 };
 use super::{
-    availability::Availability,
+    availability::{Availability, ServiceInfos},
     incidents::{Incidents, Input, TICK},
     mutes::Windows,
     profiles::LabelKeys,
@@ -85,6 +85,27 @@ impl Service {
     pub(crate) fn public_verdict(&self) -> Verdict {
         let Self { health, public, is_out_of_sight } = self;
         if *is_out_of_sight { Verdict::default() } else { health.public_verdict(*public) }
+    }
+
+    /// What it loses of its availability, with its `failure` if it has one. `None` if its time does not count.
+    fn loss(&self, failure: Option<&ServiceFailure>, now: Millis) -> Option<Loss> {
+        let condition = self.public_verdict().condition;
+        if matches!(condition, Condition::Unknown | Condition::Maintenance) {
+            return None;
+        }
+        // A hub shows a workload without any pod as down before it is sure of an outage.
+        let is_shown_down = condition == Condition::Down && self.health.is_down();
+        let judged = failure.and_then(|failure| failure.loss);
+        Some(match judged {
+            _ if is_shown_down => {
+                Loss { percent: 100, since: judged.map_or(now, |loss| loss.since) }
+            }
+            // The public is spared what fails in an announced window, and a certificate that is still valid.
+            Some(loss) if self.public.pages() => {
+                Loss { percent: loss.percent.min(self.public.failing_percent()), ..loss }
+            }
+            Some(_) | None => Loss::default(),
+        })
     }
 }
 
@@ -189,10 +210,16 @@ impl Services {
         .await;
     }
 
-    /// Counts the running time, and saves the histories in a data directory, until `stop`.
-    pub async fn keep(&self, directory: &Path, stop: &CancellationToken) {
+    /// Counts the running time, and saves the histories in a data directory, until `stop`. `infos` gives what is archived
+    /// with each day.
+    pub async fn keep(
+        &self,
+        directory: &Path,
+        infos: impl Fn() -> ServiceInfos + Clone + Send + 'static,
+        stop: &CancellationToken,
+    ) {
         let saving = self.status_page.save(directory, stop);
-        tokio::join!(biased; saving, self.availability.keep(directory, stop));
+        tokio::join!(biased; saving, self.availability.keep(directory, infos, stop));
     }
 
     /// Samples a population again and again. Never returns.
@@ -294,12 +321,14 @@ impl Services {
     /// Adds the last sample to the availability and to the status page. Blocks.
     pub fn record(&self, incidents: &Incidents, now: Timestamp) {
         let sampled = self.sampled();
-        let conditions = sampled.iter().filter_map(|(name, service)| {
-            Some((ServiceName::try_from(name.clone()).ok()?, service.public_verdict().condition))
+        let present = incidents.present();
+        let losses = sampled.iter().filter_map(|(name, service)| {
+            let loss = service.loss(present.services.failure(name), now.millis());
+            Some((ServiceName::try_from(name.clone()).ok()?, loss))
         });
         self.availability.advance(now);
-        self.availability.record(now, conditions.collect());
-        self.status_page.update(None, self, &incidents.present().services, now);
+        self.availability.record(now, losses.collect(), &present);
+        self.status_page.update(None, self, &present.services, now);
     }
 
     fn windows(&self, incidents: &Incidents) -> Windows {

@@ -57,7 +57,7 @@ pub struct Settings {
     /// every value is a label value in every scrape.
     pub metadata_labels: Vec<String>,
     /// Offer `rollcall_probe_duration_seconds` as a native histogram too, to scrapers that prefer
-    /// protobuf. Prometheus then drops its `_bucket` series, which the shipped rules and dashboards
+    /// protobuf. Prometheus then drops its `_bucket` series, which the shipped rules and the heat map
     /// use, unless the scrape job has `always_scrape_classic_histograms: true`.
     pub native_histograms: bool,
     /// Export only about what the shipped rules and the first screen of each dashboard need: a third

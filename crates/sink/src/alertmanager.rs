@@ -40,6 +40,7 @@ mod tests;
 mod triggers;
 mod warnings;
 
+use rollcall_judge::alarm::Alarm;
 use rollcall_model::clock;
 use rollcall_monitor::{authority::Authority, events::Subscription, incidents::Incidents};
 use rollcall_outbound::http::Client;
@@ -55,7 +56,11 @@ use self::{
     peer::Peer,
     receipts::Receipts,
 };
-use super::{delivery::Notification as _, observed::Observed};
+use super::{
+    delivery::Notification as _,
+    observed::Observed,
+    witness::{News, Witness},
+};
 
 /// The file of firing alerts within the data directory, so that they can be resolved after a restart.
 const FILE: &str = "alerts.json";
@@ -91,13 +96,33 @@ impl Alerter {
         };
         let contacting =
             join_all(peers.iter().map(|peer| join(peer.contact(), self.reconcile(peer))));
-        let delivering = join_all(peers.iter().map(|peer| peer.delivery.run(peer, &closed)));
+        let delivering = join_all(peers.iter().map(|peer| self.deliver(peer, &closed)));
         tokio::join!(evaluating, delivering, closed.run_until_cancelled(contacting));
         // After a reload, the rules must not stand down for alerts that nobody repeats.
         let own = &self.metrics;
         for gauges in [&own.alert_delivered, &own.alert_start, &own.alerts_direct, &own.alerts] {
             gauges.reset();
         }
+    }
+
+    async fn deliver(&self, peer: &Peer, closed: &CancellationToken) {
+        // Only the beginning of a page is news. Tickets are one for each target, and would fill the journal.
+        let news_of = |alert: &Alert| {
+            let is_page = [alert::CHECK_DOWN, alert::NODE_LOST]
+                .contains(&label(&alert.labels, "alertname"))
+                && alert.severity() == "critical";
+            let is_new = is_page
+                && !alert.is_end()
+                && !peer.delivery.outbox().has_accepted(&alert.subject());
+            is_new.then(|| News {
+                service: label(&alert.labels, "service_name").into(),
+                alarm: Alarm::Page,
+                is_update: alert.labels.contains_key(alert::NOW_DOWN),
+            })
+        };
+        let receiver =
+            Witness { receiver: peer, name: "Alertmanager", incidents: &self.incidents, news_of };
+        peer.delivery.run(&receiver, closed).await;
     }
 
     /// Looks for [`orphans`] now and then. Only the alerts of an authority last long enough to need that.

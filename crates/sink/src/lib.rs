@@ -25,5 +25,6 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 pub mod webhook;
+mod witness;
 
 pub use config::{AlertingConfig, AlertmanagerConfig, Hook, WebhookConfig};

@@ -65,6 +65,7 @@ use super::{
     delivery::{Delivery, Receiver},
     observed::{Observed, SURVEY_EVERY},
     stall::{self, Stall},
+    witness::Witness,
 };
 
 /// The task of one webhook with a format.
@@ -108,6 +109,9 @@ impl Announcer {
         receiver: &impl Receiver<Message>,
         stop: &CancellationToken,
     ) {
+        let name = &self.audience.name.clone();
+        let incidents = &self.incidents.clone();
+        let receiver = &Witness { receiver, name, incidents, news_of: Message::news };
         let following = stop.run_until_cancelled(self.follow(delivery));
         // In this order, so that the outbox is revised after a start or a stall before any of it is sent.
         tokio::join!(biased; following, delivery.run(receiver, stop));

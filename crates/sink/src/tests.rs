@@ -1,13 +1,15 @@
 //! Worlds of pages: a daemon with default settings, or a cluster of three, watches a fleet on paused time. A seed makes a `script` of
 //! what truly happens, `play` runs the real scheduler, judges and senders on it, and the `oracle` says which
 //! pages were due, as `reminders` does for the reminders of a chat, and `teams` for receivers that have services of
-//! their own. In the worlds of `blind_spots`, it is the daemon that fails.
+//! their own. In the worlds of `blind_spots`, it is the daemon that fails. Those of `availability` ask what
+//! each outage has cost.
 //!
 //! ```text
 //! WORLD_SEEDS=1000 cargo test -p rollcall-sink -- tests:: --skip ::tests::
 //! WORLD_SEED=123   cargo test -p rollcall-sink tests::no_world
 //! ```
 
+mod availability;
 mod blind_spots;
 mod jobs;
 mod lookout;

@@ -147,8 +147,9 @@ pub(crate) struct CheckEntry {
     /// Default: true for `grpc`, and for `http` with a read-only method or `keep_alive`, if more than
     /// one failure in a row is needed for critical.
     pub(crate) tripwire: Option<bool>,
-    /// The share of time in which the check should succeed, for the error budget. Between 0 and 1,
-    /// written as `99%` or 0.99. Burning the budget pages only if this is set. Default: 0.99.
+    /// The availability that the service should have, for its error budget and reports; the highest of
+    /// its checks counts. Between 0 and 1, written as `99%` or 0.99. Burning the budget pages only if
+    /// this is set. Default: 0.99.
     pub(crate) slo_objective: Option<Objective>,
     /// Confirms that an interval below one second is intended, which turns off the warning about
     /// it. Default: false.

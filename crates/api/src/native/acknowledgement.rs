@@ -1,4 +1,4 @@
-//! Acknowledging an incident or some of its services, for the API and the web page.
+//! Acknowledging an incident or some of its services, and adding notes to it, for the API and the web page.
 //!
 //! An acknowledgement belongs to those of its services that follow no other of them, since only they page. It takes
 //! write on all of these to change it, and read to see it.
@@ -24,7 +24,7 @@ use crate::{
     auth::{Caller, rule::WRITE_CHECKS},
     error::{ApiError, ApiResult},
     request::ApiRequest,
-    route::{Methods, put},
+    route::{Methods, on, put},
     view::DaemonView,
 };
 
@@ -68,11 +68,22 @@ pub(super) fn methods() -> Methods {
     put(WRITE_CHECKS.logged(), set).on(Method::DELETE, WRITE_CHECKS.logged(), remove)
 }
 
+pub(super) fn notes() -> Methods {
+    on(Method::POST, WRITE_CHECKS.logged(), post_note)
+}
+
 async fn set(Path(id): Path<String>, asked: ApiRequest, body: Bytes) -> ApiResult<Json<Receipt>> {
-    let draft = if body.is_empty() { Ok(Draft::default()) } else { serde_json::from_slice(&body) };
-    let draft = draft
-        .map_err(|error| ApiError::bad(format!("cannot read the acknowledgement: {error}")))?;
+    let draft = Draft::read(&body, "acknowledgement")?;
     Ok(Json(acknowledge(&asked.app.view, &asked.caller, &id, draft).await?))
+}
+
+async fn post_note(
+    Path(id): Path<String>,
+    asked: ApiRequest,
+    body: Bytes,
+) -> ApiResult<Json<Acknowledgement>> {
+    let draft = Draft::read(&body, "note")?;
+    Ok(Json(add_note(&asked.app.view, &asked.caller, &id, draft).await?))
 }
 
 async fn remove(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<()>> {
@@ -83,23 +94,35 @@ pub(crate) async fn acknowledge(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
-    Draft { by, note }: Draft,
+    draft: Draft,
 ) -> ApiResult<Receipt> {
     view.incidents.catch_up().await;
     let present = view.incidents.present();
     let scope = to_change(view, caller, &present, id)?;
-    let by = if caller.is_checked() {
-        caller.name().map(|name| name.chars().take(MAX_BY).collect())
-    } else {
-        by.filter(|name| !name.trim().is_empty())
-    };
-    let (by, note) = (by.as_deref().unwrap_or(ANONYMOUS), note.unwrap_or_default());
+    let by = draft.author(caller);
+    let note = draft.note.unwrap_or_default();
     let given =
-        view.incidents.acknowledge((scope.incident, scope.only.as_ref()), by, &note).await?;
+        view.incidents.acknowledge((scope.incident, scope.only.as_ref()), &by, &note).await?;
     let all = visible(view, caller, &present, scope.incident).into_iter();
     let earlier = all.filter(|it| !it.has_author_of(&given) && scope.is_touched_by(it));
     let earlier = earlier.map(Acknowledgement::of).collect();
     Ok(Receipt { given: Acknowledgement::of(&given), earlier })
+}
+
+/// Adds a note to the timeline of an incident, which may have ended.
+pub(crate) async fn add_note(
+    view: &DaemonView,
+    caller: &Caller,
+    id: &str,
+    draft: Draft,
+) -> ApiResult<Acknowledgement> {
+    view.incidents.catch_up().await;
+    let present = view.incidents.present();
+    let scope = to_write(view, caller, &present, id)?;
+    let part = scope.incident.restricted(|name| scope.has(name)).unwrap_or_default();
+    let by = draft.author(caller);
+    let text = draft.note.unwrap_or_default();
+    Ok(Acknowledgement::of(&view.incidents.add_note(scope.incident, &part, &by, &text).await?))
 }
 
 pub(crate) async fn withdraw(view: &DaemonView, caller: &Caller, id: &str) -> ApiResult<()> {
@@ -124,7 +147,22 @@ pub(crate) fn visible<'a>(
     coverage.touching(incident).filter(|_| !incident.is_closed).filter(may_see).collect()
 }
 
+/// What an id stands for, if the caller may acknowledge that now.
 fn to_change<'a>(
+    view: &DaemonView,
+    caller: &Caller,
+    present: &'a IncidentState,
+    id: &str,
+) -> ApiResult<Scope<'a>> {
+    let scope = to_write(view, caller, present, id)?;
+    if scope.has_ended() {
+        return Err(ApiError::new(StatusCode::CONFLICT, format!("incident {id:?} has ended")));
+    }
+    Ok(scope)
+}
+
+/// What an id stands for, if the caller has write on that.
+fn to_write<'a>(
     view: &DaemonView,
     caller: &Caller,
     present: &'a IncidentState,
@@ -144,10 +182,25 @@ fn to_change<'a>(
         ApiError::not_found(format!("unknown incident {id:?}, and no service of that name fails"))
     })?;
     scope.roots().try_for_each(|name| caller.require_owning(view, name))?;
-    if scope.has_ended() {
-        return Err(ApiError::new(StatusCode::CONFLICT, format!("incident {id:?} has ended")));
-    }
     Ok(scope)
+}
+
+impl Draft {
+    /// Reads the body of a request about this `subject`. It may be empty.
+    fn read(body: &[u8], subject: &str) -> ApiResult<Self> {
+        let draft =
+            if body.is_empty() { Ok(Self::default()) } else { serde_json::from_slice(body) };
+        draft.map_err(|error| ApiError::bad(format!("cannot read the {subject}: {error}")))
+    }
+
+    fn author(&self, caller: &Caller) -> String {
+        let by = if caller.is_checked() {
+            caller.name().map(|name| name.chars().take(MAX_BY).collect())
+        } else {
+            self.by.clone().filter(|name| !name.trim().is_empty())
+        };
+        by.unwrap_or_else(|| ANONYMOUS.to_owned())
+    }
 }
 
 impl<'a> Scope<'a> {
@@ -185,7 +238,7 @@ impl<'a> Scope<'a> {
         self.services().filter(move |name| !follows(name)).map(ArcStr::as_str)
     }
 
-    fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.services().all(|name| self.incident.services[name].ended.is_some())
     }
 
@@ -193,9 +246,9 @@ impl<'a> Scope<'a> {
         self.services().any(|name| given.covers(self.incident, name))
     }
 
-    /// Whether the caller can acknowledge it now.
-    pub(crate) fn is_offered(&self, view: &DaemonView, caller: &Caller) -> bool {
-        !self.has_ended() && self.roots().all(|it| caller.require_owning(view, it).is_ok())
+    /// Whether the caller may acknowledge it, and add notes to it.
+    pub(crate) fn is_writable(&self, view: &DaemonView, caller: &Caller) -> bool {
+        self.roots().all(|it| caller.require_owning(view, it).is_ok())
     }
 }
 

@@ -7,7 +7,7 @@ use arcstr::ArcStr;
 use axum::{Json, extract::Path};
 use serde::{Deserialize, Serialize};
 
-use rollcall_judge::incident::{self, Member, Millis};
+use rollcall_judge::incident::{self, Event, EventKind, Member, Millis, Topic};
 use rollcall_model::clock::{self, Timestamp};
 use rollcall_monitor::incidents::IncidentState;
 
@@ -16,6 +16,7 @@ use crate::{
     auth::Resource,
     error::{ApiError, ApiResult},
     request::ApiRequest,
+    view::DaemonView,
 };
 
 pub const PATH: &str = "/v1/rollcall/incidents";
@@ -59,6 +60,18 @@ pub struct Incident {
     pub services: Vec<Service>,
     pub more_services: usize,
     pub timeline: Vec<Entry>,
+    /// The timeline with all else that is known. Lists and older daemons leave it out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<Line>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Line {
+    pub at: String,
+    /// One of the timeline, or `found`, `changed`, `paged`, `notified`, `acknowledged` or `noted`. More may be added.
+    pub event: String,
+    pub services: Vec<ArcStr>,
+    pub text: ArcStr,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -104,7 +117,8 @@ pub(super) async fn list(asked: ApiRequest) -> ApiResult<Json<Report>> {
     let present = asked.app.view.incidents.present();
     let mut all: Vec<_> = present.history.incidents().filter(is_wanted).collect();
     incident::sort_worst_first(&mut all, &present.services);
-    let incidents = all.iter().take(limit).filter_map(|it| shown(&asked, &present, it, MAX_LISTED));
+    let incidents =
+        all.iter().take(limit).filter_map(|it| shown(&asked, &present, it, Depth::Listed));
     let problems =
         present.problems.iter().filter(|it| it.services().iter().all(|name| reads(name)));
     let problems =
@@ -124,8 +138,22 @@ pub(super) async fn show(Path(id): Path<String>, asked: ApiRequest) -> ApiResult
     }
     let present = view.incidents.present();
     let found = Scope::of_id(view, &present, &id);
-    let found = found.and_then(|it| shown(&asked, &present, it.incident, usize::MAX));
+    let found = found.and_then(|it| shown(&asked, &present, it.incident, Depth::Whole));
     found.map(Json).ok_or_else(|| ApiError::not_found(format!("unknown incident {id:?}")))
+}
+
+/// How much of an incident is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Depth {
+    Listed,
+    Whole,
+}
+
+/// The story of an incident. The pages of a daemon that sees only a part of its services wake nobody, and are left out.
+pub(crate) fn chronicle(view: &DaemonView, incident: &incident::Incident) -> Vec<Event> {
+    let mut events = incident.chronicle();
+    events.retain(|event| view.sees_all() || event.kind != EventKind::Remark(Topic::Paged));
+    events
 }
 
 /// As much of an incident as the caller may read.
@@ -133,12 +161,23 @@ fn shown(
     asked: &ApiRequest,
     present: &IncidentState,
     whole: &incident::Incident,
-    most_services: usize,
+    depth: Depth,
 ) -> Option<Incident> {
     let part = whole.restricted(|name| asked.caller.reads(Resource::Services, name))?;
     let all = acknowledgement::visible(&asked.app.view, &asked.caller, present, whole);
     let latest = present.acknowledgement_of(whole).filter(|it| all.contains(it));
+    let (events, most_services) = match depth {
+        Depth::Listed => (Vec::new(), MAX_LISTED),
+        Depth::Whole => (chronicle(&asked.app.view, &part), usize::MAX),
+    };
+    let line = |Event { at, kind, services, text }| Line {
+        at: moment(at),
+        event: kind.as_str().to_owned(),
+        services,
+        text,
+    };
     Some(Incident {
+        log: events.into_iter().map(line).collect(),
         acknowledgement: latest.map(Acknowledgement::of),
         acknowledgements: all.into_iter().map(Acknowledgement::of).collect(),
         ..Incident::of(&part, most_services)
@@ -150,7 +189,7 @@ fn moment(at: Millis) -> String {
 }
 
 impl Incident {
-    /// Without its acknowledgements.
+    /// Without its acknowledgements and its log.
     fn of(incident: &incident::Incident, most_services: usize) -> Self {
         let mut services: Vec<_> = incident.services.iter().collect();
         services.sort_by_key(|(_, member)| member.follows_another());
@@ -182,6 +221,7 @@ impl Incident {
             more_services: services.len().saturating_sub(most_services) + incident.omitted,
             services: services.into_iter().take(most_services).map(Service::of).collect(),
             timeline: timeline.collect(),
+            log: Vec::new(),
         }
     }
 }

@@ -64,7 +64,7 @@ fn pairs(labels: &str) -> BTreeMap<String, String> {
 }
 
 fn family(name: &str) -> &'static Family {
-    let mut all = catalogue::ALL.iter().chain(catalogue::FAILURES);
+    let mut all = catalogue::ALL.iter().chain(catalogue::SERVICES).chain(catalogue::FAILURES);
     all.find(|family| family.name == name).unwrap_or_else(|| panic!("{name}"))
 }
 
@@ -144,6 +144,7 @@ async fn every_family_of_the_catalogue_is_there_and_nothing_else() {
     assert_eq!(answer.header("content-type"), "text/plain; version=0.0.4; charset=utf-8");
     let families = parse(&answer.body);
     let all = catalogue::ALL.iter().chain([&&catalogue::TARGET_FAILING]);
+    let all = all.chain([&&catalogue::SERVICE_OBSERVED, &&catalogue::SERVICE_DOWNTIME]);
     let expected: BTreeSet<_> = all.map(|family| family.name).collect();
     assert_eq!(names(&families), expected);
     for (name, samples) in &families {

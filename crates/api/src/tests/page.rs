@@ -9,7 +9,7 @@ use rollcall_monitor::latency;
 use super::{incidents::outage, *};
 
 /// The text of a page, without its markup.
-async fn text(rig: &Rig, uri: &str) -> String {
+pub(super) async fn text(rig: &Rig, uri: &str) -> String {
     let page = rig.get(uri).await;
     assert_eq!(page.status, 200, "{uri}: {}", page.body);
     let text = Regex::new("<[^>]*>").unwrap().replace_all(&page.body, "");
@@ -17,7 +17,7 @@ async fn text(rig: &Rig, uri: &str) -> String {
 }
 
 #[track_caller]
-fn assert_in_order(text: &str, parts: &[&str]) {
+pub(super) fn assert_in_order(text: &str, parts: &[&str]) {
     let mut rest = text;
     for part in parts {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("{part:?} in {text}")).1;
@@ -239,18 +239,21 @@ async fn latency_is_that_of_passing_probes_and_survives_a_restart() {
     rig.stop.cancel();
     run(&rig).await;
     probe(&rig, Outcome::Success, 60);
+    let chart =
+        async |window: &str| text(&rig, &format!("/ui/service?name=api&window={window}")).await;
     assert_in_order(
-        &text(&rig, "/ui/service?name=api").await,
+        &chart("24h").await,
         &[
             "Last 24 hours",
-            "Mean latency30.0 ms",
+            "30.0 ms",
             "14:00:00 UTC: mean 10.0 ms, slowest 10.0 ms, 1 probe",
             "15:00:00 UTC: mean 40.0 ms, slowest 60.0 ms, 2 probes",
-            "Last 7 days",
-            "12:00:00 UTC: mean 30.0 ms, slowest 60.0 ms, 3 probes",
-            "Last 30 days",
-            "00:00:00 UTC: mean 30.0 ms, slowest 60.0 ms, 3 probes",
         ],
+    );
+    assert_in_order(&chart("7d").await, &["12:00:00 UTC: mean 30.0 ms, slowest 60.0 ms, 3 probes"]);
+    assert_in_order(
+        &chart("30d").await,
+        &["00:00:00 UTC: mean 30.0 ms, slowest 60.0 ms, 3 probes"],
     );
 }
 

@@ -288,7 +288,7 @@ async fn history_and_messages_survive_a_restart_and_a_failed_write_is_not_shown(
     let open = async |rig: &Rig| rig.view.services.load(folder.path()).await;
     let rig = shop(json!({"services": ["db"]})).await;
     open(&rig).await;
-    tokio::join!(biased; rig.view.services.keep(folder.path(), &rig.stop), async {
+    tokio::join!(biased; rig.view.services.keep(folder.path(), Default::default, &rig.stop), async {
         rig.fail("db-1");
         rig.sample();
         assert_eq!(rig.write_message("", json!({"title": "Kept"})).await.status, 200);

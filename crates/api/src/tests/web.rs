@@ -353,7 +353,7 @@ async fn availability_follows_the_checks_and_survives_a_restart() {
         let population = Arc::new(Local::new(Arc::clone(check_table)));
         let following = services.follow(population, incidents, &metrics.incidents);
         tokio::join!(
-            services.keep(folder.path(), &rig.stop),
+            services.keep(folder.path(), Default::default, &rig.stop),
             rig.stop.run_until_cancelled(following)
         );
     };

@@ -35,6 +35,7 @@ pub(super) fn notice(query: &Filter) -> Option<&'static str> {
         "in-service" => Some("Maintenance has ended."),
         "acknowledged" => Some("The incident is acknowledged."),
         "withdrawn" => Some("The acknowledgement is withdrawn."),
+        "noted" => Some("The note is added."),
         _ => None,
     }
 }
@@ -111,9 +112,26 @@ pub(super) async fn acknowledge(
         acknowledgement::acknowledge(view, caller, id, Draft { by, note }).await?;
         "acknowledged"
     };
+    Ok(back_to_incident(id, done))
+}
+
+/// Adds a note to the timeline of an incident.
+pub(super) async fn note(
+    directory: Directory,
+    headers: HeaderMap,
+    body: String,
+) -> Result<Redirect, Problem> {
+    let form = fields(&headers, &body)?;
+    let id = form.get("id").unwrap_or_default();
+    let [by, note] = ["by", "note"].map(|name| form.get(name).map(str::to_owned));
+    acknowledgement::add_note(directory.view(), &directory.caller, id, Draft { by, note }).await?;
+    Ok(back_to_incident(id, "noted"))
+}
+
+fn back_to_incident(id: &str, done: &str) -> Redirect {
     let mut query = form_urlencoded::Serializer::new(String::new());
     let query = query.append_pair("id", id).append_pair("done", done).finish();
-    Ok(Redirect::to(&format!("incident?{query}")))
+    Redirect::to(&format!("incident?{query}"))
 }
 
 /// The fields of a form, and the instance that it names, if the caller may act on that.

@@ -2,7 +2,10 @@
 //! boxes. They are drawn as SVG, whose attributes the Content-Security-Policy allows.
 
 use rollcall_model::{Observation, Outcome, Phase, Reason, ServiceName, clock::Timestamp};
-use rollcall_monitor::availability::{Bucket, Window};
+use rollcall_monitor::{
+    availability::{Bucket, Window},
+    latency::Minute,
+};
 use rollcall_probe::ProbeType;
 
 use super::{filter::WINDOWS, format};
@@ -37,6 +40,11 @@ pub(super) fn real(n: usize) -> f64 {
     u32::try_from(n).map_or(f64::MAX, f64::from)
 }
 
+/// The distance between so many columns. A quarter of it is the gap, and the last column ends at the edge.
+pub(super) fn step(columns: usize) -> f64 {
+    100.0 / (real(columns) - 0.25)
+}
+
 /// `up 59m, down 1m`.
 fn times(up: u64, down: u64, unknown: u64) -> String {
     let parts = [("up", up), ("down", down), ("unknown", unknown)].into_iter();
@@ -55,8 +63,7 @@ impl Bar {
         let buckets = view.services.availability.buckets(service, window, now);
         let sum = |of: fn(&Bucket) -> u32| buckets.iter().map(|b| u64::from(of(b))).sum::<u64>();
         let (up, down) = (sum(|bucket| bucket.up), sum(|bucket| bucket.down));
-        // A quarter of each step is the gap, and the last column ends at the edge.
-        let step = 100.0 / (real(buckets.len()) - 0.25);
+        let step = step(buckets.len());
         let columns = buckets.iter().enumerate();
         let name = WINDOWS.into_iter().find(|(known, ..)| *known == window);
         Self {
@@ -65,6 +72,33 @@ impl Bar {
             times: times(up, down, sum(|bucket| bucket.unknown)),
             width: step * 0.75,
             columns: columns.map(|(at, bucket)| Column::new(real(at) * step, bucket)).collect(),
+        }
+    }
+
+    /// The same bar for the last hour, in which the failed probes take the place of the time down.
+    pub(super) fn of_minutes(minutes: &[(Timestamp, Minute)]) -> Self {
+        let step = step(minutes.len());
+        let failures = |count: u32| match count {
+            0 => "no failed probe".to_owned(),
+            _ => format::many(count, "failed probe"),
+        };
+        let column = |(at, &(start, minute)): (usize, &(Timestamp, Minute))| {
+            let bucket =
+                Bucket { start, up: minute.passed.into(), down: minute.failed.into(), unknown: 0 };
+            let found = match minute.failed {
+                0 if minute.passed == 0 => "no probe".to_owned(),
+                u8::MAX => format!("at least {}", failures(u8::MAX.into())),
+                failed => failures(failed.into()),
+            };
+            let title = format!("From {}: {found}", format::utc(start));
+            Column { title, ..Column::new(real(at) * step, &bucket) }
+        };
+        Self {
+            window: "hour",
+            percent: None,
+            times: failures(minutes.iter().map(|(_, minute)| u32::from(minute.failed)).sum()),
+            width: step * 0.75,
+            columns: minutes.iter().enumerate().map(column).collect(),
         }
     }
 }

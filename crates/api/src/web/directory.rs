@@ -56,6 +56,10 @@ impl Directory {
         &self.app.view
     }
 
+    pub(super) fn app(&self) -> &App {
+        &self.app
+    }
+
     /// Does work that may look at every instance, without delaying other requests.
     pub(super) async fn offload<T>(&self, work: impl FnOnce() -> T) -> T {
         let size = self.view().check_table.count_instances() * INSTANCE_COST;

@@ -91,6 +91,10 @@ impl Filter {
         self.params.get(name).unwrap_or_default()
     }
 
+    pub(super) const fn params(&self) -> &Params {
+        &self.params
+    }
+
     /// The window that is asked for, if any.
     pub(super) fn window(&self) -> Result<Option<Window>, Problem> {
         let asked = self.get("window");

@@ -3,8 +3,8 @@
 use askama::Template;
 use axum::response::Response;
 
-use rollcall_judge::incident::{Entry, Incident, Step, why::in_words};
-use rollcall_model::clock::{self, Timestamp};
+use rollcall_judge::incident::{Incident, why::in_words};
+use rollcall_model::clock;
 use rollcall_monitor::incidents::{
     IncidentState,
     acknowledgements::{MAX_BY, MAX_NOTE},
@@ -15,14 +15,16 @@ use super::{
     action,
     directory::Directory,
     filter::{Filter, Pager},
-    format::{self, Moment},
+    format,
     page::{self, Frame, Problem},
 };
 use crate::native::acknowledgement::Scope;
 
 pub(super) mod row;
+mod timeline;
 
 use row::{Acknowledged, IncidentRow, ServicePart};
+use timeline::TimelineRow;
 
 #[derive(Template)]
 #[template(path = "incidents.html", config = "src/web/askama.toml")]
@@ -43,7 +45,7 @@ struct IncidentPage {
     row: IncidentRow,
     /// All statements, with what explains most first.
     cause: Vec<String>,
-    /// `None` if the caller cannot acknowledge it.
+    /// `None` if the caller may not write to it.
     form: Option<Form>,
     is_stale: bool,
     relapses: Option<String>,
@@ -54,26 +56,18 @@ struct IncidentPage {
     timeline: Vec<TimelineRow>,
 }
 
-/// The form for an acknowledgement.
+/// The forms for an acknowledgement and for a note.
 struct Form {
     /// That of the incident, or of a receiver's part of it.
     id: String,
     /// For whom it is, if the incident concerns others too: the services of that part, or all teams.
     services: Option<String>,
     is_acknowledged: bool,
+    /// Whether it is too late for an acknowledgement.
+    has_ended: bool,
     /// The lengths of its fields. `None` if access control tells the name.
     by: Option<usize>,
     note: usize,
-}
-
-struct TimelineRow {
-    at: Moment,
-    /// How long after the beginning.
-    after: String,
-    service: String,
-    /// A word that has the right icon.
-    status: &'static str,
-    text: &'static str,
 }
 
 pub(crate) async fn list(directory: Directory, filter: Filter) -> Result<Response, Problem> {
@@ -94,7 +88,7 @@ fn render_list(directory: &Directory, filter: &Filter, service: Option<&str>) ->
     page::html(&ListPage {
         frame,
         service,
-        summary: format!("{open} open, {ended} ended in the last 30 days"),
+        summary: format!("{open} open, {ended} ended"),
         is_stale: present.is_stale,
         incidents: IncidentRow::all(directory, &present, shown, now),
         pager,
@@ -114,7 +108,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let found = Scope::of_id(view, &present, id);
     let found = found.and_then(|scope| Some((directory.part_of(scope.incident)?, scope)));
     let (incident, scope) = found.ok_or_else(|| {
-        Problem::not_found(format!("There is no incident “{asked}”. They are kept for 30 days."))
+        Problem::not_found(format!("There is no incident “{asked}”. Outages are kept for 13 months and tickets for 30 days, up to 1,000 in all."))
     })?;
     let acknowledged = Acknowledged::of(directory, &present, scope.incident, now);
     let mut row = IncidentRow { acknowledged, ..IncidentRow::new(&incident, &present, now) };
@@ -124,8 +118,6 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
     let members = row::members(&incident);
     let (shown, pager) = filter.page(&members);
     let part = |member: &row::Named<'_>| ServicePart::new(directory, *member, usize::MAX, now);
-    let timeline =
-        incident.timeline.iter().map(|entry| TimelineRow::new(&incident, entry, is_hub, now));
     Ok(page::html(&IncidentPage {
         frame: Frame {
             title: format!("{} · rollcall", row.title),
@@ -140,7 +132,7 @@ fn render(directory: &Directory, filter: &Filter) -> Result<Response, Problem> {
         services: shown.iter().map(part).collect(),
         omitted: row::more_services(incident.omitted),
         pager,
-        timeline: timeline.collect(),
+        timeline: TimelineRow::all(view, &incident, now),
     }))
 }
 
@@ -155,7 +147,7 @@ fn own_id(present: &IncidentState, id: &str, service: Option<&str>) -> String {
 }
 
 impl Form {
-    /// `None` if the caller cannot acknowledge what the id stands for.
+    /// `None` if the caller may not write to what the id stands for.
     fn of(
         directory: &Directory,
         present: &IncidentState,
@@ -167,7 +159,7 @@ impl Form {
         let mut heard = recipients.selections().map(|it| it.services_in(scope.incident).len());
         let is_divided = heard.any(|it| (1..part.services.len()).contains(&it));
         let for_all = is_divided.then(|| "for all teams".to_owned());
-        scope.is_offered(directory.view(), &directory.caller).then(|| Self {
+        scope.is_writable(directory.view(), &directory.caller).then(|| Self {
             id: if scope.only.is_some() { id.to_owned() } else { part.id.clone() },
             services: if is_whole {
                 for_all
@@ -175,29 +167,9 @@ impl Form {
                 Some(row::names(directory, scope.services()))
             },
             is_acknowledged: present.coverage(scope.incident).is_complete(&part),
+            has_ended: scope.has_ended(),
             by: (!directory.caller.is_checked()).then_some(MAX_BY),
             note: MAX_NOTE,
         })
-    }
-}
-
-impl TimelineRow {
-    fn new(incident: &Incident, entry: &Entry, is_hub: bool, now: Timestamp) -> Self {
-        let [at, began] = [entry.at, incident.began].map(Timestamp::from_millis);
-        let (status, text) = match entry.step {
-            // It is the time of the verdict, for which some failures must last longer than others.
-            Step::Failed if is_hub => ("critical", "was confirmed as failing"),
-            Step::Failed => ("critical", "began to fail"),
-            Step::Recovered => ("passing", "recovered"),
-            Step::Removed => ("unknown", "was removed or put into maintenance"),
-            Step::Moved => ("warning", "still fails, in another incident"),
-        };
-        Self {
-            at: Moment::new(at, now),
-            after: format::span(at.since(began).as_secs()),
-            service: entry.service.to_string(),
-            status,
-            text,
-        }
     }
 }

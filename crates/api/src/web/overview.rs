@@ -73,6 +73,8 @@ struct ServiceRow {
     condition: &'static str,
     /// The statuses that occur, with their numbers of instances.
     counts: Vec<(Status, usize)>,
+    /// The percentage of intermittent errors, which stands in their place: the instances mostly read as passing.
+    errors: Option<u8>,
     /// At a hub, this stands in their place.
     workload: Option<Workload>,
     /// Such as `depends on redis`, while it follows that.
@@ -109,12 +111,14 @@ impl ServiceRow {
         let follows = follows.filter(|root| directory.is_visible(root));
         let not_due = is_not_due(view, name.as_str(), condition).then(|| "not due yet".to_owned());
         let hub = view.hub().filter(|_| counts.total() == 1 && counts.of(Status::Maintenance) == 0);
+        let errors = Tally::errors(view, name);
         let counts = BY_URGENCY.into_iter().map(|of| (of, counts.of(of)));
         Self {
             name: name.clone(),
             href: format!("service{}", filter.with("name", name.as_str())),
             condition: condition.as_str(),
             counts: counts.filter(|(_, n)| *n > 0).collect(),
+            errors,
             workload: hub.and_then(|it| it.of(name.as_str()).first().map(Workload::of)),
             note: not_due.or_else(|| follows.map(|root| format!("depends on {root}"))),
             certificate: expiring.map(|(_, expiry)| expiry),

@@ -11,13 +11,12 @@ use rollcall_monitor::{availability::Window, events::LOOK_BACK};
 
 use super::{
     action, badge,
-    chart::Bar,
     directory::Directory,
     evidence::Transition,
     filter::{Choice, Filter, Pager},
     format,
+    history::{self, History},
     incident::row::IncidentRow,
-    latency::Chart,
     page::{self, Frame, Problem},
     row::InstanceRow,
     tally::Tally,
@@ -43,9 +42,9 @@ struct ServicePage<'a> {
     /// The open ones.
     incidents: Vec<IncidentRow>,
     ended_incidents: usize,
-    /// Whether an instance is critical or warning. The instances then stand above the charts.
+    /// Whether an instance is critical or warning. The instances then stand above the chart.
     has_failing: bool,
-    windows: [(Bar, Option<Chart>); 3],
+    history: History,
     statuses: Vec<(Choice, usize)>,
     instances: Vec<InstanceRow>,
     pager: Option<Pager>,
@@ -56,12 +55,18 @@ struct ServicePage<'a> {
 
 pub(crate) async fn show(directory: Directory, filter: Filter) -> Result<Response, Problem> {
     let name = directory.service(filter.get("name"))?;
-    let response = directory.offload(|| render(&directory, &name, &filter)).await;
+    let window = history::window(&filter)?;
+    let response = directory.offload(|| render(&directory, &name, &filter, window)).await;
     directory.view().agent.flushed().await;
     Ok(response)
 }
 
-fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Response {
+fn render(
+    directory: &Directory,
+    name: &ServiceName,
+    filter: &Filter,
+    window: Option<Window>,
+) -> Response {
     let view = directory.view();
     let frame = Frame { notice: action::notice(filter), ..Frame::new(view, name.as_str()) };
     let (mut counts, mut admitted) = (Tally::default(), Vec::new());
@@ -79,11 +84,14 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
     let present = view.incidents.present();
     let incidents = directory.incidents(&present, Some(name.as_str()));
     let (open, ended) = incidents.split_at(incidents.partition_point(|it| it.ended.is_none()));
-    let charts = |window| (Bar::new(view, name, window, now), Chart::new(view, name, window, now));
     let passing = format::number(counts.of(Status::Passing));
     let (instances, mut rows) =
         (InstanceRow::all(directory, shown, now), IncidentRow::all(directory, &present, open, now));
-    let mut summary = format!("{passing} of {} passing", format::many(counts.total(), "instance"));
+    let total = format::many(counts.total(), "instance");
+    let mut summary = match Tally::errors(view, name) {
+        Some(percent) => format!("{percent} % of the probes of {total} fail"),
+        None => format!("{passing} of {total} passing"),
+    };
     // The row of a workload has its pods and its cause.
     if let [InstanceRow { workload: Some(own), .. }] = &instances[..] {
         summary.clear();
@@ -101,7 +109,7 @@ fn render(directory: &Directory, name: &ServiceName, filter: &Filter) -> Respons
         incidents: rows,
         ended_incidents: ended.len(),
         has_failing: counts.of(Status::Critical) + counts.of(Status::Warning) > 0,
-        windows: Window::ALL.map(charts),
+        history: History::new(view, name, filter, window, now),
         statuses: filter.statuses(&counts),
         instances,
         pager,

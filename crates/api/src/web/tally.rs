@@ -33,6 +33,11 @@ impl Tally {
         self.by_status.iter().sum()
     }
 
+    /// The percentage of a service's probes that fail, if it has intermittent errors.
+    pub(super) fn errors(view: &DaemonView, service: &ServiceName) -> Option<u8> {
+        view.services.sampled().get(service.as_str())?.health.errors()
+    }
+
     /// That of the service whose instances have been added. These count only until a sample has it.
     pub(super) fn condition(&self, view: &DaemonView, service: &ServiceName) -> Condition {
         let whole = view.services.sampled().get(service.as_str()).map(|sampled| sampled.health);

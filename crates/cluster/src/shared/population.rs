@@ -41,7 +41,7 @@ use rollcall_judge::{
 };
 use rollcall_model::{clock, hash, sync::Mutex};
 use rollcall_monitor::{
-    checks::Changes,
+    checks::{ChangeLog, Changes},
     cluster::ClusterChecks as _,
     services::{
         STARTUP,
@@ -187,6 +187,10 @@ impl Population for Catalog {
             || self.changes.lock().are_there()
             || self.lag.lock().is_due()
             || self.shared.board.borrow().findings_changed != self.findings_seen.load(Relaxed)
+    }
+
+    fn change_log(&self) -> Option<&ChangeLog> {
+        Some(self.shared.context.check_table.change_log())
     }
 
     fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {

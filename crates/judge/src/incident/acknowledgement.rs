@@ -39,6 +39,28 @@ pub struct Acknowledgement {
     /// whole incidents take it to be about none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub only: BTreeSet<ArcStr>,
+    /// Present if it is only a note for the record, which covers no service. Notes are stored and shared as
+    /// acknowledgements are, until each daemon has copied them into its journal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) noted: Option<Noted>,
+}
+
+/// The incident that a note is about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Noted {
+    pub(super) incident: String,
+    /// Some of the services that failed by themselves.
+    pub(super) services: Vec<ArcStr>,
+    /// A moment at which the first of them failed.
+    during: Millis,
+}
+
+impl Noted {
+    /// Whether an incident with another id is the same.
+    pub(super) fn fits(&self, incident: &Incident) -> bool {
+        self.services.first().is_some_and(|name| incident.services.contains_key(name))
+            && (incident.began..=incident.ended.unwrap_or(Millis::MAX)).contains(&self.during)
+    }
 }
 
 /// The acknowledgements that hold for services of one incident.
@@ -60,7 +82,24 @@ impl Acknowledgement {
         let at = worsenings.fold(now.max(incident.began), Millis::max);
         let ongoing = incident.roots().filter(|(_, member)| member.ended.is_none());
         let services = ongoing.map(|(name, _)| name.clone()).take(MAX_SERVICES).collect();
-        Self { by, note, at, services, only: BTreeSet::new() }
+        Self { by, note, at, services, only: BTreeSet::new(), noted: None }
+    }
+
+    /// A note about a whole incident or a [part](Incident::restricted) of one, which may have ended.
+    pub fn note(incident: &Incident, by: String, note: String, now: Millis) -> Self {
+        let roots: Vec<_> = incident.roots().take(MAX_SERVICES).collect();
+        let middle = |member: &Member| member.since.midpoint(member.ended.unwrap_or(now));
+        let noted = Noted {
+            incident: incident.id.clone(),
+            during: roots.first().map_or(now, |(_, member)| middle(member)),
+            services: roots.into_iter().map(|(name, _)| name.clone()).collect(),
+        };
+        Self { by, note, at: now, services: Vec::new(), only: BTreeSet::new(), noted: Some(noted) }
+    }
+
+    /// Some of the services for which it was given.
+    pub(super) fn named_services(&self) -> Vec<ArcStr> {
+        self.services.iter().chain(&self.only).take(MAX_SERVICES).cloned().collect()
     }
 
     /// This acknowledgement for `only` these of the incident's services.

@@ -12,7 +12,7 @@ use super::{
     likeness::IS_SUSPECT,
     phrase::{MAX_NAMED, list},
     record::{Incident, Member},
-    why::in_words,
+    why::{Why, in_words},
 };
 
 /// Most statements of a cause.
@@ -84,8 +84,8 @@ impl Incident {
         facts.take(MAX_EVIDENCE).collect()
     }
 
-    /// The cause in one line: what explains most, how the instances fail, and which services follow. It has
-    /// nothing of what targets have written about their components.
+    /// The cause in one line: what explains most, how the instances fail, and which services follow. Of what targets have
+    /// written, it has only the words with which the failure began, so it does not change with every probe.
     pub fn brief(&self) -> String {
         let mut facts = self.cause();
         // The followers come at the end, so of the facts about dependencies only that of having outlasted one stays.
@@ -97,8 +97,22 @@ impl Incident {
         let followers = self.followers().next().map(|Followers { dependency, names }| {
             format!("{} {} on {dependency}", list(&names, MAX_NAMED), depend(&names))
         });
-        let sentences = first.into_iter().chain(second).map(|fact| in_words(fact.brief()));
+        let sentences = first.into_iter().chain(second).map(|fact| self.spelled_out(fact));
         sentences.chain(followers).collect::<Vec<_>>().join(". ")
+    }
+
+    /// A fact in short. One about a failure gets the status code and the target's words in place of its bare reason.
+    fn spelled_out(&self, fact: &Fact) -> String {
+        let plain = in_words(fact.brief());
+        let is_about = |member: &&Member| member.description.facts.contains(fact);
+        let member = self.services.values().find(is_about).filter(|_| fact.kind == Kind::Failure);
+        match (member.and_then(Member::first_reason), fact.brief().rsplit_once(" with ")) {
+            // The fact has named the failing parts already.
+            (Some(Why::Finding(words)), Some((failure, _))) if !failure.contains(" at ") => {
+                format!("{failure} ({words})")
+            }
+            _ => plain,
+        }
     }
 
     /// The root that failed first. One that is known to have gone down with something else comes last, since a hub may

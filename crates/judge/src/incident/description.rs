@@ -1,10 +1,11 @@
 //! Words how one service fails, and keeps that as the [`Description`] of its member.
 //!
 //! A description is that of the failure's worst moment, so a recovery does not rewrite it. It is also left alone for
-//! slight changes, since each change is saved. Only errors are described as they are now, until they end. `cause` puts the
+//! slight changes, since each change is saved. Only errors are described as they are now, until they end. A service that
+//! comes to fail in another way, as in a restart, gets the words of its *onset* back at its end. `cause` puts the
 //! descriptions of an incident's members together.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, mem};
 
 use super::{
     fact::{Fact, Kind},
@@ -12,7 +13,7 @@ use super::{
     record::{Description, Member},
     sample::{Failing, KEYS, ReportedComponent},
     stated::StatedCause,
-    why::{Why, slowness},
+    why::{Why, in_words, slowness},
 };
 use crate::{
     error_rate::{Errors, NOTABLE},
@@ -20,6 +21,9 @@ use crate::{
     reason::with_reason,
     service::Health,
 };
+
+/// Most facts that a description gathers over its relapses.
+const MAX_FACTS: usize = 10;
 
 /// The subject of a sentence about some of a number of things.
 struct Subject {
@@ -43,7 +47,39 @@ impl Member {
             kind: Kind::Dependency,
             text: format!("{name} still fails although {dependency} has recovered"),
         });
-        outlasted.into_iter().chain(self.description.facts.iter().cloned())
+        let onset = self.onset.as_ref().and_then(|onset| onset.why.as_ref()).map(|why| Fact {
+            kind: Kind::Onset,
+            text: format!("{name} failed in another way at first ({})", why.text()),
+        });
+        let change =
+            self.change.as_ref().map(|line| Fact { kind: Kind::Change, text: line.to_string() });
+        let own = self.description.facts.iter().cloned();
+        outlasted.into_iter().chain(own).chain(onset).chain(change)
+    }
+
+    /// The reason with which its failure began.
+    pub(super) fn first_reason(&self) -> Option<&Why> {
+        self.onset.as_deref().unwrap_or(&self.description).why.as_ref()
+    }
+
+    /// The cause of its own failure in a few words, for a list of outages.
+    pub fn cause_in_short(&self) -> String {
+        let shared = self.common_cause.as_ref().map(|summary| summary.text.as_str());
+        let own = self.first_reason().map(Why::text);
+        // Release 0.2.0 has stored no reasons.
+        let fact = || self.description.facts.last().map(|fact| in_words(&fact.text));
+        shared.or(own).map(str::to_owned).or_else(fact).unwrap_or_default()
+    }
+
+    /// Replaces the description, and keeps the first one if the service now fails in another way.
+    fn redescribe(&mut self, new: Description) {
+        let old = mem::replace(&mut self.description, new);
+        let first = self.onset.take().unwrap_or_else(|| Box::new(old));
+        let gist = |description: &Description| description.why.as_ref().map(Why::gist);
+        let is_other = gist(&first).is_some_and(|first| Some(first) != gist(&self.description));
+        // A ticket may have gone on for weeks, and says nothing about the outage that follows it.
+        let is_new_outage = self.description.health().pages() && !first.health().pages();
+        self.onset = (is_other && !is_new_outage).then_some(first);
     }
 
     /// Takes in how the service fails now.
@@ -98,7 +134,7 @@ impl Member {
         if is_unchanged {
             return;
         }
-        self.description = Description {
+        self.redescribe(Description {
             failing: failing.count,
             total,
             instances: failing.instances.clone(),
@@ -107,7 +143,7 @@ impl Member {
             is_slow: slowness(&failing.detail).is_some(),
             facts,
             ..Description::default()
-        };
+        });
     }
 
     /// Describes a failure in the words of a stated verdict.
@@ -166,7 +202,7 @@ impl Member {
             None => format!("about {percent} % of the requests to {service} fail with {reason}"),
         };
         self.peak = self.peak.max(errors.targets.min(total));
-        self.description = Description {
+        self.redescribe(Description {
             total,
             detail: detail.to_string(),
             why: Some(Why::of_errors(reason, detail)),
@@ -175,7 +211,7 @@ impl Member {
             is_ticket: !health.pages(),
             facts: vec![Fact { kind: Kind::Failure, text }],
             ..Description::default()
-        };
+        });
     }
 }
 
@@ -186,6 +222,23 @@ impl Member {
         if let Some(worst) = self.worst.take().filter(|worst| worst.percent() >= notable) {
             self.description = *worst;
         }
+    }
+
+    /// Takes the words of its onset, and keeps the numbers of its worst time.
+    pub(super) fn recall_onset(&mut self) {
+        let Some(onset) = self.onset.take() else { return };
+        let worst = &mut self.description;
+        let is_as_wide = (onset.failing, onset.errors) == (worst.failing, worst.errors);
+        let later = mem::replace(&mut worst.facts, onset.facts);
+        if !is_as_wide {
+            let is_new = |fact: &Fact| fact.kind != Kind::Component && !worst.facts.contains(fact);
+            let extent: Vec<_> = later.into_iter().filter(is_new).collect();
+            worst.facts.extend(extent);
+            worst.facts.truncate(MAX_FACTS);
+        }
+        worst.why = onset.why;
+        worst.detail = onset.detail;
+        worst.is_slow &= onset.is_slow;
     }
 }
 

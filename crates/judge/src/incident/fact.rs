@@ -24,6 +24,10 @@ closed_set! {
         Failure = "failure",
         /// What Kubernetes says of a workload or a node.
         Kubernetes = "kubernetes",
+        /// How a service failed at first, while it fails in another way. It is never stored, and so neither is the next.
+        Onset = "onset",
+        /// What has changed shortly before a service failed.
+        Change = "change",
     }
 }
 

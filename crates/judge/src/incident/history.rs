@@ -1,10 +1,11 @@
 //! All incidents, and the steps that take them from one sample to the next.
 //!
 //! An incident is *active* from its first failure. It has *ended* while none of its services fails, and a relapse
-//! takes that back. [`RELAPSE`] after its end it is *closed*, and never changes again.
+//! takes that back. [`RELAPSE`] after its end it is *closed*, and only gets notes from then on.
 //!
-//! [`History::observe`] has the order of the steps. `assignment` puts the failing services into incidents, and
-//! `retention` closes and forgets incidents.
+//! [`History::observe`] has the order of the steps. `assignment` puts the failing services into incidents, `relapse`
+//! parts a new outage from an earlier one, and `retention` closes and forgets incidents. `additions` has what comes from
+//! receivers and from people.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -14,12 +15,15 @@ use std::{
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
+mod additions;
 mod assignment;
+mod relapse;
 mod retention;
 
 use rollcall_model::{Millis, compact::Pairs};
 
 use self::assignment::Round;
+pub use self::retention::KEPT_DAYS;
 use super::{
     awaited::Outlook,
     bursts::{self, Ring, Ringing, Rings},
@@ -102,6 +106,7 @@ impl History {
                 incident.relapses += 1;
             }
             incident.ended = ended;
+            incident.forget_end(now);
             retention::forget_past_services(incident, now);
         }
         let services = ServiceStates::new(&self.active, &tick);
@@ -194,6 +199,7 @@ impl History {
         let round = Round::new(sample, memberships, now);
         self.assign(groups, &round);
         self.remove_emptied();
+        self.part_from_earlier_outages(sample, now);
     }
 
     /// Opens and closes pages, and merges the incidents of a burst. `told` has the ids of the incidents whose pages

@@ -14,7 +14,7 @@ use super::{
     awaited::Outlook,
     bursts::Ring,
     firing::{Agreement, Firing},
-    record::{Incident, Member},
+    record::{Incident, Member, Remark, Topic},
     roots::Roots,
     sample::{Failing, Sample},
 };
@@ -51,6 +51,7 @@ impl Incident {
         let may_be_grouped = !is_lone || self.has_company(tick.now);
         let mut has_rung_before = false;
         let mut has_new_root = false;
+        let mut remarks = Vec::new();
         for Rooted { name, root } in &self.roots_first(tick.sample) {
             let awaits_dependency =
                 root.as_ref().is_some_and(|root| self.has_yet_to_page(root, tick.sample));
@@ -61,6 +62,7 @@ impl Incident {
             if let Some(inputs) = member.inputs(name, tick) {
                 let awaits_agreement = tick.sample.agreement.is_pending(name)
                     && (may_be_grouped || (is_uncovered && may_get_company(name, tick.sample)));
+                remarks.extend(member.remarks(name, tick));
                 member.step(
                     name,
                     &Inputs { awaits_dependency, awaits_extent, awaits_agreement, ..inputs },
@@ -68,7 +70,14 @@ impl Incident {
                 );
             }
             has_rung_before |= was_firing;
-            has_new_root |= root.is_none() && !was_firing && member.tracker.page().is_firing();
+            let has_opened = !was_firing && member.is_firing();
+            has_new_root |= root.is_none() && has_opened;
+            if has_opened && is_uncovered {
+                remarks.push(Remark::about(name, Topic::Paged, "", tick.now));
+            }
+        }
+        for remark in remarks {
+            self.add_remark(remark);
         }
         if has_rung_before {
             // A further page is silent while it can join the group of an earlier one.
@@ -235,6 +244,15 @@ impl Member {
             awaits_extent: false,
             awaits_agreement: false,
         })
+    }
+
+    /// What a sample in which its service fails adds to the journal. Call it before [`Self::step`].
+    fn remarks(&mut self, name: &ArcStr, tick: &Tick<'_>) -> Vec<Remark> {
+        let failing = &tick.sample.failing[name];
+        let changes = tick.sample.changes.get(name).map(Vec::as_slice).unwrap_or_default();
+        let mut remarks = self.follow_changes(name, failing, changes);
+        remarks.extend(self.new_finding(name, failing, tick.now));
+        remarks
     }
 
     /// Applies a sample in which its service fails.

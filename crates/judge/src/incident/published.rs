@@ -20,7 +20,7 @@ use crate::{
     alarm::Excuses,
     page::{
         Hold, Page,
-        timing::{TOGETHER, has_passed},
+        timing::{PROBE, RELAPSE, TOGETHER, has_passed},
     },
     service::{Condition, Counts, Health},
 };
@@ -83,6 +83,18 @@ pub struct ServiceFailure {
     /// Whether its cause and its extent are known as well as they will be, and so is whether it pages. The first message
     /// about a ticket waits for that.
     pub is_settled: bool,
+    /// Present while it counts against the service's availability.
+    pub loss: Option<Loss>,
+    /// See [`Member::cause_in_short`].
+    pub short_cause: String,
+}
+
+/// What an outage costs a service of its availability: the share that fails while its verdict pages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Loss {
+    pub percent: u8,
+    /// When that share began to fail, which is before it was known.
+    pub since: Millis,
 }
 
 /// A failure in short.
@@ -235,6 +247,8 @@ impl ServiceStates {
                 excuses,
                 awaited,
                 is_settled,
+                loss: member.loss(name, failing, sample),
+                short_cause: member.cause_in_short(),
             });
         }
     }
@@ -281,6 +295,27 @@ impl Incident {
 }
 
 impl Member {
+    /// What its failure costs the service; `None` for a ticket.
+    fn loss(&self, service: &str, failing: &Failing, sample: &Sample) -> Option<Loss> {
+        let health = sample.health_of(service);
+        // In a rolling restart, the verdict pages until the instances that are back have been probed.
+        let is_in_doubt = matches!(self.tracker.hold(), Some(Hold::Verifying | Hold::Delayed));
+        if !health.is_down() && (is_in_doubt || !sample.pages(service)) {
+            return None;
+        }
+        let pages_since = self.tracker.verdict_began().unwrap_or(self.since);
+        let since = match &failing.errors {
+            // Errors take minutes to be found. Any that are older have only been a ticket.
+            Some(errors) => errors.since.max(pages_since - RELAPSE),
+            None if failing.latest + PROBE >= pages_since => {
+                failing.latest_onset.unwrap_or(pages_since)
+            }
+            // No failure has tipped the verdict, but the removal of an instance that served, for example.
+            None => pages_since,
+        };
+        Some(Loss { percent: health.failing_percent(), since })
+    }
+
     /// A ticket waits for one instance to fail for the whole delay, so that a rolling restart gives none. It also waits
     /// with a page that is delayed, which it would otherwise give away.
     fn is_delayed(&self, failing: &Failing, now: Millis) -> bool {

@@ -1,6 +1,6 @@
 //! What is kept of an incident. These types are also the format of its file: a new field needs a default.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,12 @@ pub struct Incident {
     pub omitted: usize,
     /// What has happened to its services, oldest first.
     pub timeline: Vec<Entry>,
+    /// What else is known of it, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) journal: Vec<Remark>,
+    /// The incident as it had ended before its latest relapse, while that may yet turn out to be another outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) before_relapse: Option<Arc<Self>>,
     /// When it was noticed, which may be long after it began.
     pub(crate) opened: Millis,
     /// Whether it takes the failures for which there would be too many incidents.
@@ -89,6 +95,18 @@ pub struct Member {
     /// The worst description that one of its errors has replaced. It may be put back at the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) worst: Option<Box<Description>>,
+    /// The description with which it began, while it fails in another way. Its words are put back at the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) onset: Option<Box<Description>>,
+    /// The [gist](Why::gist) of each way of failing that the journal has been given.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) findings: Vec<u32>,
+    /// The line of its cause that says what had changed before it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) change: Option<ArcStr>,
+    /// The time of the latest change that the journal has been given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_change: Option<Millis>,
     /// The state of its page.
     #[serde(flatten)]
     pub tracker: Tracker,
@@ -199,7 +217,12 @@ impl Member {
         self.earlier?.paged_since
     }
 
-    /// Begins a failure, which may be a relapse. What was known of the cause of an earlier one is dropped.
+    /// Whether a pager has its page open.
+    pub(super) fn is_firing(&self) -> bool {
+        self.tracker.page().is_firing()
+    }
+
+    /// Begins a failure, which may be a relapse. Of the cause of an earlier one, only the onset is kept.
     pub(super) fn begin_failure(&mut self, since: Millis, outlasted: Option<ArcStr>) {
         // A relapse does not begin before the failure ahead of it has ended.
         self.since = since.max(self.ended.unwrap_or(since));
@@ -208,6 +231,9 @@ impl Member {
         self.earlier = None;
         self.common_cause = None;
         self.worst = None;
+        if self.description.why.is_some() && !self.description.is_stated() {
+            self.onset = Some(Box::new(self.description.clone()));
+        }
         self.description.failing = 0;
         self.description.errors = None;
         self.description.why = None;
@@ -277,6 +303,34 @@ closed_set! {
     }
 }
 
+closed_set! {
+    /// What a remark is about. The API shows these names.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub Topic {
+        /// A probe has found a failure that the service had not had in this incident.
+        Found = "found",
+        Changed = "changed",
+        /// The page of the service has opened.
+        Paged = "paged",
+        /// A receiver has accepted a page or a ticket.
+        Notified = "notified",
+        Acknowledged = "acknowledged",
+        Noted = "noted",
+    }
+}
+
+/// An entry of an incident's journal. It is stored: a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remark {
+    pub at: Millis,
+    pub topic: Topic,
+    /// The services that it is about. Only those who may see all of them are shown it.
+    pub services: Vec<ArcStr>,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub text: ArcStr,
+}
+
 impl Incident {
     /// Its own id, and then its former ones.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
@@ -294,7 +348,11 @@ impl Incident {
             return None;
         }
         let services = self.services.iter().filter(|(name, _)| shown(name));
+        let remarks = self.journal.iter();
+        let remarks = remarks.filter(|remark| remark.services.iter().all(|name| shown(name)));
         let mut part = Self {
+            journal: remarks.cloned().collect(),
+            before_relapse: None,
             services: services.map(|(name, member)| (name.clone(), member.clone())).collect(),
             timeline: self.timeline.iter().filter(|entry| shown(&entry.service)).cloned().collect(),
             id: self.id.clone(),
@@ -356,6 +414,7 @@ impl Incident {
             member.failing = 0;
             member.errors = None;
             member.recall_worst();
+            member.recall_onset();
             member.tracker.end(now);
             self.note(Entry { at: now, service: service.clone(), step });
         }
@@ -368,7 +427,7 @@ impl Incident {
 
     /// Whether a pager has the page of any of its services open.
     pub(super) fn is_firing(&self) -> bool {
-        self.services.values().any(|member| member.tracker.page().is_firing())
+        self.services.values().any(Member::is_firing)
     }
 
     /// Makes it one with an incident of this beginning and id. The earlier of the two gives both, and the other id
@@ -402,6 +461,10 @@ impl Incident {
         for entry in other.timeline {
             self.note(entry);
         }
+        for remark in other.journal {
+            self.add_remark(remark);
+        }
+        self.before_relapse = self.before_relapse.take().or(other.before_relapse);
         // With the latest possible beginning, these stay former ids.
         for id in other.merged.into_iter().rev() {
             self.merge(Millis::MAX, id, is_told);

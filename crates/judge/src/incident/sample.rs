@@ -67,6 +67,8 @@ pub struct Sample {
     /// The labels of the failing services that have any.
     pub labels: HashMap<ArcStr, Pairs>,
     pub routing: Routing,
+    /// The recent changes of the failing services that have any, oldest first.
+    pub changes: HashMap<ArcStr, Vec<Change>>,
 }
 
 /// A new instance that fails, and still has time to start.
@@ -75,6 +77,14 @@ pub struct Newcomer {
     pub service: ArcStr,
     /// Since when it is new.
     pub since: Millis,
+}
+
+/// A change to a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    pub at: Millis,
+    /// What has changed, in words such as `version from 1.4 to 1.5`.
+    pub text: ArcStr,
 }
 
 /// How the configuration chooses receivers by labels.

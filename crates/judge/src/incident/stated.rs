@@ -59,6 +59,7 @@ impl Sample {
             oldest_evidence: now,
             first: Beginning::at(failure.since),
             latest: failure.since,
+            latest_onset: Some(failure.since),
             last_failed: (!failure.is_recovering).then_some(now),
             instances: failure.instances,
             rests_on: failure.rests_on,

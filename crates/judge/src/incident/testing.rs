@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "only tests use this")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+
+use arcstr::ArcStr;
 
 use rollcall_model::Reason;
 
 use super::{
-    Agreement, History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
+    Agreement, Change, History, Millis, Sample, ServiceFailure, ServiceState, ServiceStates,
     dependencies::Problem,
     sample::{Attributes, Component, Failure, Metered, places},
 };
@@ -45,6 +47,7 @@ pub struct World {
     /// Whether the times of failed probes are not known.
     pub is_cluster: bool,
     pub routing: super::sample::Routing,
+    pub changes: HashMap<ArcStr, Vec<Change>>,
 }
 
 impl World {
@@ -204,6 +207,7 @@ impl World {
             sample.declare(&service.into(), list);
         }
         sample.delay = self.delay;
+        sample.changes.clone_from(&self.changes);
         sample.agreement = self.agreement.clone();
         let mut metered = BTreeMap::<_, Metered>::new();
         for errors in &self.errors {

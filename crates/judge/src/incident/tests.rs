@@ -397,8 +397,13 @@ fn the_history_is_bounded_in_time_and_in_number() {
         world.fail("web").wait(1).heal("web").wait(1).skip(300_000);
     }
     assert_eq!(world.incidents().len(), 1000);
-    assert_eq!(world.skip(30 * DAY - 400_000).incidents().len(), 1);
+    assert_eq!(world.skip(430 * DAY - 400_000).incidents().len(), 1);
     assert_eq!(world.skip(100_000).incidents().len(), 0);
+
+    let mut world = World::of(&["web-1", "web-2"]);
+    world.fail("web-1").wait(1).heal("web").wait(1).skip(300_000);
+    assert_eq!(world.skip(30 * DAY - 400_000).incidents().len(), 1);
+    assert_eq!(world.skip(100_000).incidents().len(), 0, "a ticket is kept for 30 days");
 }
 
 #[test]

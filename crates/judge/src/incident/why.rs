@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use rollcall_model::{Millis, Outcome, Reason};
+use rollcall_model::{Millis, Outcome, Reason, hash};
 
 pub use super::phrase::moment;
 use super::{
@@ -37,9 +37,39 @@ pub enum Why {
 }
 
 impl Why {
+    pub fn text(&self) -> &str {
+        let (Self::Finding(text) | Self::Predicate(text)) = self;
+        text
+    }
+
+    /// A number that is the same for two reports of one failure, although their times and request ids differ.
+    pub(super) fn gist(&self) -> u32 {
+        let text = self.text();
+        let code = text.strip_prefix("status ").unwrap_or(text).split([' ', ':']).next();
+        let code = code.filter(|word| word.len() == 3 && word.parse::<u16>().is_ok());
+        // Errors are worded without the name of their status.
+        let said = if code.is_some() { text.split_once(": ").unwrap_or_default().1 } else { text };
+        let words = said.split(' ').filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
+        let hash = hash::check(code.unwrap_or_default(), &words.collect::<String>());
+        u32::try_from(hash >> 32).unwrap_or_default()
+    }
+
+    /// The reason for any failure, as one of its probes or its verdict gives it; `None` if nothing is known.
+    pub(super) fn of_any(failing: &Failing) -> Option<Self> {
+        match (&failing.errors, &failing.stated_cause) {
+            (Some(errors), _) => Some(Self::of_errors(&errors.reason, &errors.detail)),
+            (None, Some(cause)) => Some(Self::of_verdict(&cause.text)),
+            (None, None) => Self::for_reason(failing, failing.first_reason),
+        }
+    }
+
     /// The reason for the failure of instances; `None` if nothing is known.
     pub(super) fn of(failing: &Failing) -> Option<Self> {
-        let Failing { detail, reason, parts, last_report, .. } = failing;
+        Self::for_reason(failing, failing.reason)
+    }
+
+    fn for_reason(failing: &Failing, reason: Option<Reason>) -> Option<Self> {
+        let Failing { detail, parts, last_report, .. } = failing;
         let detail = without_tally(detail);
         let predicate = of_heartbeat(detail, *last_report).or_else(|| of_coming_expiry(detail));
         if let Some(predicate) = predicate {
@@ -47,7 +77,7 @@ impl Why {
         }
         let finding = match most_reported(failing) {
             Some(component) => shorten(&of_component(&component.report)),
-            None => slowness(detail).unwrap_or_else(|| of_probe(*reason, detail)),
+            None => slowness(detail).unwrap_or_else(|| of_probe(reason, detail)),
         };
         let finding = format!("{finding}{}", at_parts(parts)).trim_start().to_owned();
         (!finding.is_empty()).then_some(Self::Finding(finding))

@@ -7,10 +7,11 @@ use serde::{
     de::{Error as _, MapAccess, Visitor},
 };
 
+use rollcall_judge::incident::Millis;
 use rollcall_model::ServiceName;
 use rollcall_runtime::files::StateFile;
 
-use super::{Availability, Condition, History, Ledger, Uptime, history::Point};
+use super::{Availability, History, Ledger, Outage, Uptime, history::Point};
 
 const DISORDER: &str = "its times are out of order";
 
@@ -21,12 +22,23 @@ struct Saved<Services> {
     /// Hours since the Unix epoch, each with the running time at its start.
     hours: Vec<(i64, u32)>,
     services: Services,
+    /// Releases up to 0.4.0 have stored none of the rest.
+    #[serde(default)]
+    outages: Option<Vec<Outage>>,
+    /// See [`Ledger`].
+    #[serde(default)]
+    archived: u32,
+    #[serde(default)]
+    began: Option<Millis>,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Service {
     /// Whether it is up or down since the last point; `null` for neither.
     up: Option<bool>,
+    /// The percentage that counts as down since then, if the service has lost only a part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    loss: Option<u8>,
     /// The running time, and the seconds up and down until then.
     points: Vec<[u32; 3]>,
 }
@@ -38,7 +50,9 @@ impl Serialize for Services<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.0.services.iter().map(|(name, history)| {
             let points = history.points().map(|Point { at, up, down }| [at, up, down]).collect();
-            (name.as_str(), Service { up: history.condition().is_available(), points })
+            let up = history.loss().map(|percent| percent < 100);
+            let loss = history.loss().filter(|percent| (1..100).contains(percent));
+            (name.as_str(), Service { up, loss, points })
         }))
     }
 }
@@ -50,16 +64,33 @@ pub(super) fn at(directory: &Path) -> StateFile {
 pub(super) fn save(availability: &Availability, file: &StateFile) -> io::Result<()> {
     let ledger = availability.0.lock();
     let (uptime, hours) = (ledger.uptime.seconds(), ledger.uptime.hours().to_vec());
-    file.save(Saved { uptime, hours, services: Services(ledger) })
+    let outages = ledger.has_outages.then(|| ledger.outages.all().cloned().collect());
+    let Ledger { archived, began, .. } = *ledger;
+    file.save(Saved { uptime, hours, outages, archived, began, services: Services(ledger) })
 }
 
 pub(super) fn load(file: &StateFile) -> Ledger {
-    let restore = |Saved { uptime, hours, services: Histories(services) }| {
-        let uptime = Uptime::restore(uptime, hours)
-            .filter(|_| services.values().all(|history| history.changed() <= uptime))
-            .ok_or_else(|| io::Error::other(DISORDER))?;
-        Ok(Ledger { uptime, services })
-    };
+    let restore =
+        |Saved { uptime, hours, services: Histories(services), outages, archived, began }| {
+            let uptime = Uptime::restore(uptime, hours)
+                .filter(|_| services.values().all(|history| history.changed() <= uptime))
+                .ok_or_else(|| io::Error::other(DISORDER))?;
+            let started = uptime.seconds();
+            Ok(Ledger {
+                began: began.or_else(|| uptime.first_hour()),
+                uptime,
+                started,
+                at_start: services
+                    .iter()
+                    .map(|(name, history)| (name.clone(), history.at(started)))
+                    .collect(),
+                services,
+                has_outages: outages.is_some(),
+                outages: outages.unwrap_or_default().into(),
+                archived,
+                archive: None,
+            })
+        };
     file.load(restore).unwrap_or_default()
 }
 
@@ -81,15 +112,13 @@ impl<'de> Visitor<'de> for Histories {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some((name, Service { up, points })) = map.next_entry::<String, Service>()? {
-            let condition = match up {
-                Some(true) => Condition::Up,
-                Some(false) => Condition::Down,
-                None => Condition::Unknown,
-            };
+        while let Some((name, Service { up, loss, points })) =
+            map.next_entry::<String, Service>()?
+        {
+            let loss = up.map(|is_up| if is_up { loss.unwrap_or(0) } else { 100 });
             let points: Vec<_> =
                 points.into_iter().map(|[at, up, down]| Point { at, up, down }).collect();
-            let history = History::restore(&points, condition);
+            let history = History::restore(&points, loss);
             let history = history.ok_or_else(|| A::Error::custom(DISORDER))?;
             self.0.insert(name.parse::<ServiceName>().map_err(A::Error::custom)?, history);
         }

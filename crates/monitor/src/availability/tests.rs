@@ -4,11 +4,11 @@ use std::fs;
 
 use proptest::prelude::*;
 
-use super::{
-    Condition::{Degraded, Down, Maintenance, Unknown, Up},
-    history::MAX_POINTS,
-    *,
-};
+mod year;
+
+use rollcall_judge::service::Condition::{self, Degraded, Down, Maintenance, Unknown, Up};
+
+use super::{history::MAX_POINTS, *};
 
 /// 2026-11-20T00:00:00Z.
 const MIDNIGHT: i64 = 1_795_132_800;
@@ -34,9 +34,20 @@ impl Rig {
 
     /// Runs with the service in a condition, or absent.
     fn run(&mut self, condition: impl Into<Option<Condition>>, seconds: i64) {
+        let since = self.now().millis();
+        let loss = |is_up| Loss { percent: if is_up { 0 } else { 100 }, since };
+        self.lose(condition.into().map(|condition| condition.is_available().map(loss)), seconds);
+    }
+
+    /// Runs with a percentage lost that has begun so many seconds ago.
+    fn lose_since(&mut self, percent: u8, ago: i64, seconds: i64) {
+        self.lose([Some(Loss { percent, since: (self.now - ago) * 1000 })], seconds);
+    }
+
+    fn lose(&mut self, loss: impl IntoIterator<Item = Option<Loss>>, seconds: i64) {
         self.availability.advance(self.now());
-        let conditions = condition.into().map(|condition| (web(), condition));
-        self.availability.record(self.now(), conditions.into_iter().collect());
+        let losses = loss.into_iter().map(|loss| (web(), loss));
+        self.availability.record(self.now(), losses.collect(), &IncidentState::default());
         let end = self.now + seconds;
         while self.now < end {
             self.now = end.min(self.now + 10);
@@ -75,6 +86,34 @@ fn time_without_a_daemon_is_unknown() {
     let times: Vec<_> = buckets[19..].iter().map(|b| (b.up, b.down, b.unknown)).collect();
     assert_eq!(times, [(0, 0, 3600), (3000, 600, 0), (300, 300, 3000), (0, 0, 3600), (60, 0, 600)]);
     assert_eq!(buckets[20].start, Timestamp::from_seconds(MIDNIGHT));
+}
+
+#[test]
+fn a_loss_counts_by_its_share_and_from_its_beginning() {
+    let mut rig = Rig::new();
+    rig.run(Up, 1000);
+    rig.lose_since(30, 100, 100);
+    assert_eq!(rig.totals(Window::Day), (1040, 60));
+    // A new estimate of the same errors does not rewrite the time before it.
+    rig.lose_since(50, 200, 100);
+    assert_eq!(rig.totals(Window::Day).1, 110);
+    rig.lose_since(100, 10, 10);
+    assert_eq!(rig.totals(Window::Day).1, 125);
+    rig.lose_since(50, 5, 10);
+    rig.restart_after(100);
+    rig.lose_since(50, 500, 10);
+    assert_eq!(rig.totals(Window::Day).1, 135);
+}
+
+#[test]
+fn the_counters_begin_anew_with_each_start() {
+    let mut rig = Rig::new();
+    rig.run(Down, 100);
+    rig.run(Up, 100);
+    rig.restart_after(5);
+    rig.run(Up, 30);
+    rig.lose_since(100, 300, 20);
+    assert_eq!(rig.availability.counters(), [(web(), Times { observed: 50, down: 50 })]);
 }
 
 #[test]
@@ -120,8 +159,9 @@ fn a_service_that_comes_back_has_its_history_until_that_is_too_old() {
 fn of_absent_services_only_the_latest_are_kept() {
     let mut rig = Rig::new();
     rig.run(Up, 10);
-    let names = (0..MAX_ABSENT).map(|n| (format!("job-{n}").parse().unwrap(), Up));
-    rig.availability.record(rig.now(), names.collect());
+    let names =
+        (0..MAX_ABSENT).map(|n| (format!("job-{n}").parse().unwrap(), Some(Loss::default())));
+    rig.availability.record(rig.now(), names.collect(), &IncidentState::default());
     rig.now += 5;
     rig.run(None, 10);
     let ledger = rig.availability.0.lock();

@@ -87,6 +87,30 @@ impl Uptime {
         Some(Timestamp::from_seconds(end - i64::from(rest)))
     }
 
+    /// The running times at which the buckets of the windows and of the archive begin, in order. They go by the hours on
+    /// record and not by the wall clock, which may be wrong for a while. So each kind has two to spare.
+    pub(super) fn edges(&self) -> Vec<u32> {
+        let mut edges = Vec::new();
+        for (count, hours) in [(26, 1), (30, 6), (33, 24)] {
+            let buckets =
+                self.hours.chunk_by(|a, b| a.0.div_euclid(hours) == b.0.div_euclid(hours));
+            edges.extend(buckets.rev().take(count).map(|bucket| bucket[0].1));
+        }
+        edges.sort_unstable();
+        edges.dedup();
+        edges
+    }
+
+    /// Whether each further hour takes the place of the oldest.
+    pub(super) const fn is_full(&self) -> bool {
+        self.hours.len() >= HOURS
+    }
+
+    /// When the first of the hours that are kept began, in milliseconds since the Unix epoch.
+    pub(super) fn first_hour(&self) -> Option<i64> {
+        self.hours.first().map(|(hour, _)| hour * HOUR * 1000)
+    }
+
     /// The running time before which no window begins.
     pub(super) fn oldest(&self) -> u32 {
         self.at(i64::MIN)

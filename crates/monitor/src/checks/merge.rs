@@ -19,6 +19,7 @@ use rollcall_runtime::metrics::text;
 use super::{
     Check, CheckSpec, Class, Command, Definition, Difference, Instance, InstanceView, Registration,
     Shape, Source, Start,
+    change_log::{ChangeLog, is_established},
     checkpoint::{Checkpoint, Maintained},
     discovered,
     instances::{InstanceChecks, Instances},
@@ -32,6 +33,7 @@ pub(super) struct State {
     pub(super) maintenance: Maintained,
     classes: HashMap<(ServiceName, CheckId, ProbeType), ClassEntry, RandomState>,
     shapes: Interner<Shape>,
+    pub(super) change_log: Arc<ChangeLog>,
 }
 
 /// What the checks of a class share.
@@ -96,8 +98,13 @@ impl State {
             configured.map(|existing| existing.id().clone()).collect();
         let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
         let mut difference = Difference::default();
+        // A new address of each service, in case its instance takes the place of one with another id.
+        let mut added = HashMap::<_, _, RandomState>::default();
         for registration in registrations {
-            missing.remove(&registration.instance.id);
+            let Instance { id, service, endpoint, .. } = &registration.instance;
+            if !missing.remove(id) && !missing.is_empty() {
+                added.entry(service.clone()).or_insert_with(|| endpoint.clone());
+            }
             match self.merge(registration, Source::Config, &mut merge) {
                 None => difference.registered += 1,
                 Some(has_changed) => difference.changed += usize::from(has_changed),
@@ -106,6 +113,15 @@ impl State {
         difference.deregistered = missing.len();
         let mut missing = Vec::from_iter(missing);
         missing.sort_unstable();
+        for gone in missing.iter().filter_map(|id| self.instances.get(id.as_str())) {
+            if let Some(new) = added.remove(gone.service()).filter(|_| is_established(gone)) {
+                self.change_log.compare_addresses(
+                    gone.service(),
+                    &gone.to_instance().endpoint,
+                    &new,
+                );
+            }
+        }
         merge.commands.extend(missing.iter().flat_map(|id| self.remove(id)));
         self.leave_classes(&merge.gone);
         (difference, merge.commands)
@@ -137,6 +153,7 @@ impl State {
         if existing.as_ref().is_some_and(|existing| existing.same_as(&instance, &check_spec)) {
             return Vec::new();
         }
+        self.change_log.compare_check(entry, &instance, &check_spec);
         let mut merge = Merge { remembered, commands: Vec::new(), gone: Vec::new() };
         let check = self.succeed(&instance, check_spec, existing, &mut merge);
         self.instances.edit(id, |checks| match position {
@@ -194,6 +211,18 @@ impl State {
         let instance = registration.instance;
         let old = self.instances.get(instance.id.as_str());
         let is_other = old.map(|old| old.to_instance() != instance);
+        match old {
+            Some(old)
+                if is_other == Some(true)
+                    || has_other_checks(old, &instance, &registration.checks) =>
+            {
+                self.change_log.compare(old, &instance, &registration.checks);
+            }
+            Some(_) => {}
+            None => {
+                self.change_log.compare_newcomer(&instance, self.instances.of(&instance.service));
+            }
+        }
         let before = old.into_iter().flat_map(InstanceChecks::checks);
         let mut before: BTreeMap<_, _> =
             before.map(|check| (check.definition.id.clone(), Arc::clone(check))).collect();
@@ -311,4 +340,12 @@ impl State {
             })
             .collect()
     }
+}
+
+/// Whether a registration has a check that its instance, which is otherwise the same, lacks.
+fn has_other_checks(old: &InstanceChecks, instance: &Instance, checks: &[CheckSpec]) -> bool {
+    let is_known = |new: &CheckSpec| {
+        old.check(&new.definition.id).is_some_and(|check| check.same_as(instance, new))
+    };
+    !checks.iter().all(is_known)
 }

@@ -8,7 +8,7 @@ use rollcall_judge::{alarm::Alarm, error_rate::Errors, incident::why, workload::
 use super::{Handle, Report, Role, Subject};
 use crate::{
     authority::{Authority, Ruling},
-    checks::{Changes, discovered},
+    checks::{ChangeLog, Changes, discovered},
     notices::Latest,
     services::{
         Local,
@@ -56,6 +56,10 @@ impl Population for Workloads {
 
     fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
         self.local.errors(earlier)
+    }
+
+    fn change_log(&self) -> Option<&ChangeLog> {
+        self.local.change_log()
     }
 
     fn is_first_run(&self) -> bool {

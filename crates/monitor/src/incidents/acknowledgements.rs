@@ -1,6 +1,6 @@
 //! Keeps the acknowledgements of incidents, and has them in [`IncidentState`].
 //!
-//! They are one list. A single daemon has it in a file. Several daemons have it at a [`Keeper`], which each
+//! They are one list, which also carries new notes. A single daemon has it in a file. Several daemons have it at a [`Keeper`], which each
 //! reads again and again and changes by compare-and-swap; their files are only copies, for a start without it.
 
 use std::{
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use rollcall_judge::incident::{Acknowledgement, Incident, Millis};
+use rollcall_judge::incident::{Acknowledgement, Incident, MAX_REMARKS, Millis, Topic};
 use rollcall_model::clock;
 use rollcall_runtime::{files::StateFile, housekeeping, printable, tasks::blocking};
 
@@ -134,11 +134,33 @@ impl Incidents {
         };
         let add = |list: &mut List| {
             list.retain(|given| !is_superseded(given));
-            list.push(new.clone());
-            let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
-            if fits { Ok(()) } else { Err(Error::Full) }
+            push(list, new.clone())
         };
         self.change(add).await?;
+        Ok(new)
+    }
+
+    /// Adds a note to the journal of an incident, which may have ended. It is about the services of this `part` of it.
+    /// Returns once that is stored.
+    pub async fn add_note(
+        &self,
+        incident: &Incident,
+        part: &Incident,
+        by: &str,
+        text: &str,
+    ) -> Result<Acknowledgement, Error> {
+        let by = line("by", by, MAX_BY)?;
+        let text = line("note", text, MAX_NOTE)?;
+        if text.is_empty() {
+            return Err(Error::Invalid("the note is empty".to_owned()));
+        }
+        if incident.is_full_of(Topic::Noted) {
+            return Err(Error::Invalid(format!(
+                "an incident can have at most {MAX_REMARKS} notes"
+            )));
+        }
+        let new = Acknowledgement::note(part, by, text, clock::now().millis());
+        self.change(|list| push(list, new.clone())).await?;
         Ok(new)
     }
 
@@ -273,7 +295,9 @@ impl Incidents {
         self.present.send_if_modified(|present| {
             let differs = *present.acknowledgements != *list;
             if differs {
-                Arc::make_mut(present).acknowledgements = list.into();
+                let present = Arc::make_mut(present);
+                present.acknowledgements = list.into();
+                present.transcribe();
             }
             differs
         })
@@ -320,6 +344,12 @@ fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
         return Err(Error::Invalid(problem));
     }
     Ok(text.to_owned())
+}
+
+fn push(list: &mut List, new: Acknowledgement) -> Result<(), Error> {
+    list.push(new);
+    let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
+    if fits { Ok(()) } else { Err(Error::Full) }
 }
 
 fn encode(list: &[Acknowledgement]) -> String {

@@ -31,7 +31,7 @@ pub(super) fn save(latencies: &Latencies, file: &StateFile) -> io::Result<()> {
         (name.shared(), history.each_ref().map(|buckets| buckets.iter().map(row).collect()))
     };
     // A copy, so that no reader waits for the disk.
-    let services: Rows = latencies.0.lock().iter().map(rows).collect();
+    let services: Rows = latencies.services.lock().iter().map(rows).collect();
     if services.is_empty() && !file.path.exists() { Ok(()) } else { file.save(Saved { services }) }
 }
 

@@ -49,7 +49,8 @@ fn a_service_takes_at_most_two_kilobytes_even_if_the_clock_is_set_back() {
     let latencies = Latencies::default();
     for hour in (0..1000).chain(-2000..-1000) {
         latencies.add(&name("web"), probes(&[1]), at(hour));
-        let capacity: usize = latencies.0.lock()[&name("web")].iter().map(Vec::capacity).sum();
+        let capacity: usize =
+            latencies.services.lock()[&name("web")].iter().map(Vec::capacity).sum();
         assert!(capacity * size_of::<Bucket>() <= 2000, "{capacity} at {hour}");
         assert_eq!(shown(&latencies, Window::Day, at(hour)).last(), Some(&(23, 1, 1)));
     }
@@ -67,14 +68,14 @@ fn services_that_are_gone_make_room_when_it_is_needed() {
     add("web", 1);
     add("old-1", 1);
     latencies.forget(at(1));
-    assert_eq!(latencies.0.lock().len(), MAX_SERVICES);
+    assert_eq!(latencies.services.lock().len(), MAX_SERVICES);
     assert_eq!(shown(&latencies, Window::Day, at(1)), []);
     latencies.forget(at(24));
     add("web", 24);
     latencies.forget(at(29 * 24));
-    assert_eq!(latencies.0.lock().len(), 2);
+    assert_eq!(latencies.services.lock().len(), 2);
     latencies.forget(at(30 * 24));
-    assert!(latencies.0.lock().keys().eq([&name("web")]));
+    assert!(latencies.services.lock().keys().eq([&name("web")]));
 }
 
 #[test]
@@ -87,7 +88,7 @@ fn the_file_is_private_and_keeps_its_format() {
     let rows = "[[[480007,2,30000,20000]],[[480006,2,30000,20000]],[[480000,2,30000,20000]]]";
     let text = format!(r#"{{"version":1,"services":{{"web":{rows}}}}}"#);
     assert_eq!(fs::read_to_string(&path).unwrap(), text);
-    assert_eq!(file::load(&file::at(folder.path())), *latencies.0.lock());
+    assert_eq!(file::load(&file::at(folder.path())), *latencies.services.lock());
 }
 
 #[test]

@@ -26,7 +26,10 @@ use rollcall_probe::{
 };
 
 use super::population::{Population, Subject};
-use crate::checks::{Changes, Check, CheckTable, InstanceRef, discovered};
+use crate::{
+    checks::{ChangeLog, Changes, Check, CheckTable, Definition, InstanceRef, discovered},
+    state::Stats,
+};
 
 /// The instances that this daemon checks.
 #[derive(Debug)]
@@ -68,6 +71,10 @@ impl Population for Local {
 
     fn errors(&self, earlier: &[Errors]) -> Vec<Errors> {
         self.check_table.errors(earlier)
+    }
+
+    fn change_log(&self) -> Option<&ChangeLog> {
+        Some(self.check_table.change_log())
     }
 
     fn is_incomplete(&self) -> bool {
@@ -202,6 +209,16 @@ fn places(check: &Check) -> Vec<Place> {
     Place::of_probe(name, peer, certificate).collect()
 }
 
+/// About when a critical check failed its first probe: an interval after its last success, unless a tripwire was sooner.
+/// `None` if there was a pause after that success, as for maintenance.
+fn first_failed(check: &Check, stats: &Stats) -> Option<Timestamp> {
+    let Definition { probe, schedule, thresholds, .. } = &*check.definition;
+    let critical = stats.changed.filter(|_| probe.pushed().is_none())?;
+    let next_probe = stats.last_success?.after(schedule.interval).min(critical);
+    let longest = (schedule.interval + schedule.timeout) * thresholds.failures_before_critical();
+    (critical.since(next_probe) <= longest).then_some(next_probe)
+}
+
 /// How a check fails; `None` unless it is critical.
 fn failure(check: &Check) -> Option<Failure> {
     let stats = check.slot.read();
@@ -214,6 +231,7 @@ fn failure(check: &Check) -> Option<Failure> {
         && (stats.probes == stats.inconclusive || stats.last_outcome == Some(Outcome::Success));
     let last_passed = stats.last_success.map(Timestamp::millis);
     let failure = Failure {
+        first_failed: first_failed(check, &stats).map(Timestamp::millis),
         since,
         stamp: since,
         last_passed,

@@ -9,7 +9,7 @@ use rollcall_judge::{
 };
 use rollcall_model::compact::Pairs;
 
-use crate::checks::{Changes, Part};
+use crate::checks::{ChangeLog, Changes, Part};
 
 /// All instances: those of the check table, of a cluster, or of a hub.
 pub trait Population: Send + Sync {
@@ -42,6 +42,11 @@ pub trait Population: Send + Sync {
     /// What the meters of errors say. The `earlier` ones, which have paged, go on if their checks are new.
     fn errors(&self, _earlier: &[Errors]) -> Vec<Errors> {
         Vec::new()
+    }
+
+    /// What has lately changed about the instances that this daemon checks.
+    fn change_log(&self) -> Option<&ChangeLog> {
+        None
     }
 
     /// Whether the statuses may be out of date.

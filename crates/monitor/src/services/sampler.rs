@@ -76,6 +76,9 @@ impl Sampler {
         let failing = profiles.iter().filter(|(name, _)| sample.is_failing(name));
         sample.labels =
             failing.map(|(name, profile)| (name.clone(), profile.labels.clone())).collect();
+        if let Some(log) = population.change_log() {
+            sample.changes = log.recent(|service| sample.is_failing(service)).into_iter().collect();
+        }
         for service in after.misconfigured.difference(&self.misconfigured) {
             warn!(%service, "`{NOTIFY_AFTER}` is ignored: it must be a duration such as `30s`, at most `1d`");
         }

@@ -120,6 +120,9 @@ impl ClassState {
         };
         if let Some(count) = by_reason {
             count.fetch_add(1, Relaxed);
+            if matches!(observation.outcome, Outcome::Failure(_)) {
+                self.latency.add_failure();
+            }
         } else {
             self.latency.add(took);
         }

@@ -228,6 +228,17 @@ families! {
 }
 
 families! {
+    /// The families of whole services, in the order of the documentation.
+    SERVICES:
+    SERVICE_OBSERVED = "rollcall_service_observed_seconds_total" Counter Check ["service_name"]
+        "Time in which a service has had a verdict, and was not in maintenance. Absent at an agent.";
+    SERVICE_DOWNTIME = "rollcall_service_downtime_seconds_total" Counter Check ["service_name"]
+        "The part of that time which counts against its [availability](web.md#availability): the time in which it pages, by the share that fails. It grows in a step when an outage is confirmed.";
+    SERVICE_CHANGE = "rollcall_service_change_timestamp_seconds" Gauge Check ["service_name", "change"]
+        "When the version, a check, an address or the certificate of a service [has changed](incidents.md#what-has-changed), in seconds since the Unix epoch. Absent after 15 minutes.";
+}
+
+families! {
     /// The families of jobs that report when they begin, in the order of the documentation.
     JOBS:
     JOB_DURATION = "rollcall_job_duration_seconds" Gauge Check ["service_name"]
@@ -297,7 +308,7 @@ families! {
     CHECK_TIMEOUT = "rollcall_check_timeout_seconds" Gauge Check ["check", "service_name", "protocol"]
         "Configured timeout.";
     CHECK_SLO = "rollcall_check_slo_objective_ratio" Gauge Check ["check", "service_name"]
-        "Configured objective: the share of the observed time in which targets should not be failing.";
+        "Configured objective of a check. The highest of a service is the availability that it should have.";
 
     SCHEDULER_LAG = "rollcall_scheduler_lag_seconds" Histogram Process []
         "Delay between the scheduled and the actual start of probes.";
@@ -450,9 +461,15 @@ pub fn markdown() -> String {
     );
     table(&[ALL, OBJECTIVES].concat(), &mut out);
     out.push_str(
+        "\n## Whole services\n\n\
+         Each daemon of a cluster, and each replica of a hub, has these for all services. So take \
+         their maximum, and not their sum. Each has at most 10,000 series.\n\n",
+    );
+    table(SERVICES, &mut out);
+    out.push_str(
         "\n## While something fails\n\n\
          The [dashboards](../../dashboards/README.md) list [incidents](../incidents.md) and failing \
-         targets from these. No label holds the output of a probe.\n\n",
+         targets from these. Of the output of a probe, a cause has only the first few words.\n\n",
     );
     table(FAILURES, &mut out);
     out.push_str(
@@ -536,7 +553,7 @@ mod tests {
     ];
 
     fn all() -> Vec<&'static Family> {
-        [ALL, OBJECTIVES, FAILURES, JOBS, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
+        [ALL, OBJECTIVES, SERVICES, FAILURES, JOBS, KUBERNETES, OUTBOUND, TLS, CLUSTER].concat()
     }
 
     #[test]

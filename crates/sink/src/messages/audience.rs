@@ -14,6 +14,8 @@ use crate::{links::Links, selection::Selection};
 /// Who is told, and by whom.
 #[derive(Debug, Clone, Default)]
 pub struct Audience {
+    /// The receiver in the journals of incidents, such as `webhook 2 (slack)`.
+    pub name: String,
     pub selection: Selection,
     /// A service that the audience never hears of.
     pub exempt: &'static str,

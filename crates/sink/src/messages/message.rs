@@ -26,7 +26,7 @@ use super::{
     view::FailureKey,
     wording::{self, headline, inert},
 };
-use crate::delivery::Notification;
+use crate::{delivery::Notification, witness::News};
 
 /// Most services that a message describes.
 pub(super) const MAX_SERVICES: usize = 10;
@@ -196,6 +196,20 @@ pub(super) struct Bookkeeping {
     /// Whether the message says that it is late. That is decided when it is sent.
     #[serde(skip)]
     pub(super) is_late: bool,
+}
+
+impl Message {
+    /// What it adds to the journal of its incident. Reminders, good news and the word of an acknowledgement add nothing.
+    pub(super) fn news(&self) -> Option<News> {
+        let is_news = matches!(self.event, Event::Opened | Event::Updated)
+            && self.kind == Kind::Incident
+            && self.acknowledged_by.is_none();
+        is_news.then(|| News {
+            service: self.bookkeeping.lead.clone(),
+            alarm: if self.severity == Severity::Critical { Alarm::Page } else { Alarm::Ticket },
+            is_update: self.event == Event::Updated && !self.bookkeeping.rings_again,
+        })
+    }
 }
 
 impl From<Alarm> for Severity {

@@ -168,7 +168,7 @@ fn the_first_message_waits_until_the_other_instances_have_been_probed() {
 #[test]
 fn a_rolling_restart_stays_a_warning() {
     let mut rig = Rig::new(World::of(&["web-1", "web-2", "web-3"]));
-    rig.world.fail("web-1").probed = Some(rig.world.now);
+    rig.world.fail("web-1").probed = Some(rig.world.now + 1);
     assert_eq!(rig.within(5), ["1 of 3 instances of web fails: connection timed out"]);
     for (away, back) in [("web-2", "web-1"), ("web-3", "web-2")] {
         rig.world.fail(away);

@@ -290,6 +290,7 @@ pub(super) fn names(all: &[ArcStr]) -> String {
 pub(super) fn statements(cause: &[Fact], services: &[Service], title: &str) -> Vec<String> {
     let further = |Fact { kind, text }: &Fact| match kind {
         FactKind::Failure | FactKind::Component | FactKind::Place => None,
+        FactKind::Onset | FactKind::Change => Some(text.clone()),
         // The title says who follows whom, but not that a service still fails although its dependency has recovered.
         FactKind::Dependency => text.contains(" although ").then(|| text.clone()),
         // The title counts the lost nodes, but does not name them.

@@ -66,6 +66,13 @@ pub(super) fn add(
     if check.slot.lifetimes().own().is_some() {
         notices.certified.insert(check.service.shared());
     }
+    let is_refused = matches!(
+        stats.last_outcome,
+        Some(Outcome::Failure(Reason::TlsExpired | Reason::TlsUntrusted | Reason::TlsName))
+    );
+    if is_refused || stats.certificate_expiry <= Some(now) {
+        notices.rejected.insert(check.service.shared());
+    }
     if let Some(notice) = expiring(check, stats, now) {
         notices.add(&notice);
     }

@@ -30,6 +30,7 @@ use rollcall_model::{
 };
 use rollcall_monitor::{
     Monitor,
+    availability::ServiceInfos,
     checks::{
         CheckSpec, CheckTable, CommandSenders, Definition, Instance, Registration,
         checkpoint::Checkpoint,
@@ -44,6 +45,7 @@ use rollcall_runtime::metrics::Daemon;
 use rollcall_scheduler as scheduler;
 
 use super::{
+    availability::Views,
     lookout,
     rate_limits::ProxyState,
     script::{Act, Dice, Fault, Ms, REMIND_EVERY, Script, Site, Team},
@@ -106,6 +108,8 @@ pub(super) struct Heard {
     /// The services of which Alertmanager has heard that they are now down, each with when.
     pub(super) now_down: BTreeMap<String, Ms>,
     pub(super) last_verdict: Ms,
+    /// By service, if the script has the daemon keep them.
+    pub(super) downtimes: BTreeMap<&'static str, Views>,
     pub(super) proxy: ProxyState,
     pub(super) log: Vec<String>,
     /// Every message and alert, whole, with its time and its receiver.
@@ -400,6 +404,10 @@ impl World {
         services.set_notify_after(duration(self.script.notify_after));
         services.set_labels(teams::label_keys(), None);
         incidents.load(folder).await;
+        let keeps_availability = self.script.keeps_availability;
+        if keeps_availability {
+            services.load(folder).await;
+        }
         let (name, is_sender) = (format!("d{}", operator.daemon), operator.daemon == 0);
         let member = self.cluster.as_ref();
         let member =
@@ -429,6 +437,10 @@ impl World {
         let operating = async {
             let away = self.operate(operator, daemon).await;
             operator.checkpoint = table.snapshot();
+            for service in self.script.services.iter().filter(|_| keeps_availability) {
+                let downtimes = &mut self.heard.lock().unwrap().downtimes;
+                downtimes.entry(service.name).or_default().read(&services, service.name);
+            }
             stop.cancel();
             away
         };
@@ -440,6 +452,7 @@ impl World {
         let (away, ..) = tokio::join!(biased;
             operating,
             incidents.save(folder, &stop),
+            OptionFuture::from(keeps_availability.then(|| services.keep(folder, ServiceInfos::new, &stop))),
             OptionFuture::from(member.as_ref().map(|it| it.run(&stop))),
             stop.run_until_cancelled(judging),
             OptionFuture::from(is_sender.then_some(messaging)),

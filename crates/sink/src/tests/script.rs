@@ -135,6 +135,8 @@ pub(super) struct Script {
     pub(super) noise: Ms,
     /// So many of a thousand requests always take three quarters of the timeout.
     pub(super) slow_noise: Ms,
+    /// Whether the daemons count their running time, which takes a timer every second.
+    pub(super) keeps_availability: bool,
     /// What stands in front of the instances.
     pub(super) proxy: Proxy,
     pub(super) story: Vec<String>,

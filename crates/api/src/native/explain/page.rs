@@ -88,7 +88,7 @@ impl PageExplanation {
             (view.services.sampled().get(service)?.health.counts(), view.incidents.present());
         let blind_spots = view.blind_spots();
         let blind_spots = blind_spots.iter().map(Statement::summary).collect();
-        if view.incidents.is_partial || view.services.is_partial() {
+        if !view.sees_all() {
             let text = format!(
                 "This daemon sees only a part of {service}, so a hub or Prometheus' rules decide whether it pages."
             );

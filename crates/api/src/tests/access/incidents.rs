@@ -67,3 +67,37 @@ async fn an_acknowledgement_has_the_callers_name_and_belongs_to_the_services_tha
         assert_eq!(shown.contains("action=\"acknowledgement\""), has_form, "{who}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_report_and_a_note_obey_roles() {
+    let _clock = rollcall_model::clock::played::begin(Timestamp::from_seconds(1_795_183_200));
+    let guarded = Guarded::new().await;
+    let web = ("web web-2 http http://10.0.0.1/", "vault");
+    guarded.rig.register_depending(&[web, ("vault vault-2 http http://10.0.0.2/", "")]).await;
+    for id in ["vault-1", "web-1"] {
+        guarded.rig.view.check_table.remove(&id.parse().unwrap());
+    }
+    guarded.rig.sample();
+    guarded.rig.run_for(1).await;
+    guarded.rig.sample();
+    for uri in [native::report::PATH, "/ui/report"] {
+        let whole = guarded.get("admin", uri).await.body;
+        assert!(
+            whole.contains("\"follows\":\"vault\"") || whole.contains("failed with vault"),
+            "{whole}"
+        );
+        let part = guarded.get("web", uri).await.body;
+        assert!(part.contains("connection refused") && !part.contains("vault"), "{uri}: {part}");
+    }
+
+    let list = native::incidents::PATH;
+    let incidents = guarded.get("admin", &format!("{list}?service=vault")).await.json();
+    let incident = format!("{list}/{}", incidents["incidents"][0]["id"].as_str().unwrap());
+    let note = json!({"note": "hush"});
+    for (who, status) in [("reader", 403), ("web", 403), ("admin", 200)] {
+        let answer = guarded.send(request(who, "POST", &format!("{incident}/notes"), &note)).await;
+        assert_eq!(answer.status, status, "{who}");
+    }
+    assert!(guarded.get("reader", &incident).await.body.contains("admin: hush"));
+    assert!(!guarded.get("web", &incident).await.body.contains("hush"));
+}

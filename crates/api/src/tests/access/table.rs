@@ -45,7 +45,7 @@ fn body(route: &str) -> Value {
         native::gate::PATH => {
             json!({"name": "vault", "metadata": {"canary": "a", "baseline": "b", "last": "1m"}})
         }
-        "/ui/recheck" | "/ui/maintenance" | "/ui/acknowledgement" => {
+        "/ui/recheck" | "/ui/maintenance" | "/ui/acknowledgement" | "/ui/note" => {
             json!("id=vault-2&enable=true")
         }
         _ => Value::Null,
@@ -60,7 +60,7 @@ impl Guarded {
         let names = names.into_iter().chain(["node-1", "any", "vaul", "VAULT", &*self.session]);
         let case = |(route, method, rule): (&str, &Method, _)| {
             let paths: Vec<_> = match route.split_once('{') {
-                Some((_, "id}/acknowledgement")) => {
+                Some((_, "id}/acknowledgement" | "id}/notes")) => {
                     names.clone().map(|it| route.replace("{id}", &it.replace('/', "%2F"))).collect()
                 }
                 Some((start, _)) => names.clone().map(|name| format!("{start}{name}")).collect(),

@@ -123,5 +123,5 @@ if (notice) {
   history.replaceState(null, "", url);
   setTimeout(() => notice.remove(), 5000);
 }
-// The address of an error page may be that of a button.
-if (!live.querySelector(".problem")) follow();
+// The address of an error page may be that of a button, and a report is too costly to make again and again.
+if (!live.querySelector(".problem, .still")) follow();

@@ -7,7 +7,7 @@ use std::{
 };
 
 use rollcall_judge::{
-    incident::{Incident, Millis, why::in_words},
+    incident::{FactKind, Incident, Millis, why::in_words},
     service::Condition,
 };
 use rollcall_monitor::{
@@ -204,7 +204,10 @@ impl<'a> Outages<'a> {
             let part = incident.restricted(|name| {
                 name == outage.service.as_str() || follows(name) && self.config.shows(name)
             });
-            let facts = part.map(|part| part.cause()).unwrap_or_default().into_iter();
+            let mut facts = part.map(|part| part.cause()).unwrap_or_default();
+            // These have versions, addresses and the output of probes, which this setting does not reveal.
+            facts.retain(|fact| !matches!(fact.kind, FactKind::Onset | FactKind::Change));
+            let facts = facts.into_iter();
             all.extend(
                 facts.take(MAX_CAUSES).map(|it| format!("{CAUSE}{}", in_words(&it.public()))),
             );

@@ -193,16 +193,22 @@ impl History {
         let incident = &self.active[index];
         let namesakes =
             group.services.iter().filter_map(|service| round.namesake(service, incident));
-        let Some(Namesake { since, mut id, service, mut stamp }) = namesakes.min() else { return };
-        if incident.precedes(since, &id) {
-            return;
+        let Some(Namesake { since, id, service, stamp }) = namesakes.min() else { return };
+        if !incident.precedes(since, &id) {
+            let id = self.unused_id(service, stamp);
+            self.active[index].merge(since, id, false);
         }
-        // The same failure may have named another incident before.
-        while self.incidents().any(|other| other.is_known_as(&id)) {
+    }
+
+    /// The id for the failure of a service. The same failure may have named another incident before.
+    pub(super) fn unused_id(&self, service: &str, mut stamp: Millis) -> String {
+        loop {
+            let id = incident_id(service, stamp);
+            if !self.incidents().any(|other| other.is_known_as(&id)) {
+                return id;
+            }
             stamp += 1;
-            id = incident_id(service, stamp);
         }
-        self.active[index].merge(since, id, false);
     }
 
     /// Puts a failing service into the incident of its group. Returns the incident that it was transferred from.
@@ -258,12 +264,17 @@ impl History {
         let member = source.services.remove(name);
         let entries: Vec<_> =
             source.timeline.extract_if(.., |entry| entry.service == *name).collect();
+        let remarks: Vec<_> =
+            source.journal.extract_if(.., |remark| remark.services.first() == Some(name)).collect();
         let target = &mut self.active[to];
         if let Some(member) = member {
             target.services.insert(name.clone(), member);
         }
         for entry in entries {
             target.note(entry);
+        }
+        for remark in remarks {
+            target.add_remark(remark);
         }
     }
 
@@ -378,6 +389,9 @@ impl Incident {
         let Arrival { since, outlasted, former } = arrival;
         let name = &service.name;
         let begins = self.services.get(name).is_none_or(|member| member.ended.is_some());
+        if begins {
+            self.remember_end();
+        }
         let member = self.services.entry(name.clone()).or_default();
         if begins {
             member.begin_failure(since, outlasted);

@@ -7,8 +7,11 @@ use rollcall_model::Millis;
 use super::History;
 use crate::{incident::record::Incident, page::timing::RELAPSE};
 
-/// For how many days after its end an incident is kept.
-const KEPT_DAYS: Millis = 30;
+/// For how many days after its end an outage is kept: thirteen whole months besides the present one.
+pub const KEPT_DAYS: Millis = 430;
+
+/// The same for an incident that has only been a ticket.
+const TICKET_DAYS: Millis = 30;
 
 const DAY: Millis = 86_400_000;
 
@@ -17,6 +20,9 @@ const MAX_CLOSED: usize = 1000;
 
 /// Most services in all closed incidents together. The oldest incidents are dropped.
 const MAX_CLOSED_SERVICES: usize = 10_000;
+
+/// Most remarks in all their journals together.
+const MAX_CLOSED_REMARKS: usize = 20_000;
 
 /// Most services that a closed incident keeps.
 const MAX_SERVICES: usize = 100;
@@ -28,27 +34,54 @@ impl History {
     /// Closes the incidents that can have no relapse any more.
     pub(super) fn close_ended(&mut self, now: Millis) {
         let past = self.active.extract_if(.., |incident| is_past_relapse(incident.ended, now));
-        for mut incident in past {
-            // The services that explain most are kept: those that follow no dependency, and then the earliest.
-            let mut services: Vec<_> = mem::take(&mut incident.services).into_iter().collect();
-            services.sort_by_key(|(_, member)| (member.dependency.is_some(), member.since));
-            incident.omitted += services.len().saturating_sub(MAX_SERVICES);
-            incident.services = services.into_iter().take(MAX_SERVICES).collect();
-            incident.is_closed = true;
-            self.closed.push(Arc::new(incident));
+        for incident in past.collect::<Vec<_>>() {
+            self.close(incident);
+        }
+    }
+
+    pub(super) fn close(&mut self, mut incident: Incident) {
+        // The services that explain most are kept: those that follow no dependency, and then the earliest.
+        let mut services: Vec<_> = mem::take(&mut incident.services).into_iter().collect();
+        services.sort_by_key(|(_, member)| (member.dependency.is_some(), member.since));
+        incident.omitted += services.len().saturating_sub(MAX_SERVICES);
+        incident.services = services.into_iter().take(MAX_SERVICES).collect();
+        incident.is_closed = true;
+        self.closed.push(Arc::new(incident));
+    }
+
+    /// Takes in the closed incidents of this daemon's `own` history. A hub passes on only the others.
+    pub fn keep_past_of(&mut self, own: &Self, now: Millis) {
+        let known: HashSet<_> = self.incidents().flat_map(Incident::ids).collect();
+        let is_missing = |incident: &Incident| !known.contains(incident.id.as_str());
+        let closed = own.closed.iter().filter(|incident| is_missing(incident));
+        let closed: Vec<_> = closed.cloned().collect();
+        // The leader may have closed one a moment before this daemon would have.
+        let is_due = |incident: &&Incident| is_past_relapse(incident.ended, now);
+        let due = own.active.iter().filter(is_due).filter(|incident| is_missing(incident));
+        let due: Vec<_> = due.cloned().collect();
+        self.closed.splice(..0, closed);
+        for incident in due {
+            self.close(incident);
         }
     }
 
     /// Forgets the closed incidents that are too old, and the oldest of too many.
     pub(super) fn forget_old(&mut self, now: Millis) {
-        let oldest = now - KEPT_DAYS * DAY;
-        self.closed.retain(|incident| incident.ended >= Some(oldest));
+        self.closed.retain(|incident| {
+            let is_within = |days: Millis| incident.ended >= Some(now - days * DAY);
+            let mut members = incident.services.values();
+            is_within(TICKET_DAYS)
+                || (is_within(KEPT_DAYS)
+                    && members.any(|member| member.description.health().pages()))
+        });
 
         let mut kept = 0;
         let mut services = 0;
+        let mut remarks = 0;
         for incident in self.closed.iter().rev().take(MAX_CLOSED) {
             services += incident.services.len();
-            if services > MAX_CLOSED_SERVICES {
+            remarks += incident.journal.len();
+            if services > MAX_CLOSED_SERVICES || remarks > MAX_CLOSED_REMARKS {
                 break;
             }
             kept += 1;

@@ -50,6 +50,8 @@ pub(crate) struct Failing {
     pub(crate) first: Beginning,
     /// When the last instance began to fail.
     pub(crate) latest: Millis,
+    /// When the last instance failed its first probe, which is a little earlier, if that is known.
+    pub(crate) latest_onset: Option<Millis>,
     /// The latest failed probe of any of them.
     pub(crate) last_failed: Option<Millis>,
     /// Whether any of them has [`Failure::is_heartbeat`].
@@ -80,6 +82,8 @@ pub(crate) struct Failing {
     pub(crate) symptom: Option<Symptom>,
     /// The reason, if all instances have the same.
     pub(crate) reason: Option<Reason>,
+    /// The reason of the instance that was added first.
+    pub(crate) first_reason: Option<Reason>,
     /// The attributes that all instances have.
     pub(crate) common: Attributes,
     /// The components that they report as failing, by name.
@@ -200,6 +204,7 @@ impl Failing {
             self.first = beginning;
             self.oldest_evidence = evidence;
             self.reason = failure.reason;
+            self.first_reason = failure.reason;
             shorten(&failure.detail).clone_into(&mut self.detail);
             self.last_report = failure.last_report;
             self.parts = failure.parts;
@@ -217,7 +222,10 @@ impl Failing {
         self.left_to_hub += usize::from(failure.is_left_to_hub);
         self.unconfirmed += usize::from(failure.is_unconfirmed);
         self.recovering += usize::from(failure.is_recovering);
-        self.latest = self.latest.max(failure.since);
+        if failure.since >= self.latest {
+            self.latest = failure.since;
+            self.latest_onset = failure.first_failed;
+        }
         self.last_failed = self.last_failed.max(failure.last_failed);
         self.last_passed = self.last_passed.max(failure.last_passed);
         self.is_undescribed |= failure.is_undescribed;

@@ -19,6 +19,8 @@ pub struct Failure {
     pub since: Millis,
     /// A time for its beginning that is the same for all daemons, even where `since` is only an estimate.
     pub stamp: Millis,
+    /// About when its first failed probe started, if that is known.
+    pub first_failed: Option<Millis>,
     /// When its last failed probe started, if that is known.
     pub last_failed: Option<Millis>,
     /// When it was last seen to be well, if that is known.
@@ -78,6 +80,7 @@ impl Failure {
         Self {
             since,
             stamp,
+            first_failed: self.first_failed.min(other.first_failed),
             last_failed: self.last_failed.max(other.last_failed),
             last_passed: self.last_passed.min(other.last_passed),
             is_heartbeat: self.is_heartbeat || other.is_heartbeat,

@@ -141,6 +141,14 @@ impl Outlook<'_> {
             end.event = Event::Merged;
             end.title = inert(&format!("Followed by another daemon: the certificate of {who}"));
             end.is_unresolved = true;
+        } else if last.kind == Kind::Certificate
+            && services.iter().any(|service| self.notices.rejected.contains(service))
+        {
+            end.event = Event::Ended;
+            end.title = inert(&format!(
+                "Closed without a renewal: the certificate of {who} has been replaced by one that is not valid"
+            ));
+            end.is_unresolved = true;
         } else {
             end.event = Event::Ended;
             end.title = inert(&format!("Resolved: {}", self.resolution(topic, &services, &who)));
@@ -150,7 +158,15 @@ impl Outlook<'_> {
 
     /// The evidence that a notice about these `services` is over. `who` is the phrase that names them.
     fn resolution(&self, topic: &Topic, services: &[ArcStr], who: &str) -> String {
-        let is_certified = |service: &ArcStr| self.notices.certified.contains(service);
+        // A certificate that is about to expire as well renews nothing.
+        let is_due = |service: &ArcStr| {
+            let mut due = self.notices.due.values();
+            due.any(|notice| {
+                matches!(notice.topic, Topic::Certificate(_)) && notice.services.contains(service)
+            })
+        };
+        let is_certified =
+            |service: &ArcStr| self.notices.certified.contains(service) && !is_due(service);
         match topic {
             Topic::Certificate(_) if services.iter().all(is_certified) => {
                 format!("the certificate of {who} has been renewed")

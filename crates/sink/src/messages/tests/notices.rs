@@ -96,6 +96,29 @@ fn a_certificate_is_told_once_and_again_in_its_last_days_and_its_renewal_ends_th
 }
 
 #[test]
+fn a_certificate_that_is_no_better_than_the_old_one_is_no_renewal() {
+    let mut rig = Rig::expiring("web");
+    rig.within(60);
+    rig.notices.due.clear();
+    rig.notices.rejected.insert("web".into());
+    assert_eq!(
+        rig.within(600),
+        [
+            "Closed without a renewal: the certificate of web has been replaced by one that is not valid"
+        ]
+    );
+
+    let mut rig = Rig::expiring("web");
+    rig.within(60);
+    rig.notices.due.clear();
+    rig.find(Topic::Certificate(EXPIRY - DAY), "web", false);
+    assert_eq!(
+        rig.within(600)[1..],
+        ["Resolved: no check sees the old certificate of web any more"]
+    );
+}
+
+#[test]
 fn a_pager_rings_only_in_the_last_days_and_never_for_a_missing_result() {
     let mut rig = Rig::expiring("web");
     rig.audience.min_notice_severity = Severity::Critical;
