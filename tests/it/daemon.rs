@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use rollcall::metrics::catalogue;
+use rollcall_runtime::metrics::catalogue;
 use rustix::process::Signal;
 
 use crate::{

@@ -7,7 +7,7 @@ use std::{
 };
 
 use regex::Regex;
-use rollcall::runtime::metrics::catalogue;
+use rollcall_runtime::metrics::catalogue;
 
 mod circles;
 

@@ -6,7 +6,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use rollcall::metrics::catalogue;
+use rollcall_runtime::metrics::catalogue;
 use serde_json::Value;
 
 use crate::{

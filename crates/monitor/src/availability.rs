@@ -172,8 +172,15 @@ impl Ledger {
 impl Availability {
     /// Continues from the files in a data directory. Blocks.
     pub(super) fn load(&self, directory: &Path) {
-        let archive = Some(Archive::in_data_directory(directory));
-        *self.0.lock() = Ledger { archive, ..file::load(&file::at(directory)) };
+        let archive = Archive::in_data_directory(directory);
+        let mut ledger = file::load(&file::at(directory));
+        let days = if ledger.archived == 0 { archive.days() } else { Vec::new() };
+        // The ledger has been lost, or an earlier release has saved it meanwhile. The files know those days better.
+        if let Some((first, last)) = days.first().zip(days.last()) {
+            ledger.archived = ledger.uptime.at(last.hours().end);
+            ledger.began = Some(first.period().start);
+        }
+        *self.0.lock() = Ledger { archive: Some(archive), ..ledger };
     }
 
     /// Counts the running time, and saves the files in a data directory, until `stop`.
@@ -260,8 +267,9 @@ impl Availability {
                 continue;
             };
             let late = now.since(Timestamp::from_millis(since)).as_secs();
-            let late = u32::try_from(late).unwrap_or(u32::MAX).min(MAX_BACKDATING);
-            let from = history.start_of(percent, at.saturating_sub(late).max(ledger.started), at);
+            let began = at.saturating_sub(u32::try_from(late).unwrap_or(u32::MAX));
+            let earliest = at.saturating_sub(MAX_BACKDATING).max(ledger.started);
+            let from = history.start_of(percent, began, at).max(earliest);
             history.enter(Some(percent), from, &edges);
             let losing = Losing {
                 since: now.millis() - Millis::from(at - from) * 1000,

@@ -22,6 +22,8 @@ use crate::{
 
 pub const PATH: &str = "/v1/rollcall/report";
 
+const DAY: Millis = 86_400_000;
+
 /// Its times are in its time zone, as in `2027-03-02T13:00:05+01:00`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Report {
@@ -158,7 +160,10 @@ impl Report {
 
     fn new(view: &DaemonView, caller: &Caller, query: &Query) -> ApiResult<Self> {
         let infos = availability::infos(&view.check_table, &view.incidents.present());
-        let mut found = view.services.availability.report(&query.period, &infos);
+        // A clock that was ahead may have left the files of days that have not begun.
+        let tomorrow = (clock::now().millis().div_euclid(DAY) + 1) * DAY;
+        let period = query.period.start..query.period.end.min(tomorrow);
+        let mut found = view.services.availability.report(&period, &infos);
         let is_visible = |name: &str| caller.reads_observed(view, name, name);
         found.services.retain(|name, _| is_visible(name));
         query.select(&mut found.services)?;
@@ -245,7 +250,11 @@ impl Outage {
     pub fn explanation(&self) -> String {
         match (&self.follows, self.cause.as_str()) {
             (Some(dependency), "") => format!("it failed with {dependency}"),
-            (Some(dependency), cause) => format!("it failed with {dependency}: {cause}"),
+            (Some(dependency), cause) => {
+                // A service may report its dependency as a component of the same name.
+                let cause = cause.strip_prefix(&format!("{dependency}: ")).unwrap_or(cause);
+                format!("it failed with {dependency}: {cause}")
+            }
             (None, "") => "it did not serve".to_owned(),
             (None, cause) => cause.to_owned(),
         }

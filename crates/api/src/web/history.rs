@@ -16,20 +16,16 @@ const HOUR: &str = "1h";
 
 #[derive(Debug)]
 pub(super) struct History {
-    /// The link to the last hour. There is none without probes, as at a hub.
-    pub(super) hour: Option<Choice>,
-    pub(super) tabs: Vec<Tab>,
-    /// What the chart is about, such as `24 hours`.
-    pub(super) span: &'static str,
-    pub(super) latency: Option<Chart>,
-    /// The failed probes of the last hour, or else the availability.
-    pub(super) bar: Bar,
+    /// There is none without probes, as at a hub.
+    pub(super) hour: Option<Tab>,
+    pub(super) windows: Vec<Tab>,
 }
 
-/// The link to a window, with its figures.
+/// A time span with the link to it.
 #[derive(Debug)]
 pub(super) struct Tab {
     pub(super) choice: Choice,
+    /// The failed probes of the last hour, or the availability in a window.
     pub(super) bar: Bar,
     pub(super) latency: Option<Chart>,
 }
@@ -54,23 +50,23 @@ impl History {
             bar: Bar::new(view, service, window, now),
             latency: Chart::new(view, service, window, now),
         };
-        let (bar, latency) = match shown {
-            Some(window) => {
-                (Bar::new(view, service, window, now), Chart::new(view, service, window, now))
-            }
-            None => (Bar::of_minutes(&minutes), Chart::of_minutes(&minutes)),
-        };
-        let hour = Choice {
-            label: "hour",
-            href: filter.with("window", HOUR),
-            is_current: shown.is_none(),
+        let hour = || Tab {
+            choice: Choice {
+                label: "1 hour",
+                href: filter.with("window", HOUR),
+                is_current: shown.is_none(),
+            },
+            bar: Bar::of_minutes(&minutes),
+            latency: Chart::of_minutes(&minutes),
         };
         Self {
-            hour: (!minutes.is_empty()).then_some(hour),
-            tabs: filter.windows(Window::Day).into_iter().zip(Window::ALL).map(tab).collect(),
-            span: bar.window,
-            latency,
-            bar,
+            hour: (!minutes.is_empty()).then(hour),
+            windows: filter.windows(Window::Day).into_iter().zip(Window::ALL).map(tab).collect(),
         }
+    }
+
+    /// The time span that is drawn.
+    pub(super) fn shown(&self) -> Option<&Tab> {
+        self.hour.iter().chain(&self.windows).find(|tab| tab.choice.is_current)
     }
 }

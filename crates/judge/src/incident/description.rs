@@ -62,13 +62,13 @@ impl Member {
         self.onset.as_deref().unwrap_or(&self.description).why.as_ref()
     }
 
-    /// The cause of its own failure in a few words, for a list of outages.
+    /// The cause of its own failure in a few words, for a list of outages. A common cause is left out, since it may name
+    /// a service that the reader may not see.
     pub fn cause_in_short(&self) -> String {
-        let shared = self.common_cause.as_ref().map(|summary| summary.text.as_str());
         let own = self.first_reason().map(Why::text);
         // Release 0.2.0 has stored no reasons.
         let fact = || self.description.facts.last().map(|fact| in_words(&fact.text));
-        shared.or(own).map(str::to_owned).or_else(fact).unwrap_or_default()
+        own.map(str::to_owned).or_else(fact).unwrap_or_default()
     }
 
     /// Replaces the description, and keeps the first one if the service now fails in another way.
@@ -219,7 +219,11 @@ impl Member {
     /// Takes the description of its worst time, if that was much worse than the last.
     pub(super) fn recall_worst(&mut self) {
         let notable = self.description.percent() + NOTABLE;
-        if let Some(worst) = self.worst.take().filter(|worst| worst.percent() >= notable) {
+        let is_worse = |worst: &Description| {
+            worst.percent() >= notable
+                || (worst.health().pages() && !self.description.health().pages())
+        };
+        if let Some(worst) = self.worst.take().filter(|worst| is_worse(worst)) {
             self.description = *worst;
         }
     }

@@ -87,6 +87,8 @@ pub struct ServiceFailure {
     pub loss: Option<Loss>,
     /// See [`Member::cause_in_short`].
     pub short_cause: String,
+    /// When its incident began.
+    pub incident_began: Millis,
 }
 
 /// What an outage costs a service of its availability: the share that fails while its verdict pages.
@@ -249,6 +251,7 @@ impl ServiceStates {
                 is_settled,
                 loss: member.loss(name, failing, sample),
                 short_cause: member.cause_in_short(),
+                incident_began: incident.began,
             });
         }
     }

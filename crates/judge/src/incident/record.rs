@@ -92,7 +92,7 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub common_cause: Option<CauseSummary>,
     pub description: Description,
-    /// The worst description that one of its errors has replaced. It may be put back at the end.
+    /// The worst description that one of its errors, or of a relapse, has replaced. It may be put back at the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) worst: Option<Box<Description>>,
     /// The description with which it began, while it fails in another way. Its words are put back at the end.
@@ -222,7 +222,7 @@ impl Member {
         self.tracker.page().is_firing()
     }
 
-    /// Begins a failure, which may be a relapse. Of the cause of an earlier one, only the onset is kept.
+    /// Begins a failure, which may be a relapse. An earlier one is kept only to be put back at the end.
     pub(super) fn begin_failure(&mut self, since: Millis, outlasted: Option<ArcStr>) {
         // A relapse does not begin before the failure ahead of it has ended.
         self.since = since.max(self.ended.unwrap_or(since));
@@ -230,7 +230,7 @@ impl Member {
         self.outlasted = outlasted;
         self.earlier = None;
         self.common_cause = None;
-        self.worst = None;
+        self.worst = self.description.health().pages().then(|| Box::new(self.description.clone()));
         if self.description.why.is_some() && !self.description.is_stated() {
             self.onset = Some(Box::new(self.description.clone()));
         }

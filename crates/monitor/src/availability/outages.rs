@@ -33,6 +33,17 @@ pub struct Outage {
     pub follows: Option<ArcStr>,
     /// The total downtime of the service when it began.
     down_before: u32,
+    /// Present during a relapse, which its incident may yet find to be another outage.
+    #[serde(skip)]
+    relapse: Option<Box<Relapse>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Relapse {
+    /// The outage as it had ended.
+    earlier: Outage,
+    /// The relapse as an outage of its own.
+    own: Outage,
 }
 
 /// The outages by service, each oldest first.
@@ -55,13 +66,31 @@ impl Outage {
         self.began < period.end && self.ended.is_none_or(|ended| ended > period.start)
     }
 
-    /// Whether a further loss is a relapse of it.
+    /// Whether it had ended before the incident of a further loss began.
+    fn precedes_incident_of(&self, losing: &Losing<'_>) -> bool {
+        let began = losing.failure.map(|failure| failure.incident_began);
+        self.ended.is_some() && began >= self.ended
+    }
+
+    /// Whether it goes on with a further loss.
     fn is_continued_by(&self, losing: &Losing<'_>) -> bool {
-        let Some(ended) = self.ended else { return true };
-        let is_of_other_incident = losing.failure.is_some_and(|failure| {
-            !self.incident.is_empty() && self.incident != failure.outline.incident
-        });
-        !has_passed(ended, RELAPSE, losing.since) && !is_of_other_incident
+        let is_recent = |ended| !has_passed(ended, RELAPSE, losing.since);
+        self.ended.is_none_or(is_recent) && !self.precedes_incident_of(losing)
+    }
+
+    /// Goes on with a loss, which `new` is as an outage of its own. Returns the relapse if that has turned out to be one.
+    fn go_on(&mut self, new: Self, losing: &Losing<'_>) -> Option<Self> {
+        if self.ended.is_some() {
+            self.relapse = Some(Box::new(Relapse { earlier: self.clone(), own: new }));
+            self.ended = None;
+            // One that was carried over from an incident knows no totals.
+            self.down_before = losing.down_before.saturating_sub(self.down);
+            return None;
+        }
+        let relapse =
+            self.relapse.take_if(|relapse| relapse.earlier.precedes_incident_of(losing))?;
+        *self = relapse.earlier;
+        Some(relapse.own)
     }
 
     /// The outage of a service in an incident that has ended, as far as that tells.
@@ -82,7 +111,7 @@ impl Outage {
             incident: incident.id.as_str().into(),
             cause: member.cause_in_short().into(),
             follows: incident.chain_of(service).last().cloned(),
-            down_before: 0,
+            ..Self::default()
         })
     }
 }
@@ -108,16 +137,17 @@ impl Outages {
     /// Begins the outage of a service, or goes on with it.
     pub(super) fn follow(&mut self, service: ArcStr, losing: Losing<'_>) {
         let outages = self.by_service.entry(service.clone()).or_default();
-        if !outages.last().is_some_and(|last| last.is_continued_by(&losing)) {
-            let Losing { since: began, down_before, .. } = losing;
+        let Losing { since: began, down_before, .. } = losing;
+        let new = Outage { service, began, down_before, ..Outage::default() };
+        let further = match outages.last_mut().filter(|last| last.is_continued_by(&losing)) {
+            Some(last) => last.go_on(new, &losing),
+            None => Some(new),
+        };
+        if let Some(further) = further {
             outages.reserve_exact(1);
-            outages.push(Outage { service, began, down_before, ..Outage::default() });
+            outages.push(further);
         }
         let Some(outage) = outages.last_mut() else { return };
-        // One that was carried over from an incident knows no totals.
-        if outage.ended.take().is_some() {
-            outage.down_before = losing.down_before.saturating_sub(outage.down);
-        }
         if let Some(failure) = losing.failure {
             assign(&mut outage.incident, &failure.outline.incident);
             assign(&mut outage.cause, &failure.short_cause);
@@ -134,6 +164,7 @@ impl Outages {
             outage.down = outage.down.max(down.saturating_sub(outage.down_before));
             if !is_growing {
                 outage.ended = Some(now.max(outage.began));
+                outage.relapse = None;
                 has_ended = true;
             }
         }

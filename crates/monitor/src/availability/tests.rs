@@ -106,6 +106,14 @@ fn a_loss_counts_by_its_share_and_from_its_beginning() {
 }
 
 #[test]
+fn a_share_that_rises_after_a_long_time_is_not_dated_back() {
+    let mut rig = Rig::new();
+    rig.lose_since(30, 0, 1000);
+    rig.lose_since(90, 1000, 10);
+    assert_eq!(rig.totals(Window::Day).1, 309);
+}
+
+#[test]
 fn the_counters_begin_anew_with_each_start() {
     let mut rig = Rig::new();
     rig.run(Down, 100);

@@ -50,11 +50,15 @@ impl History {
     /// The position among [`Self::incidents`] of the one whose journal is to get an acknowledgement or a note.
     fn place_for(&self, given: &Acknowledgement) -> Option<usize> {
         let index = match &given.noted {
-            // Other daemons may know the incident by another id.
-            Some(noted) => self
-                .incidents()
-                .position(|incident| incident.is_known_as(&noted.incident))
-                .or_else(|| self.incidents().position(|incident| noted.fits(incident))),
+            // Other daemons may know the incident by another id, and an id may have gone on with a later outage.
+            Some(noted) => {
+                let rank = |incident: &Incident| {
+                    (noted.fits(incident), incident.is_known_as(&noted.incident))
+                };
+                let ranked = self.incidents().map(rank).enumerate();
+                let candidates = ranked.filter(|(_, (fits, has_id))| *fits || *has_id);
+                candidates.max_by_key(|(_, rank)| *rank).map(|(index, _)| index)
+            }
             None => self.active.iter().position(|incident| given.is_about(incident)),
         }?;
         let incident = self.incidents().nth(index)?;

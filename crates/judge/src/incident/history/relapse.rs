@@ -94,6 +94,7 @@ impl Incident {
         self.services.retain(|name, member| {
             let Some(past) = earlier.services.get(name) else { return true };
             member.onset = None;
+            member.worst = None;
             member.peak = member.description.failing.max(1);
             member.findings.retain(|gist| !past.findings.contains(gist));
             member.change.take_if(|line| past.change.as_ref() == Some(line));

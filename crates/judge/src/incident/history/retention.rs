@@ -18,6 +18,9 @@ const DAY: Millis = 86_400_000;
 /// Most closed incidents. The oldest are dropped.
 const MAX_CLOSED: usize = 1000;
 
+/// Of too many, tickets are dropped first as long as there are more than so many.
+const MIN_TICKETS: usize = 200;
+
 /// Most services in all closed incidents together. The oldest incidents are dropped.
 const MAX_CLOSED_SERVICES: usize = 10_000;
 
@@ -69,26 +72,28 @@ impl History {
     pub(super) fn forget_old(&mut self, now: Millis) {
         self.closed.retain(|incident| {
             let is_within = |days: Millis| incident.ended >= Some(now - days * DAY);
-            let mut members = incident.services.values();
-            is_within(TICKET_DAYS)
-                || (is_within(KEPT_DAYS)
-                    && members.any(|member| member.description.health().pages()))
+            is_within(TICKET_DAYS) || (is_within(KEPT_DAYS) && !is_ticket(incident))
         });
-
-        let mut kept = 0;
-        let mut services = 0;
-        let mut remarks = 0;
-        for incident in self.closed.iter().rev().take(MAX_CLOSED) {
-            services += incident.services.len();
-            remarks += incident.journal.len();
-            if services > MAX_CLOSED_SERVICES || remarks > MAX_CLOSED_REMARKS {
-                break;
-            }
-            kept += 1;
+        while self.has_too_many_closed() {
+            let tickets = || (0..self.closed.len()).filter(|at| is_ticket(&self.closed[*at]));
+            let surplus_ticket = tickets().next().filter(|_| tickets().count() > MIN_TICKETS);
+            self.closed.remove(surplus_ticket.unwrap_or(0));
         }
-        let surplus = self.closed.len() - kept;
-        self.closed.drain(..surplus);
     }
+
+    fn has_too_many_closed(&self) -> bool {
+        let sum = |size: fn(&Incident) -> usize| {
+            self.closed.iter().map(|incident| size(incident)).sum::<usize>()
+        };
+        self.closed.len() > MAX_CLOSED
+            || sum(|incident| incident.services.len()) > MAX_CLOSED_SERVICES
+            || sum(|incident| incident.journal.len()) > MAX_CLOSED_REMARKS
+    }
+}
+
+/// Whether the verdict has paged for none of the services of an incident.
+fn is_ticket(incident: &Incident) -> bool {
+    !incident.services.values().any(|member| member.description.health().pages())
 }
 
 /// Keeps an incident that never ends from growing with every service that has ever been in it. Of the services that

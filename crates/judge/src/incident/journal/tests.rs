@@ -80,6 +80,22 @@ fn a_ticket_is_not_the_cause_of_the_outage_after_it() {
 }
 
 #[test]
+fn an_outage_stays_one_after_a_relapse_that_is_only_a_ticket_and_outlasts_many_tickets() {
+    let mut world = World::of(&["api-1", "api-2", "api-3"]);
+    world.crash("api").wait(20).heal("api").wait(10).crash("api-1").wait(20).heal("api").wait(1);
+    assert_eq!(
+        cause(incidents(&world)[0]),
+        ["all 3 instances of api fail with connection_refused"]
+    );
+    let id = incidents(&world)[0].id.clone();
+    for _ in 0..1010 {
+        world.skip(300_000).crash("api-1").wait(1).heal("api").wait(1);
+    }
+    assert_eq!(incidents(world.skip(300_000)).len(), 1000);
+    assert_eq!(incidents(&world)[0].id, id);
+}
+
+#[test]
 fn the_cause_names_what_had_changed_before_and_not_the_repair() {
     let mut world = World::of(&["api-1"]);
     change(&mut world, "the new check http");
@@ -123,6 +139,20 @@ fn an_outage_with_another_root_has_its_own_date_and_leaves_the_earlier_one_whole
         let keeper = if pause < 90 { later } else { earlier };
         assert!(keeper.is_known_as(&id) && !later.is_known_as(&earlier.id), "{pause}");
     }
+}
+
+#[test]
+fn a_note_stays_with_its_outage_although_the_id_has_gone_on() {
+    let (mut world, id) = outage_of_redis_after(30);
+    let earlier = Incident { id, ..incidents(&world)[0].clone() };
+    world.history.add_acknowledgement(&Acknowledgement::note(
+        &earlier,
+        "bob".into(),
+        "a leak".into(),
+        world.now,
+    ));
+    let has_note = |incident: &Incident| story(incident).concat().contains("a leak");
+    assert_eq!(incidents(&world).into_iter().map(has_note).collect::<Vec<_>>(), [true, false]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::{fs, ops::Range};
 use jiff::{ToSpan as _, civil::date, tz::TimeZone};
 use tempfile::TempDir;
 
-use rollcall_judge::incident::testing::World;
+use rollcall_judge::incident::{ServiceFailure, ServiceState, testing::World};
 
 use super::*;
 
@@ -164,6 +164,34 @@ fn a_year_with_restarts_and_wrong_clocks_gives_the_right_twelve_reports_in_any_t
 }
 
 #[test]
+fn a_relapse_is_the_same_outage_unless_its_incident_finds_another_root() {
+    let mut daemon = Daemon::new(NEW_YEAR);
+    let fail = |daemon: &mut Daemon, cause: &str, incident_began: i64| {
+        let failure = ServiceFailure {
+            short_cause: cause.to_owned(),
+            incident_began: (NEW_YEAR + incident_began) * 1000,
+            ..ServiceFailure::default()
+        };
+        let state = ServiceState { failure: Some(failure), ..ServiceState::default() };
+        daemon.incidents.services = Arc::new(std::iter::once(("web".into(), state)).collect());
+        daemon.run([("web", 100)], 10);
+    };
+    for _ in 0..2 {
+        fail(&mut daemon, "a bug", 0);
+        daemon.run([("web", 0)], 20);
+    }
+    fail(&mut daemon, "a bug", 0);
+    fail(&mut daemon, "no database", 60);
+    daemon.run([("web", 0)], 20);
+    let web = &daemon.report(&month(1, &TimeZone::UTC)).services["web"];
+    let outages = web
+        .outages
+        .values()
+        .map(|outage| (outage.began / 1000 - NEW_YEAR, outage.down, outage.cause.as_str()));
+    assert_eq!(outages.collect::<Vec<_>>(), [(0, 20, "a bug"), (60, 20, "no database")]);
+}
+
+#[test]
 fn thirteen_months_are_kept_and_a_damaged_day_is_named() {
     let mut daemon = Daemon::new(NEW_YEAR);
     for _ in 0..440 {
@@ -179,6 +207,12 @@ fn thirteen_months_are_kept_and_a_damaged_day_is_named() {
     let february = daemon.report(&month(2, &TimeZone::UTC));
     assert_eq!(february.unreadable_days, ["2027-02-03"]);
     assert_eq!(february.services["web"].observed, 27 * 3600);
+
+    // Without its ledger, the daemon still has the days that are over.
+    daemon.availability.load(daemon.folder.path());
+    daemon.run([("web", 0)], HOUR);
+    let march = daemon.report(&month(3, &TimeZone::UTC));
+    assert_eq!((march.services["web"].observed, march.counted_since), (31 * 3600, None));
 }
 
 #[test]
