@@ -336,10 +336,11 @@ impl Meter {
     }
 
     pub fn gauge(&self, now: Millis) -> Gauge<'_> {
-        let living = self.tallies.values().filter(|tally| tally.has_flipped && !tally.is_dead(now));
-        let sum: f64 = living.clone().map(Tally::blame).sum();
+        // One that has erred and then died still counts. Otherwise a stray failure beside it would become typical.
+        let flipped = self.tallies.values().filter(|tally| tally.has_flipped);
+        let sum: f64 = flipped.clone().map(Tally::blame).sum();
         // The mean over failures instead of targets, which the targets with few do not lower.
-        let typical = living.map(|tally| tally.blame().powi(2)).sum::<f64>() / sum.max(1.0);
+        let typical = flipped.map(|tally| tally.blame().powi(2)).sum::<f64>() / sum.max(1.0);
         Gauge { meter: self, threshold: typical * BLAME, now }
     }
 }

@@ -159,6 +159,19 @@ fn a_target_that_errs_is_dead_after_a_minute_without_a_pass_and_one_that_has_cra
 }
 
 #[test]
+fn a_stray_failure_is_no_error_when_the_sick_target_beside_it_dies() {
+    let mut fleet = Fleet::new(3, 1);
+    fleet.run(600, &[50, 0, 0]);
+    let mut stray = true;
+    for _ in 0..3 {
+        fleet.probe(|target, _| target == 1 && std::mem::take(&mut stray));
+    }
+    let readings = fleet.run(90, &[100, 0, 0]).readings();
+    let errs: Vec<_> = readings.iter().map(|reading| reading.map(|it| it.errs)).collect();
+    assert_eq!(errs, [None, Some(false), Some(false)]);
+}
+
+#[test]
 fn crashes_and_two_short_rollouts_are_no_errors() {
     let mut fleet = Fleet::new(3, 0);
     for turn in 0..10_000 {

@@ -49,6 +49,10 @@ pub(super) struct Outage {
     /// exception is one that follows it already, and does not page.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) unaffected: BTreeSet<ArcStr>,
+    /// When each dependent that has failed since its beginning last recovered. A dependent's own outage may be
+    /// forgotten before this one is, and it would then seem to have served throughout.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    recoveries: BTreeMap<ArcStr, Millis>,
 }
 
 /// A stretch of an outage that has begun after a recovery. Of the stretches before it, only their sum is kept.
@@ -130,6 +134,7 @@ impl Outages {
         if !is_warming_up && !sample.is_incomplete {
             for outage in self.by_service.values_mut() {
                 outage.unaffected.retain(|name| sample.services.contains_key(name));
+                outage.recoveries.retain(|name, _| sample.services.contains_key(name));
             }
         }
     }
@@ -182,7 +187,11 @@ impl Outages {
     fn note_unaffected(&mut self, sample: &Sample, served: Served<'_>) {
         for dependency in &sample.declared[served.dependent] {
             let Some(outage) = self.by_service.get_mut(dependency) else { continue };
-            let since = served.since.max(outage.worsened.unwrap_or(Millis::MIN));
+            if served.since > outage.since {
+                outage.recoveries.insert(served.dependent.clone(), served.since);
+            }
+            let recovered = outage.recoveries.get(served.dependent).copied();
+            let since = recovered.max(outage.worsened).unwrap_or(Millis::MIN);
             if outage.down_between(since, served.until) >= margin_of(sample, dependency) {
                 outage.unaffected.insert(served.dependent.clone());
             }

@@ -105,6 +105,15 @@ fn a_dependent_that_has_passed_for_a_minute_without_its_dependency_is_news() {
 }
 
 #[test]
+fn a_dependent_that_relapses_has_not_served_through_the_outage_that_it_shared() {
+    let mut world = three_of_db_and_api();
+    world.fail("db api").wait(100).heal("api").wait(30).heal("db-2 db-3").wait(85);
+    world.fail("api-1").wait(10).fail("api").wait(1).fail("db");
+    assert_eq!(world.wait(120).shown(), ["api db"]);
+    assert_eq!(world.failure("api").follows.as_deref(), Some("db"));
+}
+
+#[test]
 fn a_later_outage_follows_the_dependency_that_began_with_it() {
     let mut world = World::of(&["site-1 needs=api", "api-1 needs=db,redis", "db-1", "redis-1"]);
     world.fail("redis").wait(120).fail("api").wait(2).fail("db site").wait(1);
