@@ -114,6 +114,12 @@ fn receivers_and_windows_change_by_reload_and_nothing_is_told_twice() {
     let told = ["db is down: connection refused"];
     wait_for("both are told", || inbox.titles("/a") == told && inbox.page().is_some());
     assert_eq!(daemon.metric(muted), None);
+    let id = &daemon.json("/v1/rollcall/incidents")["incidents"][0]["id"];
+    let incident = format!("/v1/rollcall/incidents/{}", id.as_str().unwrap());
+    wait_for("the incident records who has been told", || {
+        let log = daemon.json(&incident)["log"].to_string();
+        log.contains("Alertmanager got the page") && log.contains("webhook 1 (slack) got the page")
+    });
 
     reload(&format!(
         "{}alerting: {{ external_url: 'https://r.example' }}",

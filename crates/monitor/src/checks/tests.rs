@@ -495,3 +495,42 @@ async fn checks_share_their_shape_and_still_know_their_instances() {
     assert_eq!(checks[1].public_id(), "service:web-2");
     assert_eq!(checks[1].to_instance(), given[1].instance);
 }
+
+#[tokio::test]
+async fn a_new_version_check_or_address_is_a_change_and_a_further_instance_is_none() {
+    let (up, port) = (definition("up", 10), definition("port", 10));
+    let web = |id: &str, version: &str, checks: &[&Arc<Definition>]| {
+        let mut registration = registration("web", id, checks);
+        registration.instance.meta = Arc::new([("version".into(), version.into())].into());
+        registration
+    };
+    let mut moved = web("web-9", "1", &[&up]);
+    moved.instance.endpoint.port = 81;
+    let first = web("web-1", "1", &[&up]);
+    for (after, expected) in [
+        (vec![first.clone(), web("web-2", "1", &[&up])], None),
+        (vec![web("web-1", "2", &[&up])], Some("version from 1 to 2")),
+        (vec![web("web-2", "2", &[&up]), web("web-3", "2", &[&up])], Some("version from 1 to 2")),
+        (vec![web("web-1", "1", &[&up, &port])], Some("the new check port")),
+        (vec![web("web-1", "1", &[&definition("up", 1)])], Some("the settings of the check up")),
+        (vec![moved], Some("address from 127.0.0.1:80 to 127.0.0.1:81")),
+    ] {
+        // Before its first result, an instance is still being registered.
+        for has_result in [true, false] {
+            let rig = Rig::new(Checkpoint::default());
+            rig.check_table.replace([first.clone()]).await;
+            if has_result {
+                let result = Observation::new(clock::now(), Duration::ZERO, Outcome::Success);
+                rig.check_table.checks()[0].slot.record(&result, 0);
+            }
+            rig.check_table.replace(after.clone()).await;
+            let changes = rig.check_table.change_log().recent(|_| true);
+            let texts: Vec<_> = changes
+                .iter()
+                .flat_map(|(_, all)| all)
+                .map(|change| change.text.as_str())
+                .collect();
+            assert_eq!(texts, Vec::from_iter(expected.filter(|_| has_result)));
+        }
+    }
+}

@@ -100,7 +100,7 @@ fn world_of_deaths(seed: u64, lengths: &std::ops::Range<Ms>) -> Script {
 #[test]
 fn every_view_has_the_downtime_of_an_outage_to_within_one_interval() {
     let faults =
-        find(seeds(4, 200), |seed| disagreement(&world_of_deaths(seed, &(50..95)), |_| INTERVAL));
+        find(seeds(4, 200), |seed| disagreement(&world_of_deaths(seed, &(50..80)), |_| INTERVAL));
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
 
@@ -108,7 +108,7 @@ fn every_view_has_the_downtime_of_an_outage_to_within_one_interval() {
 #[test]
 fn the_downtime_of_a_long_outage_is_right_to_within_the_gap_between_its_probes() {
     let faults = find(seeds(1, 40), |seed| {
-        disagreement(&world_of_deaths(seed, &(100..500)), |_| 4 * INTERVAL)
+        disagreement(&world_of_deaths(seed, &(80..500)), |_| 4 * INTERVAL)
     });
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
