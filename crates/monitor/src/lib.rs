@@ -145,9 +145,9 @@ impl Monitor {
             "Probe finished"
         );
         self.check_table.meter(check, machine, observation);
-        if let Some(certificate) = &observation.certificate {
-            self.check_table.change_log().compare_certificate(check, certificate);
-        }
+        self.check_table
+            .change_log()
+            .compare_certificate(check, observation.certificate.as_deref());
         let mut recording = self.check_table.recent().begin();
         let (verdict, was_wavering) = (machine.verdict(), machine.is_wavering());
         let change = machine.observe(&check.definition.thresholds, observation.outcome);

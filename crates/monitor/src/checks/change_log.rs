@@ -61,7 +61,8 @@ impl ChangeLog {
     }
 
     /// Compares the certificate that a probe has met with the one that its check met before.
-    pub(crate) fn compare_certificate(&self, check: &Check, certificate: &Certificate) {
+    pub(crate) fn compare_certificate(&self, check: &Check, met: Option<&Certificate>) {
+        let Some(certificate) = met else { return };
         let before = check.slot.read_numbers().certificate_expiry;
         if before.is_some_and(|expiry| expiry != certificate.expiry) {
             let text = format!("a certificate valid until {}", moment(certificate.expiry.millis()));
