@@ -82,7 +82,9 @@ class Incidents(unittest.TestCase):
         expect(page.locator(".timeline")).to_contain_text("redis began to fail")
         shop.recover()
         expect(page.locator("h1")).to_have_text(title.replace(" is ", " was "))
-        expect(page.locator(".timeline")).to_contain_text("web recovered")
+        # Services that recover at the same moment share a line, in any order.
+        recoveries = page.locator(".timeline > li", has_text="recovered")
+        expect(recoveries.filter(has_text="web").first).to_be_visible()
         self.link("Overview").click()
         expect(page.locator("h1")).to_have_text("All services are up")
         expect(row).to_have_count(0)
