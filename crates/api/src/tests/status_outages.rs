@@ -72,6 +72,24 @@ async fn one_outage_is_one_entry_from_the_banner_to_the_history() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_degradation_keeps_its_date_through_a_moment_in_which_the_service_is_down() {
+    let _clock = clock::played::begin(START);
+    let rig = chain(json!({"services": ["mail"]})).await;
+    let degrade = || {
+        rig.observe("mail-1", Outcome::Warning(Reason::Status), Answer::Http(429));
+        rig.sample();
+    };
+    degrade();
+    rig.run_for(10).await;
+    rig.fail_services(&["mail"]);
+    has(&rig.words().await, &["mail is down Since 2026-11-20 14:10:00 UTC"]);
+    rig.run_for(1).await;
+    rig.pass("mail-1");
+    degrade();
+    has(&rig.words().await, &["mail is degraded Since 2026-11-20 14:00:00 UTC"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_message_about_an_outage_is_its_entry() {
     let _clock = clock::played::begin(START);
     let rig = chain(json!({"services": ["*"]})).await;

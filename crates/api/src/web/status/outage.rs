@@ -117,8 +117,13 @@ impl<'a> Outages<'a> {
     pub(super) fn event(&self, entry: &Entry<'_>) -> Event {
         let (Entry(all), ended, concerned) = (entry, entry.ended(), self.concerned(entry));
         let (condition, leading) = leading(&concerned);
-        // A service may have been degraded for weeks before it went down.
-        let since = leading.iter().filter(|it| it.ended.is_none()).map(|it| it.changed).min();
+        // A service may have been degraded for weeks before it went down. But one that errs is down for a moment
+        // whenever all its instances are critical by chance, and its degradation does not begin anew for that.
+        let start = |outage: &&Outage| match condition {
+            Condition::Down => outage.changed,
+            _ => outage.began,
+        };
+        let since = leading.iter().filter(|outage| outage.ended.is_none()).map(start).min();
         let services = distinct(concerned.iter().map(|it| &it.service));
         let services: Vec<_> = services.into_iter().cloned().collect();
         let mut names = distinct(leading.iter().map(|it| it.service.as_str()));
