@@ -21,6 +21,7 @@ use rollcall_monitor::{
     events,
     hub::{self, Hub},
     incidents::Incidents,
+    notices::Symptom,
     services::Services,
 };
 use rollcall_outbound::datacenters::Datacenters;
@@ -98,6 +99,12 @@ impl DaemonView {
     /// What is to be said of the blind spots of the daemon and, at a hub, of its agents.
     pub(crate) fn blind_spots(&self) -> Vec<Statement> {
         blind_spots::statements(&self.check_table, self.hub().and_then(|hub| hub.notices.clone()))
+    }
+
+    /// Why a service that still serves has a ticket, unless a window mutes that or a page says more.
+    pub(crate) fn symptom(&self, service: &str) -> Option<Symptom> {
+        let symptom = self.check_table.warnings().get(service)?.clone();
+        symptom.filter(|_| !self.incidents.withholds_warning(service))
     }
 
     /// What consumers see, with keys and sessions: a mirror of etcd in a cluster, otherwise

@@ -4,7 +4,7 @@ use regex::Regex;
 use serde_json::json;
 
 use rollcall_model::{Cause, Certificate, Publication, Status, Transition, Turn, clock};
-use rollcall_monitor::latency;
+use rollcall_monitor::{latency, notices::Symptom};
 
 use super::{incidents::outage, *};
 
@@ -92,6 +92,21 @@ async fn the_worst_incident_comes_first_and_a_warning_is_no_outage() {
     assert_in_order(&text(&rig, "/ui/service?name=search").await, &["Instances", "Last 24 hours"]);
     rig.pass("search-1");
     assert_in_order(&text(&rig, "/ui/service?name=search").await, &["Last 24 hours", "Instances"]);
+}
+
+#[tokio::test]
+async fn a_ticket_for_slowness_is_shown_although_all_instances_pass() {
+    let rig = Rig::new(&["a a-1 http http://10.0.0.1/", "b b-1 http http://10.0.0.2/"]).await;
+    rig.pass("a-1");
+    rig.pass("b-1");
+    let symptom = Symptom { is_slow: true, evidence: "1.4 s".to_owned() };
+    rig.view.check_table.set_warnings([("a".into(), Some(symptom)), ("b".into(), None)].into());
+    rig.sample();
+    let overview = text(&rig, "/ui/").await;
+    assert!(overview.contains("a 1 passing slow") && overview.matches("slow").count() == 1);
+    let ticket = "a does not page: no instance fails. It has a ticket, because a is slow: 1.4 s.";
+    assert_in_order(&text(&rig, "/ui/service?name=a").await, &[ticket]);
+    assert!(!text(&rig, "/ui/service?name=b").await.contains("has a ticket"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -79,6 +79,8 @@ struct ServiceRow {
     workload: Option<Workload>,
     /// Such as `depends on redis`, while it follows that.
     note: Option<String>,
+    /// How slow it is, if it has a ticket for that. Its instances may all read as passing.
+    slowness: Option<String>,
     /// The first of its certificates to expire, if that is soon.
     certificate: Option<Expiry>,
     /// The mean over the window. Beside a service that is down, it would read as if that answered.
@@ -112,6 +114,7 @@ impl ServiceRow {
         let not_due = is_not_due(view, name.as_str(), condition).then(|| "not due yet".to_owned());
         let hub = view.hub().filter(|_| counts.total() == 1 && counts.of(Status::Maintenance) == 0);
         let errors = Tally::errors(view, name);
+        let symptom = view.symptom(name.as_str());
         let counts = BY_URGENCY.into_iter().map(|of| (of, counts.of(of)));
         Self {
             name: name.clone(),
@@ -121,6 +124,7 @@ impl ServiceRow {
             errors,
             workload: hub.and_then(|it| it.of(name.as_str()).first().map(Workload::of)),
             note: not_due.or_else(|| follows.map(|root| format!("depends on {root}"))),
+            slowness: symptom.filter(|symptom| symptom.is_slow).map(|symptom| symptom.evidence),
             certificate: expiring.map(|(_, expiry)| expiry),
             latency: latency::mean(view, name, window, now)
                 .filter(|_| condition != Condition::Down),

@@ -109,11 +109,12 @@ impl PageExplanation {
         let evidence = found.map_or_else(|| evidence(counts), |it| of_verdict(&it.verdict));
         let profile = present.profiles.get(service).cloned().unwrap_or_default();
         let told = Told::new(&view.reload.recipients.load(), service, &profile);
-        Some(Self {
-            told: Some(told),
-            blind_spots,
-            ..Self::new(service, &evidence, &page, follows)
-        })
+        let mut explanation = Self::new(service, &evidence, &page, follows);
+        if let Some(symptom) = view.symptom(service) {
+            let sentence = symptom.without_output().sentence(service);
+            explanation.text = format!("{} It has a ticket, because {sentence}.", explanation.text);
+        }
+        Some(Self { told: Some(told), blind_spots, ..explanation })
     }
 
     fn new(service: &str, evidence: &str, known: &ServiceState, follows: Option<&str>) -> Self {
