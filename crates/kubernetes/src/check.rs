@@ -129,8 +129,8 @@ impl Tuned {
     }
 
     pub(super) fn prepare(&self, destination: Destination) -> Result<CheckSpec, String> {
-        // kubelet keeps its period whatever the results, so that a recovery is seen in time.
-        let mut pace = Pace { max_backoff: 1, heeds_wishes: false, ..Pace::default() };
+        // kubelet keeps its period whatever a target asks for.
+        let mut pace = Pace { heeds_wishes: false, ..Pace::default() };
         if self.may_complete {
             // Its ports close before the API server tells of its end, so haste would be wrong.
             (pace.confirm_probes, pace.tripwire) = (0, Tripwire::Off);

@@ -72,7 +72,8 @@ impl Default for Pace {
         Self {
             confirm_probes: 3,
             confirm_within: Duration::from_secs(1),
-            max_backoff: 4,
+            // A longer gap delays the end of a page, and lengthens the outage in every figure.
+            max_backoff: 1,
             tripwire: Tripwire::Auto,
             heeds_wishes: true,
             fixed_delay: false,

@@ -7,7 +7,7 @@
 //!   Each probe has the whole timeout, so those that follow a timeout do not wait for each other.
 //! - A failing check with a long interval is retried, ever more rarely, until it is back at its
 //!   interval. A short outage thus does not last until the next run.
-//! - A target that has been critical for long is probed less and less often.
+//! - With `max_backoff`, a target that has been critical for long is probed less and less often.
 //! - A target may say when it wants to be probed again. This is respected, within limits.
 //!
 //! The grid itself never moves. Extra probes have a budget: over time at most one per interval,

@@ -135,8 +135,8 @@ pub(crate) struct CheckEntry {
     /// The maximum number of intervals between two probes of a target that stays critical. After
     /// ten failures more than needed for critical, it is probed at every second interval only,
     /// after another ten at every fourth, and so on up to this number, as long as that is within two
-    /// minutes. The first success, maintenance and `rollcall recheck` restore the normal rate. 1 to
-    /// 16; 1 disables the backoff. Default: 4.
+    /// minutes. The first success, maintenance and `rollcall recheck` restore the normal rate. A
+    /// recovery is seen that much later. 1 to 16; 1 means no backoff. Default: 1.
     #[schemars(range(min = 1, max = 16))]
     pub(crate) max_backoff: Option<u8>,
     /// Whether to keep an idle connection open to the target, in order to detect a crashed process

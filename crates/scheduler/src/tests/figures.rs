@@ -4,14 +4,9 @@ use rand::{RngExt as _, SeedableRng as _, rngs::Xoshiro256PlusPlus};
 
 use rollcall_monitor::state::Times;
 
-use super::*;
+use super::{pacing::lively, *};
 
 const MINUTE: Duration = Duration::from_secs(60);
-
-/// With confirmations and back-off, as by default.
-fn paced(interval: Duration) -> Schedule {
-    Schedule { pace: Pace::default(), ..schedule(interval) }
-}
 
 fn times(rig: &Rig) -> Times {
     rig.check_table.checks()[0].class.slot.time.read()
@@ -29,7 +24,7 @@ async fn during(rig: &Rig, time: Duration) -> (f64, f64) {
 /// Registers these ports, of which the third is dead, and waits until each has a result.
 async fn with_third_dead(ports: [u16; 3], interval: Duration) -> Rig {
     let rig = Rig::new(SETTINGS, |port, _| if port == 3 { FAILS } else { OK });
-    rig.check_table.replace(ports.map(|port| registration(port, paced(interval)))).await;
+    rig.check_table.replace(ports.map(|port| registration(port, lively(interval)))).await;
     sleep(TEN * 2).await;
     rig
 }
@@ -51,7 +46,7 @@ async fn one_dead_instance_of_three_reads_a_third_in_every_scrape_of_an_hour() {
 #[tokio::test(start_paused = true)]
 async fn a_short_failure_counts_one_interval_however_it_is_confirmed() {
     // One lost probe, and three that make the target critical.
-    for (schedule, failures) in [(schedule(TEN), 1), (paced(TEN), 1), (paced(TEN), 3)] {
+    for (schedule, failures) in [(schedule(TEN), 1), (lively(TEN), 1), (lively(TEN), 3)] {
         let fails = move |n| (10..10 + failures).contains(&n);
         let rig = Rig::new(SETTINGS, move |_, n| if fails(n) { FAILS } else { OK });
         rig.check_table.replace([registration(1, schedule)]).await;
@@ -63,14 +58,14 @@ async fn a_short_failure_counts_one_interval_however_it_is_confirmed() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_probe_of_an_hourly_check_counts_a_minute() {
     let rig = Rig::new(SETTINGS, |_, n| if n == 3 { FAILS } else { OK });
-    rig.check_table.replace([registration(1, paced(MINUTE * 60))]).await;
+    rig.check_table.replace([registration(1, lively(MINUTE * 60))]).await;
     let (_, failing) = during(&rig, MINUTE * 240).await;
     assert!((failing - 60.0).abs() < 0.01, "{failing}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_target_that_fails_a_fifth_of_its_requests_reads_a_fifth() {
-    for schedule in [schedule(TEN), paced(TEN)] {
+    for schedule in [schedule(TEN), lively(TEN)] {
         let random = Mutex::new(Xoshiro256PlusPlus::seed_from_u64(1));
         let fails = move || random.lock().unwrap().random_bool(0.2);
         let rig = Rig::new(SETTINGS, move |_, _| if fails() { FAILS } else { OK });
@@ -100,7 +95,7 @@ async fn targets_that_go_leave_their_time_and_those_that_change_count_once() {
     let rig = with_third_dead([1, 2, 3], TEN).await;
     let replace = async |ports: [u16; 3], interval| {
         let before = times(&rig);
-        rig.check_table.replace(ports.map(|port| registration(port, paced(interval)))).await;
+        rig.check_table.replace(ports.map(|port| registration(port, lively(interval)))).await;
         assert_eq!(times(&rig), before);
         sleep(MINUTE).await;
     };

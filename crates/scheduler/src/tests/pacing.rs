@@ -8,7 +8,7 @@ use super::*;
 
 /// Everything that results may change.
 pub(super) fn lively(interval: Duration) -> Schedule {
-    Schedule { pace: Pace::default(), ..schedule(interval) }
+    Schedule { pace: Pace { max_backoff: 4, ..Pace::default() }, ..schedule(interval) }
 }
 
 /// Takes its time and finds what it says.

@@ -83,7 +83,7 @@ async fn after_a_restart_a_check_with_a_long_interval_is_probed_soon() {
 async fn after_a_long_time_a_critical_target_is_probed_with_the_next_run() {
     let rig = Rig::new(SETTINGS, |_, _| FAILS);
     (1..=20).for_each(|port| remember(&rig, port, Verdict::Critical, 100, 3_600_000));
-    let backs_off = Schedule { pace: Pace::default(), ..schedule(TEN) };
+    let backs_off = pacing::lively(TEN);
     rig.check_table.replace((1..=20).map(|port| registration(port, backs_off))).await;
     sleep(TEN + SETTINGS.tick).await;
     assert!((1..=20).all(|port| rig.starts(port).len() == 1));

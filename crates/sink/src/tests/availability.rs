@@ -82,7 +82,8 @@ fn disagreement(script: &Script, margin: impl Fn(Ms) -> Ms) -> Option<String> {
 /// The fleet, in which a database, some instances of `assets` and `mail` each die for a time out of `lengths`.
 fn world_of_deaths(seed: u64, lengths: &std::ops::Range<Ms>) -> Script {
     let dice = &mut Dice::new(seed);
-    let mut script = Script { keeps_availability: true, ..Script::quiet(dice, seed) };
+    let mut script =
+        Script { keeps_availability: true, max_backoff: None, ..Script::quiet(dice, seed) };
     script.length = (lengths.end + 240) * SECOND;
     script.notify_after = dice.pick(&[0, 0, 20 * SECOND]);
     script.acts.push((40 * SECOND, dice.pick(&[Act::Reload, Act::Restart(3000)])));
@@ -99,16 +100,19 @@ fn world_of_deaths(seed: u64, lengths: &std::ops::Range<Ms>) -> Script {
 
 #[test]
 fn every_view_has_the_downtime_of_an_outage_to_within_one_interval() {
-    let faults =
-        find(seeds(4, 200), |seed| disagreement(&world_of_deaths(seed, &(50..80)), |_| INTERVAL));
+    let faults = find(seeds(4, 200), |seed| {
+        let lengths = if seed % 4 == 3 { 95..500 } else { 50..95 };
+        disagreement(&world_of_deaths(seed, &lengths), |_| INTERVAL)
+    });
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }
 
-/// A target that stays critical is probed only in every fourth interval, so its recovery is seen that much later.
+/// A target that stays critical is then probed only in every fourth interval, so its recovery is seen that much later.
 #[test]
-fn the_downtime_of_a_long_outage_is_right_to_within_the_gap_between_its_probes() {
+fn with_backoff_the_downtime_is_right_to_within_the_gap_between_the_probes() {
     let faults = find(seeds(1, 40), |seed| {
-        disagreement(&world_of_deaths(seed, &(80..500)), |_| 4 * INTERVAL)
+        let script = Script { max_backoff: Some(4), ..world_of_deaths(seed, &(80..500)) };
+        disagreement(&script, |_| 4 * INTERVAL)
     });
     assert!(faults.is_empty(), "{} worlds fail:\n\n{}", faults.len(), faults.join("\n\n"));
 }

@@ -556,8 +556,7 @@ impl World {
             ..Selector::default()
         };
         incidents.mutes.set(open.map(selector).collect());
-        let definition =
-            Arc::new(definition(&format!("http{}", operator.renames), script.interval));
+        let definition = Arc::new(definition(&format!("http{}", operator.renames), script));
         let present = script
             .instances
             .iter()
@@ -595,8 +594,10 @@ impl World {
     }
 }
 
-/// An HTTP check with the default settings.
-fn definition(id: &str, interval: Option<Ms>) -> Definition {
+/// An HTTP check with the default settings, unless the script has others.
+fn definition(id: &str, script: &Script) -> Definition {
+    let mut pace = Pace::default();
+    pace.max_backoff = script.max_backoff.unwrap_or(pace.max_backoff);
     let three = NonZeroU32::new(3).unwrap();
     Definition {
         id: id.parse().unwrap(),
@@ -604,11 +605,11 @@ fn definition(id: &str, interval: Option<Ms>) -> Definition {
         notes: None,
         probe: Arc::new(Probe::new(&ProbeSpec::Http(HttpSpec::default())).unwrap()),
         schedule: Schedule {
-            interval: interval.map_or(Duration::from_secs(10), duration),
+            interval: script.interval.map_or(Duration::from_secs(10), duration),
             timeout: Duration::from_secs(2),
             jitter: Schedule::DEFAULT_JITTER,
             initial_delay: Duration::ZERO,
-            pace: Pace::default(),
+            pace,
         },
         thresholds: Thresholds::new(NonZeroU32::MIN, three, three).unwrap(),
         initial: Verdict::Unknown,

@@ -10,7 +10,7 @@ use super::{
 /// So much later a reminder may come: a daemon that restarts sends none for a minute.
 pub(super) const SLACK: Ms = 70 * SECOND;
 
-/// For so long a recovery may go unnoticed: a check that has long been critical is probed less often.
+/// For so long a recovery may go unnoticed: with `max_backoff`, a check that has long been critical is probed less often.
 pub(super) const UNNOTICED: Ms = MINUTE;
 
 /// An outage after such a pause is worse than what was acknowledged.

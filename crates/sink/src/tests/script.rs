@@ -131,6 +131,8 @@ pub(super) struct Script {
     pub(super) notify_after: Ms,
     /// That of the checks, unless it is the default.
     pub(super) interval: Option<Ms>,
+    /// That of the checks, unless it is the default.
+    pub(super) max_backoff: Option<u8>,
     /// So many of a thousand requests always fail.
     pub(super) noise: Ms,
     /// So many of a thousand requests always take three quarters of the timeout.
@@ -159,7 +161,8 @@ impl Script {
 
     /// The whole fleet, to which nothing happens.
     pub(super) fn quiet(dice: &mut Dice, seed: u64) -> Self {
-        let mut script = Self { seed, length: 18 * MINUTE, ..Self::default() };
+        let max_backoff = (seed % 2 == 1).then_some(4);
+        let mut script = Self { seed, length: 18 * MINUTE, max_backoff, ..Self::default() };
         for (name, declares, count) in [
             ("db", &[][..], 1),
             ("cache", &[], 1),
