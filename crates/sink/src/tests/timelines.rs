@@ -114,7 +114,7 @@ fn a_rolling_restart() {
 #[test]
 fn a_database_takes_two_services_with_it() {
     check("A database takes two services with it", |seed, at, _| {
-        let mut script = Script::quiet(&mut Dice::new(seed), seed);
+        let mut script = Script { max_backoff: None, ..Script::quiet(&mut Dice::new(seed), seed) };
         script.outage("db", at[0]..at[1], false);
         script
     });
