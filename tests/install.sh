@@ -48,7 +48,7 @@ needs() {
         templates) echo "$network" python3 prometheus-alertmanager ;;
         messages) echo "$network" python3 openssl conda:ntfy ;;
         probes) echo "$network $grpc" prometheus nft curl ;;
-        live-smoke) echo "$network $monitoring $grpc" nginx redis-server etcd dig prometheus-blackbox-exporter ;;
+        live-smoke) echo "$network $monitoring $grpc" nginx redis-server etcd etcdctl dig prometheus-blackbox-exporter ;;
         live)
             echo "$(needs live-smoke)" curl gunicorn mariadbd mariadb tinyproxy client:grpc_go
             echo pypi:{opentelemetry-proto,flask,oauthlib,websockets}

@@ -12,13 +12,13 @@ use tokio::{net::TcpStream, task::JoinHandle};
 use crate::Failure;
 
 /// A gRPC connection to etcd.
-pub(crate) struct Etcd {
+pub(crate) struct Connection {
     sender: http2::SendRequest<Full<Bytes>>,
     authority: SocketAddr,
     connection: JoinHandle<()>,
 }
 
-impl Drop for Etcd {
+impl Drop for Connection {
     fn drop(&mut self) {
         self.connection.abort();
     }
@@ -49,7 +49,7 @@ pub(crate) fn json_put(key: &str, value: &str) -> String {
     format!("{{\"key\":\"{}\",\"value\":\"{}\"}}", text(key), text(value))
 }
 
-impl Etcd {
+impl Connection {
     pub(crate) async fn connect(address: SocketAddr) -> Result<Self, Failure> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     Failure,
     common::gauge,
-    etcd::{self, Etcd},
+    etcd::{self, Connection},
     support::{
         daemon::{BINARY, Daemon, Launcher, QUIET, unused_address},
         process::Process,
@@ -74,7 +74,7 @@ impl Server {
         let server = Self { process: Process::spawn("etcd", &mut command)?, address };
         let started = Instant::now();
         loop {
-            if let Ok(mut etcd) = Etcd::connect(address).await
+            if let Ok(mut etcd) = Connection::connect(address).await
                 && etcd.put(etcd::put("ready", "")).await.is_ok()
             {
                 return Ok(server);

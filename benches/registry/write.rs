@@ -19,7 +19,7 @@ use tokio::{runtime, time::Instant};
 
 use crate::{
     CONNECTIONS, Failure, Plan, Report, TTL, a_second, each,
-    etcd::{self, Etcd},
+    etcd::{self, Connection},
     registration,
     server::Server,
     service,
@@ -251,7 +251,7 @@ impl Arm {
                 }
             }
             Protocol::Grpc => {
-                let mut client = Etcd::connect(self.server.address).await?;
+                let mut client = Connection::connect(self.server.address).await?;
                 for request in left {
                     client.put(request.clone()).await?;
                     count += 1;

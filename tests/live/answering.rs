@@ -78,7 +78,7 @@ pub(crate) fn maintenance_shows(stage: &mut Stage) {
 
 pub(crate) fn nothing_passes(stage: &mut Stage) {
     let down = row(stage, OVERVIEW, "Incidents", &[("cause", "Prometheus cannot scrape it")]);
-    assert_eq!(down.labels["services"], format!("daemon 127.0.0.1:{}", stage.daemon.http));
+    assert_eq!(down.labels["services"], format!("daemon 127.0.0.1:{}", stage.daemon.http.port()));
     for title in ["Targets healthy", "Targets unhealthy", "Targets unknown", "In maintenance"] {
         let shown = stage.monitoring.query(&panel(OVERVIEW, title).expr);
         assert!(shown.is_empty(), "{title}: {shown:?}");

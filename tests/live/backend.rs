@@ -12,7 +12,7 @@ mod embedded;
 mod etcd;
 
 use embedded::Embedded;
-use etcd::Etcd;
+use etcd::Gateway;
 
 /// The number of a change. Each back end counts on its own, so only order and equality mean anything.
 type Revision = u64;
@@ -66,7 +66,7 @@ trait Backend {
 /// Both back ends, and how their revisions correspond.
 struct Pair {
     embedded: Embedded,
-    etcd: Etcd,
+    etcd: Gateway,
     /// The revisions of etcd, by those of the store.
     revisions: BTreeMap<Revision, Revision>,
 }
@@ -145,10 +145,10 @@ fn the_store_does_what_etcd_does() {
     if !rollcall_testing::in_own_network() {
         return;
     }
-    let missing = missing(&["etcd", "setpriv"]);
+    let missing = missing(&["etcd", "etcdctl"]);
     assert!(missing.is_empty(), "this stage lacks {}; see tests/run.sh", missing.join(", "));
     let folder = empty_folder("backend");
-    let (embedded, etcd) = (Embedded::start(&folder), Etcd::start(&folder));
+    let (embedded, etcd) = (Embedded::start(&folder), Gateway::start());
     let mut pair = Pair { embedded, etcd, revisions: BTreeMap::new() };
     a_stale_judge_cannot_write(&mut pair);
     any_transactions_have_the_same_result(&mut pair);

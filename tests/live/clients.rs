@@ -81,7 +81,7 @@ impl Clients {
 
     /// A daemon that knows nothing yet.
     fn fresh_daemon(&self, name: &str) -> Daemon {
-        Daemon::start(&self.folder, name, "", "")
+        Daemon::named(&self.folder, name, "", "")
     }
 
     /// A file beside this one.

@@ -1,36 +1,21 @@
-//! The daemon under test: its configuration, its API, its metrics.
+//! What the live tests add to [`Daemon`]: its configuration, and ways to read its API and its metrics.
 
-use std::{
-    fs,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    process::Output,
-};
+use std::{fs, net::SocketAddr, path::Path, process::Output};
 
 use serde_json::Value;
 
+pub(crate) use crate::support::daemon::Daemon;
 use crate::{
-    http::{get, get_json},
     rig::{free_ports, run},
     support::{
         daemon::{Addresses, Launcher, Log, program},
-        process::{Process, ending_with_parent},
+        process::ending_with_parent,
     },
     targets::Targets,
 };
 
 /// How many failures in a row make a check critical here.
 pub(crate) const FAILURES: u32 = 3;
-
-/// A running daemon.
-#[derive(Debug)]
-pub(crate) struct Daemon {
-    pub(crate) process: Process,
-    pub(crate) http: u16,
-    pub(crate) grpc: u16,
-    pub(crate) dns: u16,
-    config: PathBuf,
-}
 
 /// One answer of `/metrics`.
 #[derive(Debug)]
@@ -50,7 +35,7 @@ pub(crate) struct State {
 impl Daemon {
     /// Starts a daemon with these services and waits until it is ready. `settings` are further
     /// lines of the configuration.
-    pub(crate) fn start(folder: &Path, name: &str, settings: &str, services: &str) -> Self {
+    pub(crate) fn named(folder: &Path, name: &str, settings: &str, services: &str) -> Self {
         let [http, grpc, dns] = free_ports();
         let config = folder.join(format!("{name}.yml"));
         let settings = format!(
@@ -64,31 +49,23 @@ metrics: {{ metadata_labels: [team] }}
         fs::write(folder.join(format!("{name}.settings")), &settings).unwrap();
         fs::write(&config, format!("{settings}{services}")).unwrap();
         let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let process = Launcher::through(ending_with_parent())
+        Launcher::through(ending_with_parent())
             .current_dir(folder)
             .config(&config)
             .listens_on(Addresses { http: at(http), grpc: at(grpc), dns: Some(at(dns)) })
             .log(Log::File(folder.join(format!("{name}.log"))))
             .ready()
-            .process;
-        Self { process, http, grpc, dns, config }
-    }
-
-    /// Writes the configuration anew with other services; the daemon does not know yet.
-    pub(crate) fn rewrite(&self, services: &str) {
-        let settings = fs::read_to_string(self.config.with_extension("settings")).unwrap();
-        fs::write(&self.config, format!("{settings}{services}")).unwrap();
     }
 
     pub(crate) fn metrics(&self) -> Metrics {
-        Metrics(get(self.http, "/metrics").text())
+        Metrics(self.get("/metrics").text())
     }
 
     /// The state of every check.
     pub(crate) fn states(&self) -> Vec<State> {
         let mut states = Vec::new();
         let text = |value: &Value| value.as_str().map(ToOwned::to_owned);
-        for service in items(&get_json(self.http, "/v1/rollcall/services")) {
+        for service in items(&self.json("/v1/rollcall/services")) {
             for instance in items(&service["instances"]) {
                 for check in items(&instance["checks"]) {
                     states.push(State {
@@ -107,13 +84,13 @@ metrics: {{ metadata_labels: [team] }}
 
     /// The names of all services, in order.
     pub(crate) fn services(&self) -> Vec<String> {
-        let services = get_json(self.http, "/v1/rollcall/services");
+        let services = self.json("/v1/rollcall/services");
         items(&services).iter().map(|s| s["name"].as_str().unwrap().to_owned()).collect()
     }
 
     /// The events of an instance, oldest first.
     pub(crate) fn events(&self, instance: &str) -> Vec<Value> {
-        let events = get_json(self.http, "/v1/rollcall/events");
+        let events = self.json("/v1/rollcall/events");
         items(&events).iter().filter(|event| event["instance"] == instance).cloned().collect()
     }
 
@@ -124,8 +101,14 @@ metrics: {{ metadata_labels: [team] }}
 
     /// The arguments that point a client at this daemon.
     pub(crate) fn address(&self) -> [String; 2] {
-        ["--http-addr".to_owned(), format!("127.0.0.1:{}", self.http)]
+        ["--http-addr".to_owned(), self.http.to_string()]
     }
+}
+
+/// Writes the configuration of a daemon from [`Daemon::named`] anew with other services; the daemon does not know yet.
+pub(crate) fn rewrite(folder: &Path, name: &str, services: &str) {
+    let settings = fs::read_to_string(folder.join(format!("{name}.settings"))).unwrap();
+    fs::write(folder.join(format!("{name}.yml")), format!("{settings}{services}")).unwrap();
 }
 
 impl Metrics {

@@ -121,7 +121,7 @@ fn stops_gracefully(grpc: &mut Probed) {
     let checks = [address.clone(), format!("{address}/shop.Down")]
         .map(|target| json!({ "GRPC": target, "Interval": "60s" }));
     let service = json!({ "Name": "registered", "Checks": checks });
-    put_json(grpc.daemon.http, "/v1/agent/service/register", &service);
+    put_json(grpc.daemon.http.port(), "/v1/agent/service/register", &service);
     wait_for("every check has had its answer", SOON, || {
         let states = grpc.daemon.states();
         let passing = states.iter().filter(|state| state.status == "passing").count();
@@ -149,7 +149,7 @@ fn is_missed_at_once(target: &Probed) {
 impl Probed {
     fn by(checks: &str, (folder, name): (&Path, &str), server: Process, port: u16) -> Self {
         let services = format!("services:\n{}", service("target", &[("target", port)], checks));
-        let daemon = Daemon::start(folder, &format!("{name}-daemon"), "", &services);
+        let daemon = Daemon::named(folder, &format!("{name}-daemon"), "", &services);
         Self { server, port, daemon }
     }
 
@@ -159,7 +159,7 @@ impl Probed {
 
     /// Each of this many checks has turned passing, and nothing else has happened.
     fn was_always_passing(&self, checks: usize) {
-        let events = get_json(self.daemon.http, "/v1/rollcall/events");
+        let events = get_json(self.daemon.http.port(), "/v1/rollcall/events");
         let passing = items(&events).iter().filter(|event| event["to"] == "passing").count();
         assert_eq!((passing, items(&events).len()), (checks, checks), "{events}");
     }
@@ -174,7 +174,7 @@ impl Probed {
 
     /// The statuses of the service's checks, as consumers see them.
     fn published(&self) -> Vec<String> {
-        let checks = get_json(self.daemon.http, "/v1/health/checks/target");
+        let checks = get_json(self.daemon.http.port(), "/v1/health/checks/target");
         items(&checks).iter().map(|check| check["Status"].as_str().unwrap().to_owned()).collect()
     }
 }
@@ -210,7 +210,7 @@ fn start_mariadb(folder: &Path) -> Probed {
     let mariadb = Probed::by("{ tcp: {}, interval: 2s }", (folder, "mariadb"), server, port);
     let check = json!({ "TCP": format!("127.0.0.1:{port}"), "Interval": "1s" });
     let service = json!({ "Name": "registered", "Check": check });
-    put_json(mariadb.daemon.http, "/v1/agent/service/register", &service);
+    put_json(mariadb.daemon.http.port(), "/v1/agent/service/register", &service);
     mariadb
 }
 

@@ -31,7 +31,7 @@ services:
 /// What `dig` says.
 #[track_caller]
 fn dig(stage: &Stage, args: &str) -> String {
-    let port = stage.names.dns.to_string();
+    let port = stage.names.dns.unwrap().port().to_string();
     let mut command = Command::new("dig");
     command.args(["-r", "@127.0.0.1", "-p", &port, "+time=120", "+tries=1", "+norecurse"]);
     let output = run(command.args(args.split(' ')));

@@ -22,7 +22,7 @@ const RELOADED: &str = "rollcall_config_last_reload_successful";
 
 pub(crate) fn grpc_tells_the_health_of_services(stage: &mut Stage) {
     let names = ["", "ok", "busy", "fail", "cache", "cache/redis-1", "fail/fail", "nobody"];
-    let health = ask_health(&stage.python, stage.daemon.grpc, &names);
+    let health = ask_health(&stage.python, stage.daemon.grpc.port(), &names);
     let expected = json!({
         "": "SERVING",
         "ok": "SERVING",
@@ -84,7 +84,7 @@ pub(crate) fn reload_takes_changes_over(stage: &mut Stage) {
     let added = service("added", &[("added", stage.targets.ports.web)], "{ http: { path: /ok } }");
     let all = daemon::services(&stage.targets);
     let changed: String = without(&all, "closed") + &added;
-    daemon.rewrite(&changed);
+    daemon::rewrite(&stage.folder, "rollcall", &changed);
     daemon.process.signal(Signal::HUP);
     wait_until("the new service is there and the old one gone", SOON, || {
         let services = daemon.services();
@@ -96,7 +96,7 @@ pub(crate) fn reload_takes_changes_over(stage: &mut Stage) {
     assert_eq!(metrics.sum(RELOADED, &[]), Some(1.0));
     assert!(probes_of_ok(daemon) >= probes_before, "an unchanged check counts on");
 
-    daemon.rewrite(&all);
+    daemon::rewrite(&stage.folder, "rollcall", &all);
     daemon.process.signal(Signal::HUP);
     wait_until("all is as before", SOON, || {
         let services = daemon.services();
@@ -112,14 +112,14 @@ pub(crate) fn reload_refuses_a_bad_configuration(stage: &mut Stage) {
     let when = "rollcall_config_last_reload_success_timestamp_seconds";
     let reloaded_at = daemon.metrics().sum(when, &[]);
 
-    daemon.rewrite(&all.replace("path: /ok", "pathh: /ok"));
+    daemon::rewrite(&stage.folder, "rollcall", &all.replace("path: /ok", "pathh: /ok"));
     daemon.process.signal(Signal::HUP);
     wait_until("the gauge is 0", SOON, || daemon.metrics().sum(RELOADED, &[]) == Some(0.0));
     assert_eq!(daemon.services(), before);
     assert_eq!(daemon.metrics().sum(when, &[]), reloaded_at);
     wait_until("the log names the fault", SOON, || daemon.process.log().contains("pathh"));
 
-    daemon.rewrite(&all);
+    daemon::rewrite(&stage.folder, "rollcall", &all);
     daemon.process.signal(Signal::HUP);
     wait_until("the gauge is 1", SOON, || daemon.metrics().sum(RELOADED, &[]) == Some(1.0));
 }
@@ -127,7 +127,7 @@ pub(crate) fn reload_refuses_a_bad_configuration(stage: &mut Stage) {
 pub(crate) fn stop_lets_probes_finish(stage: &mut Stage) {
     let (mut daemon, mut probe) = start_with_a_held_probe(stage, "patient", "grace_period: 1h");
     daemon.process.signal(Signal::TERM);
-    wait_for("readiness is refused", SOON, || match try_get(daemon.http, "/-/ready") {
+    wait_for("readiness is refused", SOON, || match try_get(daemon.http.port(), "/-/ready") {
         Ok(answer) if answer.status == 503 => Ok(()),
         Ok(answer) => Err(format!("{answer:?}")),
         // The probe is still under way, so the listener must be there.
@@ -152,7 +152,7 @@ fn start_with_a_held_probe(stage: &Stage, name: &str, settings: &str) -> (Daemon
     target.set_nonblocking(true).unwrap();
     let check = "{ http: { path: / }, interval: 1s, timeout: 1h }";
     let services = service("held", &[("held", target.local_addr().unwrap().port())], check);
-    let daemon = Daemon::start(&stage.folder, name, settings, &format!("services:\n{services}"));
+    let daemon = Daemon::named(&stage.folder, name, settings, &format!("services:\n{services}"));
     let (probe, _) =
         wait_for("the probe is under way", SOON, || target.accept().map_err(|it| it.to_string()));
     (daemon, probe)
@@ -172,7 +172,7 @@ fn probes_of_ok(daemon: &Daemon) -> f64 {
 
 /// Watches a service by the reference gRPC client.
 fn watch_health(stage: &Stage, service: &str) -> Process {
-    let address = format!("127.0.0.1:{}", stage.daemon.grpc);
+    let address = format!("127.0.0.1:{}", stage.daemon.grpc.port());
     let mut command = Command::new(&stage.python);
     command.args([health_program(), "watch", &address, service]);
     Process::start(&stage.folder, "grpc-watch", &command)

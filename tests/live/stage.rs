@@ -15,6 +15,7 @@ const PROGRAMS: &[&str] = &[
     "/usr/sbin/nginx",
     "redis-server",
     "etcd",
+    "etcdctl",
     "prometheus",
     "promtool",
     "prometheus-alertmanager",
@@ -51,15 +52,15 @@ impl Stage {
         let folder = empty_folder(name);
         let targets = Targets::start(&folder, &python);
         let services = daemon::services(&targets);
-        let daemon = Daemon::start(&folder, "rollcall", &daemon::settings(), &services);
-        let names = Daemon::start(&folder, "names", "", &naming::services());
+        let daemon = Daemon::named(&folder, "rollcall", &daemon::settings(), &services);
+        let names = Daemon::named(&folder, "names", "", &naming::services());
         let ports = &targets.ports;
         let pages = [
             format!("http://127.0.0.1:{}/ok", ports.web),
             format!("http://127.0.0.1:{}/fail", ports.web),
             format!("https://127.0.0.1:{}/", ports.tls_good),
         ];
-        let monitoring = Monitoring::start(&folder, daemon.http, &pages);
+        let monitoring = Monitoring::start(&folder, daemon.http.port(), &pages);
         Self { daemon, names, monitoring, targets, python, folder }
     }
 }

@@ -15,7 +15,7 @@ use rcgen::{
 use crate::{
     http::{accepts, answers_ok},
     rig::{free_ports, run, words},
-    support::{process::Process, responder::web::Web},
+    support::{etcd::Etcd, process::Process, responder::web::Web},
 };
 
 /// How long the slow page takes; far more than any probe here waits.
@@ -36,7 +36,6 @@ pub(crate) struct Ports {
     pub(crate) etcd: u16,
     pub(crate) closed: u16,
     slow: u16,
-    etcd_peer: u16,
 }
 
 /// Everything that is probed, running.
@@ -49,54 +48,38 @@ pub(crate) struct Targets {
     redis: [Option<Process>; 2],
     /// Kept for their end.
     _others: Vec<Process>,
+    _etcd: Etcd,
     _slow: Web,
 }
 
 impl Ports {
-    fn find() -> Self {
-        let [
-            web,
-            tls_good,
-            tls_expired,
-            tls_self_signed,
-            redis_1,
-            redis_2,
-            grpc,
-            etcd,
-            etcd_peer,
-            closed,
-            slow,
-        ] = free_ports();
+    fn find(etcd: u16) -> Self {
+        let [web, tls_good, tls_expired, tls_self_signed, redis_1, redis_2, grpc, closed, slow] =
+            free_ports();
         let redis = [redis_1, redis_2];
-        Self {
-            web,
-            tls_good,
-            tls_expired,
-            tls_self_signed,
-            redis,
-            grpc,
-            etcd,
-            closed,
-            slow,
-            etcd_peer,
-        }
+        Self { web, tls_good, tls_expired, tls_self_signed, redis, grpc, etcd, closed, slow }
     }
 }
 
 impl Targets {
     /// Starts all of them and waits until they answer.
     pub(crate) fn start(folder: &Path, python: &Path) -> Self {
-        let ports = Ports::find();
+        let etcd = Etcd::start(1);
+        let ports = Ports::find(etcd.port(0));
         let authority = write_certificates(folder);
         let slow = Web::start_on(ports.slow);
         slow.takes(SLOW);
         let redis = [0, 1].map(|which| Some(start_redis(folder, which, ports.redis[which])));
-        let others = vec![
-            start_nginx(folder, &ports),
-            start_etcd(folder, &ports),
-            start_grpc(folder, python, ports.grpc),
-        ];
-        Self { ports, authority, folder: folder.to_owned(), redis, _others: others, _slow: slow }
+        let others = vec![start_nginx(folder, &ports), start_grpc(folder, python, ports.grpc)];
+        Self {
+            ports,
+            authority,
+            folder: folder.to_owned(),
+            redis,
+            _others: others,
+            _etcd: etcd,
+            _slow: slow,
+        }
     }
 
     /// Kills one of the two Redis servers.
@@ -168,19 +151,6 @@ fn start_redis(folder: &Path, which: usize, port: u16) -> Process {
     redis.args(["--port", &port.to_string()]);
     let mut process = Process::start(folder, &format!("redis-{}", which + 1), &redis);
     process.wait_ready(|| accepts(port));
-    process
-}
-
-fn start_etcd(folder: &Path, ports: &Ports) -> Process {
-    let client = format!("http://127.0.0.1:{}", ports.etcd);
-    let peer = format!("http://127.0.0.1:{}", ports.etcd_peer);
-    let mut etcd = Command::new("etcd");
-    etcd.arg("--data-dir").arg(folder.join("etcd"));
-    etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-    etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-    etcd.args(["--initial-cluster", &format!("default={peer}")]);
-    let mut process = Process::start(folder, "etcd", &etcd);
-    process.wait_ready(|| answers_ok(ports.etcd, "/health"));
     process
 }
 

@@ -32,9 +32,23 @@ pub struct Etcd {
 
 #[derive(Debug)]
 struct Member {
+    /// That of `client`.
+    port: u16,
     client: String,
     peer: String,
     process: Option<Process>,
+}
+
+impl Member {
+    fn new(scheme: &str) -> Self {
+        let [client, peer] = free_ports();
+        Self {
+            port: client,
+            client: format!("{scheme}://127.0.0.1:{client}"),
+            peer: format!("http://127.0.0.1:{peer}"),
+            process: None,
+        }
+    }
 }
 
 impl Drop for Etcd {
@@ -77,14 +91,7 @@ impl Etcd {
     }
 
     fn launch(count: usize, scheme: &str, flags: Vec<String>, ctl_flags: Vec<String>) -> Self {
-        let member = |_| {
-            let [client, peer] = free_ports();
-            Member {
-                client: format!("{scheme}://127.0.0.1:{client}"),
-                peer: format!("http://127.0.0.1:{peer}"),
-                process: None,
-            }
-        };
+        let member = |_| Member::new(scheme);
         let folder = TempDir::new().expect("there is a folder for temporary files");
         let mut etcd = Self { members: (0..count).map(member).collect(), flags, ctl_flags, folder };
         (0..count).for_each(|member| etcd.restart(member));
@@ -95,6 +102,22 @@ impl Etcd {
     /// The members' client URLs.
     pub fn endpoints(&self) -> Vec<String> {
         self.members.iter().map(|member| member.client.clone()).collect()
+    }
+
+    /// The port on which a member serves clients.
+    pub fn port(&self, member: usize) -> u16 {
+        self.members[member].port
+    }
+
+    /// Starts a further member that has no vote, and does not wait for it. Returns its number.
+    pub fn add_learner(&mut self) -> usize {
+        let (learner, number) = (Member::new("http"), self.members.len());
+        let name = format!("etcd-{number}");
+        self.ctl(&["member", "add", &name, "--learner", "--peer-urls", &learner.peer]);
+        self.members.push(learner);
+        self.flags.push("--initial-cluster-state=existing".to_owned());
+        self.restart(number);
+        number
     }
 
     /// Has the members' data and logs.

@@ -1,30 +1,20 @@
 //! etcd in the three roles, by its JSON gateway.
 
-use std::{
-    io::BufRead as _,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::io::BufRead as _;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 use super::{Backend, Change, Gone, Revision, Rows, Transaction};
 use crate::{
-    http::{answers_ok, connect, post_json},
-    rig::free_ports,
-    support::{http::Request, process::Process},
+    http::{connect, post_json},
+    support::{etcd::Etcd, http::Request},
 };
 
 /// All keys: from the lowest, without an end.
 const ALL: &str = "AA==";
 
-pub(super) struct Etcd {
-    folder: PathBuf,
-    ports: [u16; 2],
-    /// Only `None` during a restart.
-    process: Option<Process>,
-}
+pub(super) struct Gateway(Etcd);
 
 fn encoded(text: &str) -> String {
     STANDARD.encode(text)
@@ -40,28 +30,14 @@ fn number(value: &Value) -> Revision {
     value.as_str().map_or(0, |text| text.parse().unwrap())
 }
 
-impl Etcd {
-    pub(super) fn start(folder: &Path) -> Self {
-        let mut this = Self { folder: folder.to_owned(), ports: free_ports(), process: None };
-        this.run();
-        this
-    }
-
-    fn run(&mut self) {
-        let [client, peer] = self.ports.map(|port| format!("http://127.0.0.1:{port}"));
-        let mut etcd = Command::new("etcd");
-        etcd.arg("--data-dir").arg(self.folder.join("etcd"));
-        etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        etcd.args(["--initial-cluster", &format!("default={peer}")]);
-        let mut process = Process::start(&self.folder, "etcd", &etcd);
-        process.wait_ready(|| answers_ok(self.ports[0], "/health"));
-        self.process = Some(process);
+impl Gateway {
+    pub(super) fn start() -> Self {
+        Self(Etcd::start(1))
     }
 
     #[track_caller]
     fn ask(&self, path: &str, body: &Value) -> Value {
-        let answer = post_json(self.ports[0], path, body);
+        let answer = post_json(self.0.port(0), path, body);
         assert_eq!(answer.status, 200, "{path} {body}: {}", answer.text());
         answer.json().unwrap()
     }
@@ -76,7 +52,7 @@ fn is_at(key: &str, revision: Revision) -> Value {
     json!({ "key": encoded(key), "target": "MOD", "mod_revision": revision.to_string() })
 }
 
-impl Backend for Etcd {
+impl Backend for Gateway {
     fn list(&mut self) -> (Rows, Revision) {
         let all = self.ask("/v3/kv/range", &json!({ "key": ALL, "range_end": ALL }));
         let rows = all["kvs"].as_array().into_iter().flatten().map(|row| {
@@ -92,7 +68,7 @@ impl Backend for Etcd {
         let wish = json!({ "key": ALL, "range_end": ALL, "start_revision": from });
         let body = json!({ "create_request": wish }).to_string();
         let request = Request::new("POST", "/v3/watch").body(&body);
-        let stream = connect(self.ports[0]).unwrap().stream(request).unwrap();
+        let stream = connect(self.0.port(0)).unwrap().stream(request).unwrap();
         let mut changes = Vec::new();
         let lines = stream.lines().map(Result::unwrap);
         for line in lines.filter(|line| line.starts_with('{')) {
@@ -146,7 +122,7 @@ impl Backend for Etcd {
     }
 
     fn restart(&mut self) {
-        self.process.take().unwrap().kill();
-        self.run();
+        self.0.restart(0);
+        self.0.wait_ready();
     }
 }

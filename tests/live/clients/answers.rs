@@ -287,7 +287,7 @@ pub(super) fn errors_are_word_for_word(clients: &Clients) {
     let daemon = clients.fresh_daemon("answers-daemon");
     let mut wrong = Vec::new();
     for (question, body, status, text) in ROWS {
-        let heard = curl(daemon.http, question, body);
+        let heard = curl(daemon.http.port(), question, body);
         let fits = text.strip_suffix('…').map_or(heard.body == *text, |start| {
             heard.body.starts_with(start) && (status == &OK || !heard.body.is_empty())
         });
@@ -310,7 +310,7 @@ pub(super) fn errors_are_word_for_word(clients: &Clients) {
 
 pub(super) fn reads_have_headers(clients: &Clients) {
     let daemon = clients.fresh_daemon("headers-daemon");
-    let get = |path: &str| curl(daemon.http, &format!("GET {path}"), "-");
+    let get = |path: &str| curl(daemon.http.port(), &format!("GET {path}"), "-");
     for path in READS {
         let heard = get(path);
         assert_eq!(heard.status, OK, "{path}: {}", heard.body);
@@ -327,8 +327,8 @@ pub(super) fn reads_have_headers(clients: &Clients) {
         assert!(took >= Duration::from_millis(200) || waited.index() == 1, "{path}: {took:?}");
         assert_eq!((waited.status, waited.index()), (OK, heard.index()), "{path}");
     }
-    odd_questions(daemon.http);
-    a_change_wakes(daemon.http);
+    odd_questions(daemon.http.port());
+    a_change_wakes(daemon.http.port());
 }
 
 /// What is not there, `?pretty`, other methods, and values as they are.

@@ -37,29 +37,29 @@ pub(super) fn prometheus_finds_services(clients: &Clients) {
     register(&daemon, "web-1", &["scrape", "v1"], "passing");
     register(&daemon, "web-2", &["scrape", "v2"], "warning");
     register(&daemon, "hidden-1", &["v1"], "passing");
-    let prometheus = Prometheus::start(clients, daemon.http);
+    let prometheus = Prometheus::start(clients, daemon.http.port());
     prometheus.shows(SOON, &[target("web-1", "v1", "passing"), target("web-2", "v2", "warning")]);
 
     // A service whose name is new, the end of one, and a status: each by a watch of its own.
     register(&daemon, "shop-1", &["scrape", "v3"], "passing");
-    put_json(daemon.http, "/v1/agent/service/deregister/web-1", &Value::Null);
-    put_json(daemon.http, "/v1/agent/check/fail/service:web-2", &Value::Null);
+    put_json(daemon.http.port(), "/v1/agent/service/deregister/web-1", &Value::Null);
+    put_json(daemon.http.port(), "/v1/agent/check/fail/service:web-2", &Value::Null);
     let shop = || target("shop-1", "v3", "passing");
     prometheus.shows(QUICK, &[shop(), target("web-2", "v2", "critical")]);
-    put_json(daemon.http, "/v1/agent/service/maintenance/web-2?enable=true", &Value::Null);
+    put_json(daemon.http.port(), "/v1/agent/service/maintenance/web-2?enable=true", &Value::Null);
     prometheus.shows(QUICK, &[shop(), target("web-2", "v2", "maintenance")]);
 
     // What it finds it scrapes; here the daemon itself.
     let own = json!({
-        "Name": "rollcall", "Tags": ["scrape"], "Address": "127.0.0.1", "Port": daemon.http,
+        "Name": "rollcall", "Tags": ["scrape"], "Address": "127.0.0.1", "Port": daemon.http.port(),
     });
-    put_json(daemon.http, "/v1/agent/service/register", &own);
+    put_json(daemon.http.port(), "/v1/agent/service/register", &own);
     wait_for("Prometheus has scraped the daemon", SOON, || {
         let up = prometheus.ask("query?query=up%7Bservice%3D%22rollcall%22%7D%20%3D%3D%201");
         let is_up = up["result"].as_array().is_some_and(|found| found.len() == 1);
         if is_up { Ok(()) } else { Err(up.to_string()) }
     });
-    put_json(daemon.http, "/v1/agent/service/deregister/rollcall", &Value::Null);
+    put_json(daemon.http.port(), "/v1/agent/service/deregister/rollcall", &Value::Null);
     prometheus.shows(QUICK, &[shop(), target("web-2", "v2", "maintenance")]);
 
     // It waits for changes, and does not ask again and again whether there are any.
@@ -90,7 +90,7 @@ fn register(daemon: &Daemon, id: &str, tags: &[&str], status: &str) {
         "Meta": { "team": "live" },
         "Check": { "CheckID": format!("service:{id}"), "TTL": "10m", "Status": status },
     });
-    put_json(daemon.http, "/v1/agent/service/register", &service);
+    put_json(daemon.http.port(), "/v1/agent/service/register", &service);
 }
 
 fn target(id: &str, version: &str, health: &str) -> Target {

@@ -36,7 +36,7 @@ fn round(
     address: impl FnOnce(&str) -> String,
 ) {
     let daemon = clients.fresh_daemon(&format!("{name}-round-daemon"));
-    let address = address(&daemon.http.to_string());
+    let address = address(&daemon.http.port().to_string());
     let said = clients.run(&format!("{name}-round"), command.arg(address));
     let steps = said.lines().filter(|line| line.starts_with("ok ")).count();
     assert!(steps > 0, "{name} went no step");

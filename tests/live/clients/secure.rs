@@ -47,7 +47,7 @@ impl Secured {
         {
             fs::write(folder.join(file), text).unwrap();
         }
-        let daemon = Daemon::start(&folder, "daemon", SETTINGS, "");
+        let daemon = Daemon::named(&folder, "daemon", SETTINGS, "");
         Self { clients: Clients { folder, ..clients.clone() }, daemon, new }
     }
 
@@ -70,7 +70,7 @@ impl Secured {
         let mut curl = self.command("curl");
         curl.args(["-sS", "--fail", "--cert", "client.pem", "--key", "client.key"]);
         curl.args(["--cacert", authority, "--oauth2-bearer", ADMIN]);
-        curl.arg(format!("https://127.0.0.1:{}{path}", self.daemon.http));
+        curl.arg(format!("https://127.0.0.1:{}{path}", self.daemon.http.port()));
         curl
     }
 
@@ -81,7 +81,7 @@ impl Secured {
     /// Registers a passing service whose address is the daemon's own.
     fn register(&self, name: &str) {
         let check = json!({ "TTL": "10m", "Status": "passing" });
-        let port = self.daemon.http;
+        let port = self.daemon.http.port();
         let service = json!({ "Name": name, "Address": "127.0.0.1", "Port": port, "Check": check });
         self.put("/v1/agent/service/register", &service.to_string());
     }
@@ -104,8 +104,11 @@ pub(super) fn python(clients: &Clients) {
     let secured = Secured::start(clients, "python");
     let mut command = secured.command(&clients.python);
     command.arg(Clients::source("pyconsul/secure.py"));
-    let client =
-        secured.spawn("py", command.args([&secured.daemon.http.to_string(), ADMIN]), "waiting\n");
+    let client = secured.spawn(
+        "py",
+        command.args([&secured.daemon.http.port().to_string(), ADMIN]),
+        "waiting\n",
+    );
     secured.rotate();
     secured.put("/v1/kv/rotated", "yes");
     ends_well(client);
@@ -115,7 +118,7 @@ pub(super) fn go(clients: &Clients) {
     let secured = Secured::start(clients, "go");
     let client = |authority, token| {
         let mut command = secured.command(crate::rig::installed(super::GO));
-        command.arg(format!("127.0.0.1:{}", secured.daemon.http)).envs([
+        command.arg(format!("127.0.0.1:{}", secured.daemon.http.port())).envs([
             ("CONSUL_HTTP_SSL", "true"),
             ("CONSUL_CACERT", authority),
             ("CONSUL_CLIENT_CERT", "client.pem"),
@@ -142,8 +145,10 @@ pub(super) fn go(clients: &Clients) {
 pub(super) fn prometheus(clients: &Clients) {
     let secured = Secured::start(clients, "prometheus");
     secured.register("before");
-    let (port, tls) =
-        (secured.daemon.http, "{ ca_file: both.pem, cert_file: client.pem, key_file: client.key }");
+    let (port, tls) = (
+        secured.daemon.http.port(),
+        "{ ca_file: both.pem, cert_file: client.pem, key_file: client.key }",
+    );
     let config = format!(
         "global: {{ scrape_interval: 2s }}
 scrape_configs:
@@ -190,7 +195,7 @@ pub(super) fn grpcurl(clients: &Clients) {
         command.args(["-cacert", authority, "-cert", "client.pem", "-key", "client.key"]);
         command.args(["-d", r#"{"service": "web"}"#]);
         command.args(["-H", &format!("authorization: Bearer {token}")]);
-        command.arg(format!("127.0.0.1:{}", secured.daemon.grpc));
+        command.arg(format!("127.0.0.1:{}", secured.daemon.grpc.port()));
         command.arg(format!("grpc.health.v1.Health/{method}"));
         command
     };
