@@ -131,9 +131,9 @@ enum Command {
     ///
     /// An instance with the same id is replaced; its checks keep their statuses.
     Register(register::Args),
-    /// Deregister instances.
+    /// Deregister instances, or all of a service.
     Deregister(register::Deregistration),
-    /// Restore an instance that the daemon deregistered automatically.
+    /// Restore the instances that the daemon deregistered automatically.
     Undo(register::Undo),
     /// Probe targets now instead of waiting for their schedule. The results count.
     Recheck(recheck::Args),
@@ -222,7 +222,10 @@ pub fn main() -> ExitCode {
 
 fn parse() -> Cli {
     let arguments = blackbox::complete(std::env::args_os());
-    let matches = help::ordered(Cli::command()).get_matches_from(arguments);
+    // The help is laid out only if something is to be printed.
+    let matches = Cli::command()
+        .try_get_matches_from(&arguments)
+        .unwrap_or_else(|_| help::grouped(Cli::command()).get_matches_from(&arguments));
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 

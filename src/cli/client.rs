@@ -145,6 +145,11 @@ impl Client {
         Self { options }
     }
 
+    /// The options for the token and for TLS that the command line has.
+    pub(super) fn credential_options(&self) -> Vec<&'static str> {
+        self.options.credential_options()
+    }
+
     /// Sends a GET request and parses the response as JSON.
     pub(super) async fn json<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         let (response, _connection) = self.get(path, &[]).await?;

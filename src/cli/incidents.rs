@@ -2,6 +2,9 @@
 
 use std::{io::Write, num::NonZeroU32};
 
+use anyhow::bail;
+use http::StatusCode;
+
 use rollcall_api::native::{
     acknowledgement::{Acknowledgement, Draft},
     incidents::{Incident, PATH, Report},
@@ -27,8 +30,9 @@ const MAX_CELL: usize = 120;
 pub(super) struct Args {
     #[command(flatten)]
     client: Client,
-    /// Show this incident with all its evidence, its services and its timeline.
-    #[arg(conflicts_with_all = ["service", "open", "limit"])]
+    /// Show this incident with all its evidence, its services and its timeline. The name of a
+    /// service stands for its open incident, or else its last one.
+    #[arg(value_name = "ID|SERVICE", conflicts_with_all = ["service", "open", "limit"])]
     id: Option<String>,
     /// Add this line to the timeline of the incident, also after its end.
     #[arg(long, value_name = "TEXT", requires = "id")]
@@ -49,18 +53,34 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit> {
     if let Some(id) = &args.id {
-        let path = format!("{PATH}/{}", escape(id));
+        let (path, mut incident) = find(&args.client, id).await?;
         if let Some(note) = args.note {
             let draft = serde_json::to_vec(&Draft { by: login(), note: Some(note) })?;
             args.client.call(&Call::post(&format!("{path}/notes"), draft)).await?.success()?;
+            incident = args.client.call(&Call::get(&path)).await?.json()?;
         }
-        let incident: Incident = args.client.call(&Call::get(&path)).await?.json()?;
         return if args.json { print_json(out, &incident) } else { show(incident, out) };
     }
     let (open, limit) = (args.open.then(|| true.to_string()), Some(args.limit.to_string()));
     let path = path_with(PATH, [("service", args.service), ("open", open), ("limit", limit)]);
     let report: Report = args.client.call(&Call::get(&path)).await?.json()?;
     if args.json { print_json(out, &report) } else { list(&report, out) }
+}
+
+/// The incident with this id, or else the first that is listed for the service of this name. Returns it with its path.
+async fn find(client: &Client, name: &str) -> anyhow::Result<(String, Incident)> {
+    let mut path = format!("{PATH}/{}", escape(name));
+    let mut answer = client.call(&Call::get(&path)).await?;
+    if answer.status == StatusCode::NOT_FOUND {
+        let query = [("service", Some(name.to_owned())), ("limit", Some(1.to_string()))];
+        let report: Report = client.call(&Call::get(&path_with(PATH, query))).await?.json()?;
+        let Some(first) = report.incidents.first() else {
+            bail!("unknown incident {name:?}, and no service of that name has had one");
+        };
+        path = format!("{PATH}/{}", escape(&first.id));
+        answer = client.call(&Call::get(&path)).await?;
+    }
+    Ok((path, answer.json()?))
 }
 
 fn list(report: &Report, out: &mut impl Write) -> anyhow::Result<Exit> {
@@ -186,5 +206,23 @@ mod tests {
         let (_, out, _) = run(&["incidents", "a1"], &[(200, &incident.to_string())]).await;
         let expected = "acknowledged by ada at 2026-11-20T14:00:30Z: failing over";
         assert_eq!(out.lines().nth(1), Some(expected), "{out}");
+    }
+
+    #[tokio::test]
+    async fn the_name_of_a_service_stands_for_its_incident() {
+        let incident = json!({
+            "id": "a1", "merged": [], "status": "ended", "began": "2026-11-20T14:00:03.120Z",
+            "duration_seconds": 42, "relapses": 0, "cause": [], "services": [], "more_services": 0,
+            "timeline": [],
+        });
+        let listed =
+            |all| json!({"incidents": all, "more": 0, "dependency_problems": [], "stale": false});
+        let [some, none] = [listed(json!([incident])), listed(json!([]))].map(|it| it.to_string());
+        let answers = [(404, ""), (200, &*some), (200, &*incident.to_string())];
+        let (_, out, asked) = run(&["incidents", "web"], &answers).await;
+        assert!(out.starts_with("incident a1 is ended"), "{out}");
+        assert_eq!(asked[1], "GET /v1/rollcall/incidents?service=web&limit=1");
+        let (exit, ..) = run(&["incidents", "web"], &[(404, ""), (200, &none)]).await;
+        assert!(exit.unwrap_err().contains("no service of that name has had one"));
     }
 }

@@ -6,7 +6,10 @@ use anyhow::Context as _;
 use http::StatusCode;
 
 use rollcall_agent::upkeep::maintenance::Zone;
-use rollcall_api::native::maintenance::{Entry, PATH, Report, WindowEntry};
+use rollcall_api::native::{
+    maintenance::{Entry, PATH, Report, WindowEntry},
+    mutes,
+};
 use rollcall_model::duration::Period;
 use rollcall_runtime::printable;
 
@@ -31,13 +34,16 @@ pub(super) enum Command {
         /// End it after this time, such as `2h`. Default: only `rollcall maint off` ends it.
         #[arg(long = "for", value_name = "DURATION")]
         time: Option<Period>,
+        /// Only hold back the alerts and messages about a service. Clients go on using it.
+        #[arg(long, conflicts_with = "node")]
+        mute_only: bool,
     },
-    /// End the maintenance, also that of a window which is still open.
+    /// End the maintenance or the mute, also the maintenance of a window which is still open.
     Off {
         #[command(flatten)]
         target: Target,
     },
-    /// List what is in maintenance and until when, and the next time of each window.
+    /// List what is in maintenance or muted and until when, and the next time of each window.
     Ls {
         #[command(flatten)]
         client: Client,
@@ -82,12 +88,19 @@ struct Change {
 /// Starts or ends the maintenance and prints the new state, or prints the list.
 pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Result<Exit> {
     let change = match command {
-        Command::On { target, reason, time } => Change { target, enable: true, reason, time },
+        Command::On { target, reason, time, mute_only } => {
+            let change = Change { target, enable: true, reason, time };
+            if mute_only {
+                return change.mute(out).await;
+            }
+            change
+        }
         Command::Off { target } => Change { target, enable: false, reason: None, time: None },
         Command::Ls { client, json } => return list(&client, json, out).await,
     };
+    let was_muted = !change.enable && change.unmute(out).await?;
     let name = change.name().unwrap_or(NODE);
-    let changed = change.send().await;
+    let changed = change.send(was_muted).await;
     let changed =
         changed.with_context(|| format!("cannot change the maintenance mode of {name}"))?;
     let state = if change.enable { "in maintenance" } else { "in service" };
@@ -103,8 +116,34 @@ impl Change {
         self.target.what.id.as_deref().or(self.target.what.service.as_deref())
     }
 
-    /// Returns what has changed, each with its end.
-    async fn send(&self) -> anyhow::Result<Vec<(String, Option<String>)>> {
+    async fn mute(&self, out: &mut impl Write) -> anyhow::Result<Exit> {
+        let name = self.name().context("only a service can be muted")?;
+        let query =
+            [("reason", self.reason.clone()), ("for", self.time.map(|time| time.to_string()))];
+        let path = path_with(&format!("{}/{}", mutes::PATH, escape(name)), query);
+        let answer = self.target.client.call(&Call::put(&path, "")).await?;
+        let entry: Entry = answer.json().with_context(|| format!("cannot mute {name}"))?;
+        let until = entry.until.map(|end| format!(" until {end}")).unwrap_or_default();
+        writeln!(out, "{}", printable::line(&format!("{name} is muted{until}")))?;
+        Ok(Exit::Ok)
+    }
+
+    /// Ends the mute of the service that is named. Returns whether it had one.
+    async fn unmute(&self, out: &mut impl Write) -> anyhow::Result<bool> {
+        let Some(name) = self.name() else { return Ok(false) };
+        let path = format!("{}/{}", mutes::PATH, escape(name));
+        let answer = self.target.client.call(&Call::delete(&path)).await?;
+        // The name may be an instance's, for which the caller has no right as a service's.
+        if answer.status.is_client_error() {
+            return Ok(false);
+        }
+        answer.success().with_context(|| format!("cannot end the mute of {name}"))?;
+        writeln!(out, "{}", printable::line(&format!("{name} is no longer muted")))?;
+        Ok(true)
+    }
+
+    /// Returns what has changed, each with its end. A service that `was_muted` may have all its instances at other daemons.
+    async fn send(&self, was_muted: bool) -> anyhow::Result<Vec<(String, Option<String>)>> {
         let client = &self.target.client;
         // Consul and older daemons know only this route, where they would ignore a duration.
         if self.time.is_none() && self.target.what.service.is_none() {
@@ -120,7 +159,11 @@ impl Change {
         }
         let name = self.name().map(|name| format!("/{}", escape(name))).unwrap_or_default();
         let path = self.with_query(&format!("{PATH}{name}"));
-        let entries: Vec<Entry> = client.call(&Call::put(&path, "")).await?.json()?;
+        let answer = client.call(&Call::put(&path, "")).await?;
+        if was_muted && answer.status == StatusCode::NOT_FOUND {
+            return Ok(Vec::new());
+        }
+        let entries: Vec<Entry> = answer.json()?;
         let named = |entry: Entry| (entry.instance.unwrap_or_else(|| NODE.to_owned()), entry.until);
         Ok(entries.into_iter().map(named).collect())
     }
@@ -141,7 +184,7 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
     if json {
         return print_json(out, &report);
     }
-    let Report { current, windows } = printable::strings(&report)?;
+    let Report { current, windows, mutes } = printable::strings(&report)?;
     if current.is_empty() {
         writeln!(out, "nothing is in maintenance")?;
     } else {
@@ -157,6 +200,11 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
         let rows: Vec<_> = current.into_iter().map(row).collect();
         let table = aligned(["SERVICE", "INSTANCE", "UNTIL", "BY", "REASON"], rows, 0..0);
         writeln!(out, "{}", table.trim_end())?;
+    }
+    for Entry { service, until, reason, .. } in mutes {
+        let until = until.map(|end| format!(" until {end}")).unwrap_or_default();
+        let reason = reason.map(|text| format!(": {text}")).unwrap_or_default();
+        writeln!(out, "{} is muted{until}{reason}", service.unwrap_or_default())?;
     }
     for (at, window) in windows.iter().enumerate() {
         let gap = if at == 0 { "\n" } else { "" };
@@ -198,12 +246,31 @@ mod tests {
                 &["maint", "on", "web/1 a", "--reason", "disk & fan"][..],
                 "/v1/agent/service/maintenance/web%2F1%20a?enable=true&reason=disk+%26+fan",
             ),
-            (&["maint", "off", "web-1"], "/v1/agent/service/maintenance/web-1?enable=false"),
             (&["maint", "on", "--node"], "/v1/agent/maintenance?enable=true"),
         ] {
             let (exit, _, asked) = testing::run(arguments, &[(200, "")]).await;
             assert_eq!((exit, asked), (Ok(Exit::Ok), vec![format!("PUT {path}")]));
         }
+    }
+
+    #[tokio::test]
+    async fn ending_maintenance_also_ends_a_mute() {
+        let (exit, out, asked) =
+            testing::run(&["maint", "off", "web-1"], &[(404, ""), (200, "")]).await;
+        assert_eq!((exit, &*out), (Ok(Exit::Ok), "web-1 is in service\n"));
+        assert_eq!(asked[1], "PUT /v1/agent/service/maintenance/web-1?enable=false");
+        let elsewhere = [(200, "null"), (404, ""), (404, "")];
+        let (exit, out, asked) = testing::run(&["maint", "off", "web"], &elsewhere).await;
+        assert_eq!((exit, &*out), (Ok(Exit::Ok), "web is no longer muted\n"));
+        assert_eq!(asked[0], "DELETE /v1/rollcall/mutes/web");
+    }
+
+    #[tokio::test]
+    async fn a_daemon_that_knows_no_mute_withdraws_nothing() {
+        let arguments = ["maint", "on", "web", "--mute-only", "--for", "2h"];
+        let (exit, out, asked) = testing::run(&arguments, &[(404, "")]).await;
+        assert_eq!((exit.is_err(), &*out), (true, ""));
+        assert_eq!(asked, ["PUT /v1/rollcall/mutes/web?for=2h"]);
     }
 
     #[tokio::test]
@@ -243,6 +310,7 @@ mod tests {
         for wrong in [
             &["maint", "on"][..],
             &["maint", "off", "web-1", "--node"],
+            &["maint", "on", "--node", "--mute-only"],
             &["maint", "on", "web-1", "--service", "web"],
         ] {
             Cli::try_parse_from(wrong).unwrap_err();

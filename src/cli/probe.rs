@@ -28,8 +28,8 @@ pub(super) struct Args {
     /// grpc://host:port/service. An unknown scheme is answered with the list of supported ones.
     #[arg(value_name = "URL", required_unless_present = "check", conflicts_with = "check")]
     url: Option<String>,
-    /// Let the daemon probe the target of this check now (`instance:check`, or its id in Consul's
-    /// API), with the check's settings and the daemon's egress policy. Statuses, counts and the
+    /// Let the daemon probe the target of this check now (`instance:check`, its id in Consul's API,
+    /// or an instance or a service with one check), with the check's settings and the daemon's egress policy. Statuses, counts and the
     /// schedule do not change.
     #[arg(
         long,
@@ -111,10 +111,30 @@ impl Args {
     /// Probes the target from this process.
     async fn ask(&self) -> anyhow::Result<Report> {
         let target = self.target()?;
+        for note in self.notes() {
+            eprintln!("rollcall: {note}");
+        }
         // The operator runs this with their own permissions, so no egress policy applies.
         let network = Network::new(Policy::unrestricted());
         let found = network.probe(&target, self.timeout.get()).await;
         Ok(Report::of(&target, &found))
+    }
+
+    /// What to say of the options for reaching a daemon, which are easily taken for those of the target.
+    fn notes(&self) -> Vec<String> {
+        let note = |option| {
+            let advice = match option {
+                "--ca-file" => "; for the target, use --ca",
+                "--client-cert" => "; for the target, use --cert",
+                "--client-key" => "; for the target, use --key",
+                "--token-file" => "; for the target, use --header",
+                _ => "",
+            };
+            format!(
+                "{option} is for reaching a daemon with --check, and has no effect here{advice}"
+            )
+        };
+        self.client.credential_options().into_iter().map(note).collect()
     }
 
     /// Combines the URL and the options into a target.

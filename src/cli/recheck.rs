@@ -11,7 +11,7 @@ use super::{
 pub(super) struct Args {
     #[command(flatten)]
     client: Client,
-    /// Ids of checks (`INSTANCE:CHECK`), or of instances to recheck all their checks.
+    /// Ids of checks (`INSTANCE:CHECK`), or instances or services to recheck all their checks.
     #[arg(value_name = "ID", required = true)]
     ids: Vec<String>,
 }

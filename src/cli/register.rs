@@ -1,6 +1,6 @@
 //! `rollcall register`, `deregister` and `undo`: adds, removes and restores instances.
 
-use std::{io::Write, path::PathBuf};
+use std::{collections::BTreeMap, io::Write, path::PathBuf};
 
 use anyhow::{Context as _, bail};
 use http::StatusCode;
@@ -83,9 +83,14 @@ pub(super) struct Args {
 pub(super) struct Deregistration {
     #[command(flatten)]
     client: Client,
-    /// The ids of instances (not the names of their services).
-    #[arg(value_name = "ID", required = true)]
+    /// The ids of instances.
+    #[arg(value_name = "ID", required_unless_present = "service", conflicts_with = "service")]
     ids: Vec<String>,
+    // An instance's id is its service's name by default. If a bare name stood for the service, a script that
+    // deregisters such an instance twice would remove all the others.
+    /// All instances of this service that are registered with the daemon.
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
     /// Put the instances into maintenance first, and wait this long for them to finish their
     /// requests.
     #[arg(long, value_name = "TIME")]
@@ -96,8 +101,8 @@ pub(super) struct Deregistration {
 pub(super) struct Undo {
     #[command(flatten)]
     client: Client,
-    /// The id of the instance.
-    #[arg(value_name = "ID")]
+    /// The id of an instance, or else the name of a service.
+    #[arg(value_name = "ID|SERVICE")]
     id: String,
 }
 
@@ -130,7 +135,11 @@ pub(super) async fn run(args: Args, out: &mut impl Write) -> anyhow::Result<Exit
 /// Deregisters one instance after the other, like [`run`], optionally after draining all of them.
 /// On SIGTERM or SIGINT it stops waiting and deregisters them right away.
 pub(super) async fn deregister(args: Deregistration, out: &mut impl Write) -> anyhow::Result<Exit> {
-    let Deregistration { client, mut ids, drain } = args;
+    let Deregistration { client, mut ids, service, drain } = args;
+    let may_name_a_service = service.is_none();
+    if let Some(service) = service {
+        ids = instances_of(&client, &service).await?;
+    }
     let all = ids.len();
     if let Some(time) = drain {
         let path = |id: &str| {
@@ -153,7 +162,23 @@ pub(super) async fn deregister(args: Deregistration, out: &mut impl Write) -> an
     }
     let path = |id: &str| format!("/v1/agent/service/deregister/{}", escape(id));
     let done = each(&client, &ids, path, ("deregister", "is deregistered"), out).await?;
-    Ok(if done.len() == all { Exit::Ok } else { Exit::Failure })
+    if done.len() == all {
+        return Ok(Exit::Ok);
+    }
+    if may_name_a_service {
+        eprintln!("rollcall: to deregister all instances of a service, name it with --service");
+    }
+    Ok(Exit::Failure)
+}
+
+/// The ids of a service's instances at the daemon. It is an error if there is none.
+async fn instances_of(client: &Client, service: &str) -> anyhow::Result<Vec<String>> {
+    let mut all: BTreeMap<String, Value> = client.json("/v1/agent/services").await?;
+    all.retain(|_, instance| instance["Service"] == service);
+    if all.is_empty() {
+        bail!("no instance of {service:?} is registered with {client}");
+    }
+    Ok(all.into_keys().collect())
 }
 
 /// Sends a PUT request for each id and prints the result. Returns the ids that succeeded.

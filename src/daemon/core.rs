@@ -167,7 +167,7 @@ impl Core {
             self_health,
             readiness: watch::Sender::new(Readiness::Recalling),
             leave: CancellationToken::new(),
-            access: Access::new(config.auth.as_ref(), &config.allowed_hosts),
+            access: Access::new(config.auth.as_ref(), &config.browser_hosts()),
             attempts: config.explain_attempts,
             tracer: None,
             native_histograms: config.metrics.native_histograms,

@@ -9,7 +9,7 @@ mod leadership;
 mod maintenance;
 
 use rollcall_agent::workloads;
-use rollcall_kubernetes::hub::{Hub, acknowledgements::Annotation, lease::Election, state::Store};
+use rollcall_kubernetes::hub::{Hub, keeper::Annotation, lease::Election, state::Store};
 use rollcall_monitor::hub::{Handle, SOURCE};
 use rollcall_runtime::{metrics::kubernetes::Kubernetes as Metrics, tasks::Tasks};
 use rollcall_source::{SourceId, feed::Feed, kubernetes::HubConfig};
@@ -50,7 +50,7 @@ pub(super) fn start(
     let store = Store::new(client.clone(), &own.name);
     let replica = maintenance::Replica::new(core, store.clone(), published.clone());
     tasks.spawn_until(&sources.stop, "shared maintenance", replica.run());
-    core.incidents.share_through(Annotation(store.clone()));
+    core.incidents.share_through(|list| Annotation::new(store.clone(), list));
     let (name, identity) = (own.name.clone(), config.node_name.clone());
     let election = Election { client, name, identity, port, metrics, contact };
     let leadership = Leadership::new(core, &config.data_dir, store, &hub);

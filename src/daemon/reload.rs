@@ -436,7 +436,7 @@ impl Reloader {
         Accepted { mut config, warnings }: Accepted,
     ) -> String {
         // First, since a revocation must not wait for the disk.
-        self.access.reload(config.auth.as_ref(), &config.allowed_hosts);
+        self.access.reload(config.auth.as_ref(), &config.browser_hosts());
         parts.jobs.configure(&config.heartbeats);
         warnings.log();
         self.inputs.filled_files = std::mem::take(&mut config.filled_files);

@@ -6,7 +6,7 @@ use futures_util::future::join3;
 use tokio_util::sync::CancellationToken;
 
 use rollcall_api::Readiness;
-use rollcall_cluster::{acknowledgements::Key, shared::Catalog};
+use rollcall_cluster::{keeper::Key, shared::Catalog};
 use rollcall_monitor::{
     availability,
     hub::Workloads,
@@ -28,11 +28,11 @@ pub(super) async fn start(
     let (services, incidents) = (Arc::clone(&core.services), core.incidents.clone());
     tokio::join!(incidents.load(data_dir), services.load(data_dir));
     if let Some((connection, _)) = &core.connection {
-        incidents.share_through(Key::new(connection));
+        incidents.share_through(|list| Key::new(connection, list));
     } else if config.kubernetes.is_hub() {
         incidents.expect_keeper();
     }
-    tasks.spawn_until(stop, "acknowledgements", incidents.clone().keep_acknowledgements());
+    tasks.spawn_until(stop, "acknowledgements", incidents.clone().keep_lists());
     let population: Arc<dyn Population> = if let Some(shared) = &core.shared {
         Arc::new(Catalog::new(Arc::clone(shared)))
     } else {

@@ -201,3 +201,16 @@ fn the_log_says_what_was_done_and_to_what() {
     });
     assert_eq!(said.collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn a_browser_may_use_the_host_that_messages_link_to() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = folder.path().join("rollcall.yml");
+    fs::write(&config, "alerting: { external_url: 'https://Status.example.org:8443/rollcall' }")
+        .unwrap();
+    let daemon = Daemon::start(folder.path(), Some(&config));
+    for (host, status) in [("status.example.org:8443", "200"), ("other.example.org", "403")] {
+        let headers = format!("Host: {host}\r\nSec-Fetch-Site: none");
+        assert_eq!(&exchange(&daemon, "GET /ui/", &headers, "")[9..12], status, "{host}");
+    }
+}

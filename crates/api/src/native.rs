@@ -37,6 +37,7 @@ mod explain;
 pub mod gate;
 pub mod incidents;
 pub mod maintenance;
+pub mod mutes;
 pub mod notify;
 mod probe;
 pub mod replay;
@@ -202,6 +203,7 @@ pub(super) fn routes() -> Routes {
         .route(UNDO, put(rule::WRITE_SERVICES.logged(), consul::register::undo))
         .route(RECHECK, put(rule::PROBE, recheck))
         .merge(maintenance::routes())
+        .merge(mutes::routes())
         .merge(notify::routes())
         .merge(status_messages::routes())
 }

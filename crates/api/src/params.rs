@@ -83,9 +83,14 @@ impl Params {
 
     /// The reason for maintenance; `None` if maintenance is to end.
     pub(super) fn maintenance_reason(&self, default: &str) -> ApiResult<Option<ArcStr>> {
+        let reason = self.reason();
+        Ok(self.enable()?.then(|| if reason.is_empty() { default.into() } else { reason.into() }))
+    }
+
+    /// The value of `?reason=`, as one line of limited length.
+    pub(super) fn reason(&self) -> String {
         let given = self.get("reason").unwrap_or_default();
-        let given: String = given.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
-        Ok(self.enable()?.then(|| if given.is_empty() { default.into() } else { given.into() }))
+        given.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect()
     }
 
     /// The value of `?enable=`, which is required.

@@ -11,9 +11,9 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
-pub mod acknowledgements;
 mod config;
 pub mod join;
+pub mod keeper;
 pub mod member;
 pub mod shared;
 mod sync;

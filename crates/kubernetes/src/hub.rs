@@ -14,7 +14,6 @@ use tokio::{
     time::{Instant, sleep_until, timeout, timeout_at},
 };
 
-pub mod acknowledgements;
 mod caches;
 mod configured;
 mod defaults;
@@ -22,6 +21,7 @@ mod filters;
 mod inbox;
 mod instances;
 mod jobs;
+pub mod keeper;
 pub mod lease;
 pub mod maintenance;
 mod messages;

@@ -12,6 +12,11 @@ pub fn any_matches(patterns: &[String], name: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, name))
 }
 
+/// The pattern that matches only this name.
+pub fn escape(name: &str) -> String {
+    glob::Pattern::escape(name)
+}
+
 pub fn has_wildcard(pattern: &str) -> bool {
     pattern.contains(['*', '?', '['])
 }

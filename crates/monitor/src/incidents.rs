@@ -41,6 +41,7 @@ use rollcall_runtime::{
 use crate::{
     mutes::Mutes,
     profiles::{self, Profiles},
+    shared_list::{SharedList as _, Storage},
 };
 
 /// How often the sampler and the senders look at what falls due by time.
@@ -141,7 +142,7 @@ pub struct Incidents {
     waiting: Arc<Mutex<Option<standby::Waiting>>>,
     /// When the last sample began. It is kept apart from `present`, since another sample is no change.
     sampled_at: Arc<Mutex<Option<Timestamp>>>,
-    storage: Arc<acknowledgements::Storage>,
+    storage: Arc<Storage>,
     /// The notifications that go into the journals with the next sample.
     deliveries: Arc<Mutex<Vec<Remark>>>,
     pub mutes: Mutes,
@@ -172,13 +173,13 @@ impl Incidents {
         self.present.subscribe()
     }
 
-    /// Continues from the incidents and acknowledgements in a data directory.
+    /// Continues from the incidents, acknowledgements and mutes in a data directory.
     pub async fn load(&self, directory: &Path) {
         let file = file(directory);
         let saved = blocking(move || file.load(|Saved { history }| Ok(history))).await;
         let history = Arc::new(saved.unwrap_or_default());
         self.publish(IncidentState { history, is_warming_up: true, ..IncidentState::default() });
-        self.load_acknowledgements(directory).await;
+        tokio::join!(self.load_list(directory), self.mutes.load_list(directory));
     }
 
     /// Replaces the incidents by those that another daemon has told people of, with the next sample.

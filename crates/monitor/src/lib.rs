@@ -49,6 +49,7 @@ pub mod posts;
 pub mod profiles;
 pub mod recording;
 pub mod services;
+pub mod shared_list;
 pub mod state;
 pub mod status_page;
 pub mod uplink;

@@ -11,6 +11,9 @@ use rollcall_net::{pem, roots};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 
+/// Puts these options after a command's own in its help.
+const HEADING: &str = "Reaching the daemon";
+
 /// Looks up a variable of the environment.
 pub(super) type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
@@ -32,26 +35,27 @@ pub(super) struct Options {
         id = "http_addr",
         long = "http-addr",
         value_name = "ADDR:PORT",
-        env = "ROLLCALL_HTTP_ADDR"
+        env = "ROLLCALL_HTTP_ADDR",
+        help_heading = HEADING
     )]
     pub(super) address: Option<Address>,
     /// File with the token for the daemon [default: $CONSUL_HTTP_TOKEN_FILE, or the token in
     /// $CONSUL_HTTP_TOKEN].
-    #[arg(id = "daemon_token_file", long = "token-file", value_name = "FILE")]
+    #[arg(id = "daemon_token_file", long = "token-file", value_name = "FILE", help_heading = HEADING)]
     token_file: Option<PathBuf>,
     /// PEM file with the authorities of the daemon's certificate [default: $CONSUL_CACERT, or the
     /// system's].
-    #[arg(id = "daemon_ca_file", long = "ca-file", value_name = "FILE")]
+    #[arg(id = "daemon_ca_file", long = "ca-file", value_name = "FILE", help_heading = HEADING)]
     ca_file: Option<PathBuf>,
     /// PEM file with the certificate to present to the daemon [default: $CONSUL_CLIENT_CERT].
-    #[arg(id = "daemon_client_cert", long = "client-cert", value_name = "FILE")]
+    #[arg(id = "daemon_client_cert", long = "client-cert", value_name = "FILE", help_heading = HEADING)]
     client_cert: Option<PathBuf>,
     /// PEM file with the key of that certificate [default: $CONSUL_CLIENT_KEY].
-    #[arg(id = "daemon_client_key", long = "client-key", value_name = "FILE")]
+    #[arg(id = "daemon_client_key", long = "client-key", value_name = "FILE", help_heading = HEADING)]
     client_key: Option<PathBuf>,
     /// The name to expect in the daemon's certificate [default: $CONSUL_TLS_SERVER_NAME, or the
     /// host of the address].
-    #[arg(id = "daemon_server_name", long = "tls-server-name", value_name = "NAME")]
+    #[arg(id = "daemon_server_name", long = "tls-server-name", value_name = "NAME", help_heading = HEADING)]
     server_name: Option<String>,
 }
 
@@ -108,6 +112,17 @@ pub(super) struct Settings {
 }
 
 impl Options {
+    pub(super) fn credential_options(&self) -> Vec<&'static str> {
+        let all = [
+            ("--token-file", self.token_file.is_some()),
+            ("--ca-file", self.ca_file.is_some()),
+            ("--client-cert", self.client_cert.is_some()),
+            ("--client-key", self.client_key.is_some()),
+            ("--tls-server-name", self.server_name.is_some()),
+        ];
+        all.into_iter().filter(|(_, is_given)| *is_given).map(|(option, _)| option).collect()
+    }
+
     pub(super) fn settings(&self, env: Environment<'_>) -> anyhow::Result<Settings> {
         let address = self.address(env)?;
         let tls = (address.tls == Some(true))

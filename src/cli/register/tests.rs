@@ -214,6 +214,16 @@ async fn instances_may_be_drained_before_they_go() {
 }
 
 #[tokio::test]
+async fn all_instances_of_a_service_are_deregistered_by_its_name() {
+    let all = r#"{"a": {"Service": "web"}, "b": {"Service": "db"}, "c": {"Service": "web"}}"#;
+    let answers = [(200, all), (200, ""), (200, "")];
+    let (exit, out, _) = run(&["deregister", "--service", "web"], &answers).await;
+    assert_eq!((exit, out.as_str()), (Ok(Exit::Ok), "a is deregistered\nc is deregistered\n"));
+    let (exit, ..) = run(&["deregister", "--service", "mail"], &[(200, all)]).await;
+    assert!(exit.unwrap_err().starts_with("no instance of \"mail\" is registered"));
+}
+
+#[tokio::test]
 async fn maintenance_is_said() {
     let (exit, out, asked) = run(&["maint", "on", "--node"], &[(200, "")]).await;
     assert_eq!((exit, out.as_str()), (Ok(Exit::Ok), "the node is in maintenance\n"));

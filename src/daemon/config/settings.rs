@@ -162,6 +162,13 @@ impl Settings {
         }
     }
 
+    /// The host names that browsers may use. Messages link to `external_url`, so its host is one of them.
+    pub(crate) fn browser_hosts(&self) -> Vec<api::auth::AllowedHost> {
+        let external =
+            self.alerting.external_url.as_deref().and_then(api::auth::AllowedHost::of_url);
+        self.allowed_hosts.iter().cloned().chain(external).collect()
+    }
+
     /// The address that represents this node: `cluster.advertise`, else that of the HTTP API, or
     /// loopback if the API listens on all addresses.
     pub(crate) fn node_address(&self) -> IpAddr {
@@ -225,8 +232,8 @@ settings! {
         /// reaches a port may do everything.
         auth: Option<api::auth::Config>, Partly => derived;
         /// Host names under which browsers may use the HTTP API and the page, besides IP addresses,
-        /// `localhost` and `node_name`. `*.example.com` stands for all names below that domain. Other
-        /// programs may use any name.
+        /// `localhost`, `node_name` and the host of `alerting.external_url`. `*.example.com` stands for all
+        /// names below that domain. Other programs may use any name.
         #[schemars(with = "Vec<String>")]
         allowed_hosts: Vec<api::auth::AllowedHost>, Reload;
         /// Limits for connections and requests.

@@ -27,8 +27,9 @@ fn a_file_that_is_not_read_is_named() {
 fn the_help_has_every_command_once_in_the_order_of_tasks() {
     let folder = tempfile::tempdir().unwrap();
     let help = run(folder.path(), "--help");
-    help.says(0, "\nCommands:\n  init ");
-    let places = ["run", "ls", "register", "notify", "kv", "members", "schema"]
+    help.says(0, "\nCommands:\n               SET UP AND RUN\n  init ");
+    help.says(0, " HANDLE OUTAGES\n  incidents ");
+    let places = ["run", "ls", "notify", "register", "kv", "members", "schema"]
         .map(|name| help.out.find(&format!("\n  {name} ")).unwrap());
     assert!(places.is_sorted(), "{}", help.out);
     help.says(0, "\n\nOptions:\n  -h, --help");
@@ -45,6 +46,16 @@ fn the_help_has_every_command_once_in_the_order_of_tasks() {
     assert!(all.len() > 30, "{all:?}");
     assert_eq!(names(r"(?m)^  ([a-z]\S*)", &help.out), all);
     run(folder.path(), "help kv").says(0, "Commands:\n  get");
+    let own = run(folder.path(), "incidents --help").out;
+    let places = ["--note", "--json", "Reaching the daemon:", "--http-addr"];
+    assert!(places.map(|text| own.find(text).unwrap()).is_sorted(), "{own}");
+}
+
+#[test]
+fn a_probe_of_a_url_says_that_the_daemons_authorities_have_no_effect() {
+    let folder = tempfile::tempdir().unwrap();
+    let line = format!("probe --ca-file ca.pem https://{}/", rollcall_testing::closed_port());
+    run(folder.path(), &line).says(2, "has no effect here; for the target, use --ca");
 }
 
 #[test]

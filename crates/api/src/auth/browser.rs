@@ -36,6 +36,13 @@ impl<'de> Deserialize<'de> for AllowedHost {
 }
 
 impl AllowedHost {
+    /// `None` if the URL has no host name. An address is allowed anyway.
+    #[doc(hidden)]
+    pub fn of_url(url: &str) -> Option<Self> {
+        let url = url::Url::parse(url).ok()?;
+        url.domain().filter(|name| !name.starts_with('*')).map(|name| Self(canonical(name)))
+    }
+
     fn matches(&self, name: &str) -> bool {
         self.0.strip_prefix('*').map_or(self.0 == name, |domain| name.ends_with(domain))
     }

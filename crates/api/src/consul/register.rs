@@ -25,7 +25,10 @@ use rollcall_agent::{
     register::{Refused, Terms},
 };
 use rollcall_definition::{CheckDefinition, DecodeError, ServiceDefinition};
-use rollcall_store::row::Health;
+use rollcall_store::{
+    Tables,
+    row::{Health, Tombstone},
+};
 
 use super::codec::decode;
 use crate::{
@@ -125,10 +128,29 @@ pub(crate) async fn owned(options: RegisterOptions, body: Bytes) -> ApiResult<()
 
 /// `PUT /v1/rollcall/undo/:id`: restores an instance that was deregistered for being critical.
 pub(crate) async fn undo(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<()> {
-    if let Some(tombstone) = asked.app.view.store.read().tombstone(&id) {
-        asked.caller.require(Level::Write, Resource::Services, &tombstone.service.name)?;
+    let view = &asked.app.view;
+    let tombstones = tombstones_named(&view.store.read(), &id);
+    if tombstones.is_empty() {
+        // The agent says why there is none.
+        return Ok(view.agent.undo(&id).await?);
     }
-    Ok(asked.app.view.agent.undo(&id).await?)
+    for Tombstone { service, .. } in tombstones.iter().map(Arc::as_ref) {
+        asked.caller.require(Level::Write, Resource::Services, &service.name)?;
+        view.agent.undo(&service.id).await?;
+    }
+    Ok(())
+}
+
+/// That of the instance with this id, or else those of a service's instances that have not come back by themselves.
+fn tombstones_named(tables: &Tables, name: &str) -> Vec<Arc<Tombstone>> {
+    if let Some(tombstone) = tables.tombstone(name) {
+        return vec![Arc::clone(tombstone)];
+    }
+    let is_restorable = |tombstone: &&Arc<Tombstone>| {
+        let Tombstone { service, is_spent, .. } = &***tombstone;
+        service.name == name && !is_spent && tables.instance(&service.node, &service.id).is_none()
+    };
+    tables.tombstones().filter(is_restorable).cloned().collect()
 }
 
 async fn register(

@@ -14,9 +14,12 @@ use tracing::error;
 
 use rollcall_judge::incident::{self, ANONYMOUS, Incident};
 use rollcall_model::clock::Timestamp;
-use rollcall_monitor::incidents::{
-    IncidentState,
-    acknowledgements::{Error, MAX_BY},
+use rollcall_monitor::{
+    incidents::{
+        IncidentState,
+        acknowledgements::{Error, MAX_BY},
+    },
+    shared_list,
 };
 use rollcall_sink::selection::Selection;
 
@@ -265,9 +268,17 @@ impl From<Error> for ApiError {
         match error {
             Error::Invalid(_) | Error::Full => Self::bad(error.to_string()),
             Error::Ending | Error::Whole(_) => Self::new(StatusCode::CONFLICT, error.to_string()),
-            Error::Unavailable(_) => Self::unavailable(error.to_string()),
-            Error::Write(_) => {
-                error!(%error, "Cannot change the acknowledgements");
+            Error::Unstored(error) => error.into(),
+        }
+    }
+}
+
+impl From<shared_list::Error> for ApiError {
+    fn from(error: shared_list::Error) -> Self {
+        match error {
+            shared_list::Error::Unavailable(..) => Self::unavailable(error.to_string()),
+            shared_list::Error::Write(list, _) => {
+                error!(%error, "Cannot change the {list}");
                 Self::failed(&error)
             }
         }

@@ -33,6 +33,9 @@ const MAX_DAYS: u64 = 365;
 pub struct Report {
     pub current: Vec<Entry>,
     pub windows: Vec<WindowEntry>,
+    /// The services that operators have muted. They have no `instance`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mutes: Vec<Entry>,
 }
 
 /// An instance or the node.
@@ -96,7 +99,9 @@ async fn list(asked: ApiRequest) -> Json<Report> {
         let time_zone = window.zone_name().map(str::to_owned);
         Some(WindowEntry { name, open: next.start <= now, mute_only, start, end, time_zone })
     });
-    Json(Report { current, windows: windows.collect() })
+    let mutes = view.incidents.mutes.requested().into_iter();
+    let mutes = mutes.filter(|mute| caller.reads_observed(view, &mute.service, &mute.service));
+    Json(Report { current, windows: windows.collect(), mutes: mutes.map(Entry::from).collect() })
 }
 
 async fn set_node(asked: ApiRequest, audit: AuditLine) -> ApiResult<Json<Vec<Entry>>> {
@@ -200,7 +205,7 @@ pub(crate) fn request(
     }
 }
 
-fn duration(text: &str) -> ApiResult<Duration> {
+pub(super) fn duration(text: &str) -> ApiResult<Duration> {
     let time = text.parse::<Period>().map_err(|error| ApiError::bad(format!("`for`: {error}")))?;
     if !(1..=MAX_DAYS * 86_400).contains(&time.get().as_secs()) {
         return Err(ApiError::bad(format!("`for` must be 1s to {MAX_DAYS}d")));

@@ -112,8 +112,7 @@ fn test_page(view: &DaemonView, service: &str) -> TestPage {
 fn notes(view: &DaemonView, TestPage { service, severity, .. }: &TestPage) -> Vec<String> {
     let ticket = (*severity == Severity::Warning)
         .then(|| format!("this daemon never pages for {service}, so the test is a ticket"));
-    let window = (view.incidents.mutes.cover(service)).then(|| {
-        format!("a window mutes {service} now, so a real outage would be told only after that")
-    });
+    let window = (view.incidents.mutes.cover(service))
+        .then(|| format!("{service} is muted now, so a real outage would be told only after that"));
     ticket.into_iter().chain(window).collect()
 }

@@ -87,14 +87,17 @@ pub struct Report {
 /// How long clients are told to wait when too many probes are in flight.
 const BUSY: Duration = Duration::from_secs(1);
 
+/// Most checks that an error offers to choose from.
+const MAX_NAMED: usize = 20;
+
 /// `PUT /v1/rollcall/probe/:id`: probes the target of a check once, as the check defines it and
 /// from this daemon. The result is not recorded.
 pub(super) async fn now(Path(id): Path<String>, asked: ApiRequest) -> ApiResult<Json<Report>> {
     let found = find::to_probe(&asked.app.view, &asked.caller, &id)?;
     let [check] = &found[..] else {
         let ids: Vec<_> = found.iter().map(|check| check.key().to_string()).collect();
-        let text =
-            format!("{id:?} has {} checks; choose one of them: {}", ids.len(), ids.join(", "));
+        let named = ids[..ids.len().min(MAX_NAMED)].join(", ");
+        let text = format!("{id:?} has {} checks; choose one of them: {named}", ids.len());
         return Err(ApiError::bad(text));
     };
     let protocol = check.definition.probe.probe_type();

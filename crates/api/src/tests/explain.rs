@@ -105,7 +105,9 @@ async fn a_service_is_explained_by_its_worst_checks() {
     assert_eq!((&ids[..2], ids.len()), (&["web-201", "web-101"][..], native::MAX_EXPLAINED));
     assert!(!ids.contains(&"web-100"));
     let probed = rig.put(&format!("{}web", native::PROBE), "").await;
-    assert!(probed.body.contains("it is a service with the instances web-100"), "{}", probed.body);
+    assert!(probed.body.contains("choose one of them: web-100:"), "{}", probed.body);
+    let rechecked = rig.put("/v1/rollcall/recheck/web", "").await.json();
+    assert_eq!(rechecked.as_array().unwrap().len(), rig.view.check_table.service("web").len());
 }
 
 #[tokio::test]

@@ -32,6 +32,28 @@ async fn a_name_is_that_of_an_instance_or_else_of_a_service() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_muted_service_is_still_given_to_clients_and_its_page_waits_for_the_end() {
+    let rig = Rig::new(&["db db-1 http http://10.0.0.1/"]).await;
+    let _clock = played::begin(START);
+    rig.pass("db-1");
+    assert_eq!(rig.put("/v1/rollcall/mutes/db-1", "").await.status, 404);
+    let muted = rig.put("/v1/rollcall/mutes/db?for=2h&reason=disk", "").await.json();
+    let until = "2026-11-20T16:00:00Z";
+    assert_eq!(muted, json!({"service": "db", "by": "operator", "reason": "disk", "until": until}));
+    assert_eq!(rig.get(PATH).await.json(), json!({"current": [], "windows": [], "mutes": [muted]}));
+    assert_eq!(rig.get("/v1/health/service/db?passing").await.json()[0]["Service"]["ID"], "db-1");
+    let hold = async || {
+        rig.sample();
+        rig.get("/v1/rollcall/explain/db").await.json()[0]["page"]["reason"].clone()
+    };
+    rig.fail("db-1");
+    assert_eq!(hold().await, "muted");
+    assert_eq!(rig.ask(Method::DELETE, "/v1/rollcall/mutes/db").await.status, 200);
+    assert_ne!(hold().await, "muted");
+    assert_eq!(rig.ask(Method::DELETE, "/v1/rollcall/mutes/db").await.status, 404);
+}
+
+#[tokio::test(start_paused = true)]
 async fn every_view_says_until_when() {
     let rig = rig().await;
     let _clock = played::begin(START);

@@ -132,3 +132,26 @@ async fn a_strange_status_is_told_of_in_consuls_words_only_where_it_is_a_checks(
     let elsewhere = refused(json!({"Name": "a", "Weights": {"Passing": "fine"}})).await;
     assert!(elsewhere.contains("eights"), "{elsewhere}");
 }
+
+#[tokio::test]
+async fn the_name_of_a_service_restores_its_instances_that_have_not_come_back() {
+    use rollcall_store::{Tx, WriteError, row::Tombstone};
+
+    let rig = Rig::new(&["web web-1 http http://10.0.0.1/", "db db-1 http http://10.0.0.2/"]).await;
+    let bury = |tx: &mut Tx<'_>| {
+        for (like, id) in
+            [("web-1", "web-1"), ("web-1", "web-2"), ("web-1", "web-3"), ("db-1", "db-2")]
+        {
+            let mut service = tx.instance("node-1", like).unwrap().clone();
+            service.id = id.into();
+            tx.put(Tombstone { service, ..Tombstone::default() });
+        }
+        Ok::<_, WriteError>(())
+    };
+    rig.view.store.write(bury).await.unwrap();
+    assert_eq!(rig.put("/v1/rollcall/undo/web", "").await.status, 200);
+    let registered = rig.get("/v1/agent/services").await.json();
+    let ids: Vec<_> = registered.as_object().unwrap().keys().collect();
+    assert_eq!(ids, ["db-1", "web-1", "web-2", "web-3"]);
+    assert_eq!(rig.put("/v1/rollcall/undo/web", "").await.status, 404);
+}

@@ -52,6 +52,7 @@ const PATHS: &[&str] = &[
     "/v1/rollcall/notify/test/",
     "/v1/rollcall/maintenance",
     "/v1/rollcall/maintenance/",
+    "/v1/rollcall/mutes/",
 ];
 
 const NAMES: &[&str] = &[

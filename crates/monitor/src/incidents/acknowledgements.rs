@@ -1,30 +1,23 @@
 //! Keeps the acknowledgements of incidents, and has them in [`IncidentState`].
 //!
-//! They are one list, which also carries new notes. A single daemon has it in a file. Several daemons have it at a [`Keeper`], which each
-//! reads again and again and changes by compare-and-swap; their files are only copies, for a start without it.
+//! They are one [shared list](crate::shared_list), which also carries new notes.
 
-use std::{
-    collections::BTreeSet,
-    fmt, io, mem,
-    path::Path,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use arcstr::ArcStr;
-use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 use tracing::warn;
 
 use rollcall_judge::incident::{Acknowledgement, Incident, MAX_REMARKS, Millis, Topic};
 use rollcall_model::clock;
-use rollcall_runtime::{files::StateFile, housekeeping, printable, tasks::blocking};
+use rollcall_runtime::{housekeeping, printable};
 
 use super::{IncidentState, Incidents};
+use crate::{
+    mutes::Mutes,
+    shared_list::{self, Keeper, SharedList, Storage, encode},
+};
 
 #[cfg(test)]
 mod tests;
@@ -37,29 +30,11 @@ pub const MAX_NOTE: usize = 512;
 const MAX_KEPT: usize = 500;
 const MAX_SIZE: usize = 128 << 10;
 
-/// How often the keeper is read.
-const READ_EVERY: Duration = Duration::from_secs(2);
-
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 
 /// For how long a daemon must know no incident for an acknowledgement to drop it. One that has just joined
 /// does not know of an incident that has ended, so this is longer than that can have a relapse.
 const UNUSED_FOR: Duration = Duration::from_secs(600);
-
-/// The longest wait for other changes at this daemon.
-const TURN_WAIT: Duration = Duration::from_secs(3);
-
-/// How often a change is tried while other daemons overtake it.
-const ATTEMPTS: usize = 8;
-
-/// Holds one text for several daemons. An error is a message for the user.
-pub trait Keeper: fmt::Debug + Send + Sync {
-    /// The latest text. It is empty at first.
-    fn read(&self) -> BoxFuture<'_, Result<String, String>>;
-
-    /// Replaces `old`, and nothing newer. Returns whether it has.
-    fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>>;
-}
 
 /// Why a change is not confirmed.
 #[derive(Debug, thiserror::Error)]
@@ -72,29 +47,27 @@ pub enum Error {
     Whole(String),
     #[error("too many acknowledgements; withdraw some")]
     Full,
-    #[error("cannot store the acknowledgements: {0}")]
-    Unavailable(String),
-    #[error("cannot write the acknowledgements to disk: {0}")]
-    Write(io::Error),
-}
-
-/// Where the list is.
-#[derive(Debug, Default)]
-pub(super) struct Storage {
-    /// Unset if another program serves the API without a data directory.
-    file: OnceLock<StateFile>,
-    is_shared: AtomicBool,
-    keeper: OnceLock<Box<dyn Keeper>>,
-    /// The number of changes made at the keeper, so that an earlier read does not undo one. It is locked for the whole
-    /// of a change.
-    turn: tokio::sync::Mutex<u64>,
+    #[error(transparent)]
+    Unstored(#[from] shared_list::Error),
 }
 
 type List = Vec<Acknowledgement>;
 
 #[derive(Serialize, Deserialize)]
-struct Saved {
+pub(crate) struct Saved {
     acknowledgements: List,
+}
+
+impl From<List> for Saved {
+    fn from(acknowledgements: List) -> Self {
+        Self { acknowledgements }
+    }
+}
+
+impl From<Saved> for List {
+    fn from(saved: Saved) -> Self {
+        saved.acknowledgements
+    }
 }
 
 /// The acknowledgements that had no incident at the last sweep.
@@ -183,51 +156,22 @@ impl Incidents {
         self.change(narrow).await
     }
 
-    /// Refuses changes until [`Self::share_through`], since the keeper's list would replace them.
+    /// Refuses changes of the acknowledgements and the mutes until [`Self::share_through`], since the keepers' lists
+    /// would replace them.
     pub fn expect_keeper(&self) {
-        self.storage.is_shared.store(true, Relaxed);
+        self.storage.expect_keeper();
+        self.mutes.storage().expect_keeper();
     }
 
-    /// Has the acknowledgements in common with other daemons. The first keeper stays.
-    pub fn share_through(&self, keeper: impl Keeper + 'static) {
-        self.storage.keeper.get_or_init(|| Box::new(keeper));
-        self.expect_keeper();
+    /// Has the acknowledgements and the mutes in common with other daemons. `keeper_of` is given the name of each list.
+    pub fn share_through<K: Keeper + 'static>(&self, keeper_of: impl Fn(&str) -> K) {
+        self.storage.share_through(keeper_of(Self::NAME));
+        self.mutes.storage().share_through(keeper_of(Mutes::NAME));
     }
 
-    /// Follows the keeper, and drops the acknowledgements that are of no more use. Never returns.
-    pub async fn keep_acknowledgements(self) {
-        tokio::join!(self.follow_keeper(), self.sweep());
-    }
-
-    pub(super) async fn load_acknowledgements(&self, directory: &Path) {
-        let file = StateFile::new(directory.join("acknowledgements.json"), 1);
-        let file = self.storage.file.get_or_init(|| file).clone();
-        let saved = blocking(move || file.load(|Saved { acknowledgements }| Ok(acknowledgements)));
-        self.show(&saved.await.unwrap_or_default());
-    }
-
-    async fn follow_keeper(&self) {
-        let mut has_failed = false;
-        while self.storage.is_shared.load(Relaxed) {
-            let result = self.refresh().await;
-            if !has_failed && let Err(error) = &result {
-                warn!(%error, "Cannot read the acknowledgements; will retry");
-            }
-            has_failed = result.is_err();
-            sleep(if has_failed { housekeeping::IDLE } else { READ_EVERY }).await;
-        }
-    }
-
-    async fn refresh(&self) -> Result<(), String> {
-        let Some(keeper) = self.storage.keeper.get() else { return Ok(()) };
-        let before = *self.storage.turn.lock().await;
-        let text = keeper.read().await?;
-        let turn = self.storage.turn.lock().await;
-        // The text may be older than a change that was made while it was read.
-        if *turn == before {
-            self.copy(decode(&text)).await;
-        }
-        Ok(())
+    /// Follows the keepers, and drops the acknowledgements that are of no more use. Never returns.
+    pub async fn keep_lists(self) {
+        tokio::join!(self.follow_keeper(), self.mutes.follow_keeper(), self.sweep());
     }
 
     async fn sweep(&self) {
@@ -250,47 +194,22 @@ impl Incidents {
         };
         self.change(remove).await
     }
+}
 
-    /// Edits the list and stores it. `edit` runs again whenever another daemon has changed the list first.
-    async fn change(&self, edit: impl Fn(&mut List) -> Result<(), Error>) -> Result<(), Error> {
-        let unavailable = |why: &str| Error::Unavailable(why.to_owned());
-        let turn = timeout(TURN_WAIT, self.storage.turn.lock()).await;
-        let mut turn = turn.map_err(|_| unavailable("earlier changes are still waiting"))?;
-        if !self.storage.is_shared.load(Relaxed) {
-            let mut list = self.present().acknowledgements.to_vec();
-            edit(&mut list)?;
-            if let Some(file) = self.storage.file.get().cloned() {
-                let saved = Saved { acknowledgements: list.clone() };
-                blocking(move || file.save(saved)).await.map_err(Error::Write)?;
-            }
-            self.show(&list);
-            return Ok(());
-        }
-        let keeper = self.storage.keeper.get().ok_or_else(|| unavailable("still starting"))?;
-        for _ in 0..ATTEMPTS {
-            let old = keeper.read().await.map_err(Error::Unavailable)?;
-            let mut list = decode(&old);
-            edit(&mut list)?;
-            let new = encode(&list);
-            if new == old || keeper.replace(&old, new).await.map_err(Error::Unavailable)? {
-                *turn += 1;
-                self.copy(list).await;
-                return Ok(());
-            }
-        }
-        Err(unavailable("other daemons keep changing them"))
+impl SharedList for Incidents {
+    type Entry = Acknowledgement;
+    type Saved = Saved;
+
+    const NAME: &str = "acknowledgements";
+
+    fn storage(&self) -> &Storage {
+        &self.storage
     }
 
-    /// Takes over the keeper's list.
-    async fn copy(&self, acknowledgements: List) {
-        if self.show(&acknowledgements)
-            && let Some(file) = self.storage.file.get()
-        {
-            file.store(move |file| file.save(Saved { acknowledgements })).await;
-        }
+    fn entries(&self) -> List {
+        self.present().acknowledgements.to_vec()
     }
 
-    /// Publishes the list. Returns whether it differs from the one before.
     fn show(&self, list: &[Acknowledgement]) -> bool {
         self.present.send_if_modified(|present| {
             let differs = *present.acknowledgements != *list;
@@ -350,13 +269,4 @@ fn push(list: &mut List, new: Acknowledgement) -> Result<(), Error> {
     list.push(new);
     let fits = list.len() <= MAX_KEPT && encode(list).len() <= MAX_SIZE;
     if fits { Ok(()) } else { Err(Error::Full) }
-}
-
-fn encode(list: &[Acknowledgement]) -> String {
-    serde_json::to_string(list).expect("it is JSON")
-}
-
-/// A text that cannot be read is empty, so that people are reminded.
-fn decode(text: &str) -> List {
-    serde_json::from_str(text).unwrap_or_default()
 }

@@ -100,6 +100,7 @@ impl Size {
         let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic())?);
         let units = ["B", "KB", "MB", "GB", "TB", "PB", "EB"];
         let power = units.iter().position(|known| *known == unit.replace("iB", "B"))?;
+        let number = number.trim_end();
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = u128::from(format!("{whole}{fraction}").parse::<u64>().ok()?);
         let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
@@ -132,5 +133,6 @@ mod tests {
         let read = sizes.map(Size::parse);
         assert_eq!(read[..5], [0, 10, 1024, 1536, 1 << 20].map(Some));
         assert_eq!(read[5..], [None; 4]);
+        assert_eq!(Size::parse("64 KiB"), Some(64 << 10), "as errors write it");
     }
 }

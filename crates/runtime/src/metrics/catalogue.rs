@@ -187,7 +187,7 @@ families! {
     SERVICE_NEVER_PAGES = "rollcall_service_never_pages" Gauge Check ["service_name"]
         "1 for each service in Kubernetes whose outages are [only tickets](hub.md#what-never-pages); otherwise absent. The shipped rules then raise no critical alert about it.";
     SERVICE_MUTED = "rollcall_service_muted" Gauge Check ["service_name"]
-        "1 while a window mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
+        "1 while a window or an operator mutes all failing instances of a service; otherwise absent. The shipped rules then raise no alert about it.";
     SERVICE_LEFT_TO_HUB = "rollcall_service_left_to_hub" Gauge Check ["service_name"]
         "1 at an agent while a [hub](hub.md) judges all failures of a service that it sees; otherwise absent. The shipped rules then leave the page to that hub.";
     SERVICE_DELAYED = "rollcall_service_delayed" Gauge Check ["service_name"]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rollcall_model::{CheckKey, ServiceName, spelling};
+use rollcall_model::{CheckKey, spelling};
 use rollcall_monitor::checks::{Check, CheckTable};
 
 use crate::{
@@ -35,17 +35,24 @@ pub(in crate::native) fn checks(
     Ok(found)
 }
 
-/// Like [`checks`], for a caller who wants them probed.
+/// Like [`checks`], for a caller who wants them probed. The name of a service stands for the checks of all its instances.
 pub(in crate::native) fn to_probe(
     view: &DaemonView,
     caller: &Caller,
     id: &str,
 ) -> ApiResult<Vec<Arc<Check>>> {
-    let found = checks(view, caller, id)?;
+    let found =
+        checks(view, caller, id).or_else(|error| of_service(view, caller, id).ok_or(error))?;
     for check in &found {
         caller.require(Level::Write, Resource::Probes, check.service.as_str())?;
     }
     Ok(found)
+}
+
+fn of_service(view: &DaemonView, caller: &Caller, name: &str) -> Option<Vec<Arc<Check>>> {
+    let instances = view.check_table.service(name);
+    let is_known = !instances.is_empty() && caller.reads(Resource::Services, name);
+    is_known.then(|| instances.into_iter().flat_map(|instance| instance.checks).collect())
 }
 
 /// Ids may contain colons, so each colon is tried as the one between instance and check.
@@ -69,21 +76,9 @@ fn by_consul_id(registry: &CheckTable, id: &str) -> Option<Arc<Check>> {
 
 /// Suggests only what the caller may read.
 fn unknown(view: &DaemonView, caller: &Caller, id: &str) -> ApiError {
-    let (instances, what) = match id.parse::<ServiceName>() {
-        Ok(name) if caller.reads(Resource::Services, id) => {
-            (view.check_table.service(name.as_str()), "it is a service with the instances")
-        }
-        Ok(_) | Err(_) => (Vec::new(), ""),
-    };
-    let (ids, what) = if instances.is_empty() {
-        (near(names(view, caller), id), "did you mean")
-    } else {
-        let ids = instances.iter().take(MAX_SUGGESTED).map(|l| l.instance.id.to_string());
-        (ids.collect(), what)
-    };
-    let hint = match ids.join(", ") {
+    let hint = match near(names(view, caller), id).join(", ") {
         ids if ids.is_empty() => String::new(),
-        ids => format!("; {what} {ids}"),
+        ids => format!("; did you mean {ids}"),
     };
     let text = format!("no check or instance has the id {id:?}{hint}");
     ApiError::not_found(text)

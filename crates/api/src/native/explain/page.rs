@@ -191,7 +191,7 @@ fn evidence(counts: Counts) -> String {
 
 const fn in_words(hold: Hold) -> &'static str {
     match hold {
-        Hold::Muted => "a window mutes it",
+        Hold::Muted => "it is muted",
         Hold::Recovering => "its latest probes have passed",
         Hold::Delayed => "it has to fail for longer",
         Hold::Unconfirmed => "no probe has confirmed that since the daemon started",
@@ -260,7 +260,7 @@ mod tests {
             web does not page: no instance fails.
             web does not page: 1 of 3 instances fails, and at least as many serve or may serve. Failures of its new instances count from 00:05:00 UTC.
             web does not page yet: 2 of 3 instances fail, but it has to fail for longer. That ends by 00:00:30 UTC.
-            web does not page yet: 2 of 3 instances fail, but a window mutes it.
+            web does not page yet: 2 of 3 instances fail, but it is muted.
             web pages as part of the outage of db: 3 of 3 instances fail.
             web has paged, and now no instance fails. Its page closes at 00:01:30 UTC, unless it fails again.
         "]]

@@ -162,6 +162,9 @@ async fn reading_a_service_allows_neither_probing_nor_restoring_it() {
     };
     view.store.write(buried).await.unwrap();
     guarded.must_not("/v1/rollcall/undo/gone", &Value::Null).await;
+    guarded.must_not("/v1/rollcall/undo/other", &Value::Null).await;
+    guarded.must_not("/v1/rollcall/recheck/other", &Value::Null).await;
+    guarded.must_not("/v1/rollcall/mutes/other", &Value::Null).await;
 }
 
 #[tokio::test]

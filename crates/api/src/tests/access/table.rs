@@ -244,6 +244,7 @@ async fn a_services_token_does_what_a_service_needs() {
         ("/v1/agent/check/update/more", json!({"Status": "warning"})),
         ("/v1/agent/service/maintenance/w?enable=true", Value::Null),
         ("/v1/rollcall/maintenance/web?enable=true&for=1h&scope=service", Value::Null),
+        ("/v1/rollcall/mutes/web?for=1h", Value::Null),
         ("/v1/agent/check/deregister/_service_maintenance:w", Value::Null),
         ("/v1/agent/service/deregister/w", Value::Null),
         ("/v1/catalog/register", external),

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 
 use rollcall_judge::incident::testing::World;
 use rollcall_model::sync::Mutex;
-use rollcall_monitor::incidents::{Incidents, acknowledgements::Keeper as _};
+use rollcall_monitor::{incidents::Incidents, shared_list::Keeper as _};
 
-use crate::hub::{acknowledgements::Annotation, state::Store};
+use crate::hub::{keeper::Annotation, state::Store};
 
 fn store(object: &Arc<Mutex<Value>>) -> Store {
     let object = Arc::clone(object);
@@ -38,13 +38,13 @@ async fn an_acknowledgement_reaches_the_other_replica_and_outlasts_both() {
     })));
     let replica = || {
         let incidents = Incidents::default();
-        incidents.share_through(Annotation(store(&object)));
+        incidents.share_through(|list| Annotation::new(store(&object), list));
         incidents
     };
     let mut world = World::of(&["web-1"]);
     let incident = world.fail("web").wait(5).history.incidents().next().unwrap();
     let seen_by = async |replica: &Incidents| {
-        let following = Box::pin(replica.clone().keep_acknowledgements());
+        let following = Box::pin(replica.clone().keep_lists());
         assert!(timeout(Duration::from_secs(3), following).await.is_err());
         replica.present().acknowledgement_of(incident).map(|it| it.by.clone())
     };
@@ -52,7 +52,8 @@ async fn an_acknowledgement_reaches_the_other_replica_and_outlasts_both() {
     a.acknowledge((incident, None), "ada", "").await.unwrap();
     assert_eq!(seen_by(&b).await.as_deref(), Some("ada"));
     assert_eq!(seen_by(&replica()).await.as_deref(), Some("ada"));
-    assert_eq!(Annotation(store(&object)).replace("", "[]".into()).await, Ok(false));
+    let annotation = Annotation::new(store(&object), "acknowledgements");
+    assert_eq!(annotation.replace("", "[]".into()).await, Ok(false));
     b.withdraw((incident, None)).await.unwrap();
     assert_eq!(seen_by(&a).await, None);
     assert_eq!(store(&object).read_maintenance().await.unwrap().len(), 1);

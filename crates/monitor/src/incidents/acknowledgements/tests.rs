@@ -1,33 +1,20 @@
 //! Daemons alone and with a keeper in memory.
 
-use futures_util::FutureExt as _;
+use tokio::time::timeout;
 
 use rollcall_judge::incident::testing::World;
-use rollcall_model::sync::Mutex;
 
 use super::*;
-
-/// It is away while it has `None`. The answer to a read takes a moment.
-#[derive(Debug, Clone)]
-struct Memory(Arc<Mutex<Option<String>>>);
-
-impl Keeper for Memory {
-    fn read(&self) -> BoxFuture<'_, Result<String, String>> {
-        let text = self.0.lock().clone().ok_or_else(|| "it is away".to_owned());
-        sleep(Duration::from_millis(10)).map(|()| text).boxed()
-    }
-
-    fn replace<'a>(&'a self, old: &'a str, new: String) -> BoxFuture<'a, Result<bool, String>> {
-        let is_replaced = self.0.lock().as_mut().filter(|it| *it == old).map(|it| *it = new);
-        std::future::ready(Ok(is_replaced.is_some())).boxed()
-    }
-}
+use crate::shared_list::{
+    Error::{Unavailable, Write},
+    testing::Memory,
+};
 
 fn sharing() -> (Memory, [Incidents; 2]) {
-    let keeper = Memory(Arc::new(Mutex::new(Some(String::new()))));
+    let keeper = Memory::new();
     let both = [Incidents::default(), Incidents::default()];
     for daemon in &both {
-        daemon.share_through(keeper.clone());
+        daemon.storage.share_through(keeper.clone());
     }
     (keeper, both)
 }
@@ -64,7 +51,10 @@ async fn a_change_is_on_disk_when_it_is_confirmed_and_one_that_cannot_be_written
     daemon.withdraw((&web, None)).await.unwrap();
     assert!(names(&started().await).is_empty());
     std::fs::create_dir(folder.path().join("acknowledgements.json.new")).unwrap();
-    assert!(matches!(daemon.acknowledge((&web, None), "ada", "").await, Err(Error::Write(_))));
+    assert!(matches!(
+        daemon.acknowledge((&web, None), "ada", "").await,
+        Err(Error::Unstored(Write(..)))
+    ));
     assert!(names(&daemon).is_empty());
 }
 
@@ -105,14 +95,14 @@ async fn without_the_keeper_nothing_changes() {
     daemon.acknowledge((&web, None), "ada", "").await.unwrap();
     *keeper.0.lock() = None;
     assert!(daemon.refresh().await.is_err());
-    assert!(matches!(daemon.withdraw((&web, None)).await, Err(Error::Unavailable(_))));
+    assert!(matches!(daemon.withdraw((&web, None)).await, Err(Error::Unstored(Unavailable(..)))));
     assert_eq!(names(&daemon), ["ada"]);
 
     let starting = Incidents::default();
     starting.expect_keeper();
     assert!(matches!(
         starting.acknowledge((&web, None), "ada", "").await,
-        Err(Error::Unavailable(_))
+        Err(Error::Unstored(Unavailable(..)))
     ));
 }
 

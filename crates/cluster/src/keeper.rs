@@ -1,10 +1,10 @@
-//! The acknowledgements of a cluster's incidents, in one key beside the catalog.
+//! A list that the daemons of a cluster share, such as the acknowledgements, in one key beside the catalog.
 //!
-//! A release without acknowledgements never reads that key.
+//! A release without that list never reads its key.
 
 use futures_util::future::BoxFuture;
 
-use rollcall_monitor::incidents::acknowledgements::Keeper;
+use rollcall_monitor::shared_list::Keeper;
 use rollcall_outbound::etcd::{self, compare, op, pb};
 
 use super::Connection;
@@ -16,8 +16,8 @@ pub struct Key {
 }
 
 impl Key {
-    pub fn new(connection: &Connection) -> Self {
-        let name = format!("{}acknowledgements", connection.config.prefix());
+    pub fn new(connection: &Connection, list: &str) -> Self {
+        let name = format!("{}{list}", connection.config.prefix());
         Self { client: connection.client.clone(), name }
     }
 
