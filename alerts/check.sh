@@ -10,7 +10,7 @@ export LC_ALL=C GOGC=400
 
 case ${1-} in
     '') left_out=() ;;
-    --quick) left_out=(tests/{delivery,kubernetes-{no-hub-day,nodes,reports,targets,work},scrape-15s,slo-pages-15s,slo-slow}.yml) ;;
+    --quick) left_out=(tests/{delivery,kubernetes-{no-hub-day,nodes,reports,targets,work},scrape-15s,services,slo-pages-15s,slo-slow,tls}.yml) ;;
     *) echo "usage: $0 [--quick]" >&2 && exit 2 ;;
 esac
 
