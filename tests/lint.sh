@@ -15,9 +15,9 @@ exempt=(
     tests/compat/check-fixture.py
     tests/compat/check-later-fixture.py
     tests/compat/common.py
-    tests/compat/later.py
     tests/compat/make-fixture.py
     tests/compat/make-later-fixture.py
+    tests/compat/release_9902d709.py
     tests/compat/rust-shapes.py
     tests/compat/surface.py
     tests/cost.sh

@@ -1,6 +1,6 @@
 """What check-0.4-fixture.py reads from the fixture of 0.4.0. Standard library only.
 
-As in third.py, every daemon runs under libfaketime, and each of `READERS` starts one on a folder of the fixture.
+As in release_0_2.py, every daemon runs under libfaketime, and each of `READERS` starts one on a folder of the fixture.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from pathlib import Path
 
 import common
 from common import HOST
-from later import ETCD, MOCK, SOURCES, Json, wait
-from third import Clock, Daemon, Enough, Mock, MockHandler, incidents, settled
+from release_0_2 import Clock, Daemon, Enough, Mock, MockHandler, incidents, settled
+from release_9902d709 import ETCD, MOCK, SOURCES, Json, wait
 
 ARCHIVE = Path(common.HERE, "0.4.tar.gz")
 EXPECTED = Path(common.HERE, "0.4.json")
