@@ -15,8 +15,6 @@ exempt=(
     tests/compat/check-fixture.py
     tests/compat/check-later-fixture.py
     tests/compat/common.py
-    tests/compat/make-fixture.py
-    tests/compat/make-later-fixture.py
     tests/compat/release_9902d709.py
     tests/compat/rust-shapes.py
     tests/compat/surface.py

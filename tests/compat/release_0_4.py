@@ -23,8 +23,6 @@ from release_9902d709 import ETCD, MOCK, SOURCES, Json, wait
 ARCHIVE = Path(common.HERE, "0.4.tar.gz")
 EXPECTED = Path(common.HERE, "0.4.json")
 API_SERVER = ETCD  # no etcd runs here
-# What a webhook of the fixture posts. Titles and texts are left out, since their wording may change.
-VARIABLES = ("key", "event", "ack_id", "acknowledged_by", "labels", "description", "runbook_url", "site")
 
 
 def heard(receivers: Mock, *names: str) -> dict[str, list[Json]]:
