@@ -59,7 +59,7 @@ trap 'exit 130' INT TERM
 # controllers would replace the pods.
 env -i PATH="$PATH" HOME="$state" WORK="$work" ROLLCALL_K8S_DIR="$state" \
     ROLLCALL_K8S_CONTROLLERS=node-lifecycle-controller,serviceaccount-controller,endpointslice-controller \
-    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$root/tests/kubernetes:$root/tests" \
+    PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$root/tests/kubernetes" \
     "${isolated[@]}" "$root/tests/kubernetes/cluster.sh" control-plane \
     "$python" "$root/release/training/main.py" "$binary" ||
     die "the training run failed; its logs are in $work"

@@ -9,8 +9,8 @@ set -euo pipefail
 export LC_ALL=C
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source=tests/conda.sh
-source tests/conda.sh
+# shellcheck source=tests/environment/conda.sh
+source tests/environment/conda.sh
 # shellcheck source=tests/debian.sh
 source tests/debian.sh
 
@@ -189,7 +189,7 @@ from_pypi() {
     ((${#packages[@]})) || return 0
     [[ -x $venv/bin/pip ]] || python3 -m venv --clear "$venv" ||
         fail "$venv could not be made. Install Python 3.11 or later with its module venv, and try again."
-    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --constraint tests/constraints.txt "${packages[@]}" ||
+    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --constraint tests/environment/constraints.txt "${packages[@]}" ||
         fail "${packages[*]} could not be installed from PyPI. Check the network, or delete $venv, and try again."
 }
 

@@ -196,7 +196,7 @@ stage_rules() { alerts/check.sh --quick; }
 
 stage_rules-long() { alerts/check.sh; }
 
-stage_rules-mixed() { tests/mixed_rules.py; }
+stage_rules-mixed() { tests/rules/mixed.py; }
 
 stage_rules-newest() {
     local programs=$PWD/target/debian/promtool/usr/bin
@@ -240,7 +240,7 @@ stage_format() { lint fmt --all -- --check; }
 
 stage_scripts() {
     local actionlint=target/conda/actionlint/bin/actionlint
-    step tests/lint.sh
+    step tests/lint/scripts.sh
     if [[ -x $actionlint ]]; then
         step "$actionlint" .github/workflows/*.yml
     else
@@ -263,7 +263,7 @@ stage_docs() {
     step cargo test --locked --doc client/src
 }
 
-stage_deny() { tests/deny.sh; }
+stage_deny() { tests/lint/deny.sh; }
 
 stage_mutants() { tests/mutants.sh --check; }
 
@@ -287,15 +287,15 @@ stage_verdicts() { tests/verdicts/run.sh "$binary"; }
 
 stage_templates() {
     needs_namespace
-    tests/netns.sh --strict tests/messages.py
+    tests/netns.sh --strict tests/messages/templates.py
 }
 
 stage_messages() {
     needs_namespace
     # Its scenes mostly wait, so it runs beside the others.
-    tests/netns.sh --strict tests/chats.py "$binary" &
+    tests/netns.sh --strict tests/messages/chats.py "$binary" &
     local chats=$!
-    step tests/netns.sh --strict tests/formats.py "$binary"
+    step tests/netns.sh --strict tests/messages/formats.py "$binary"
     step wait "$chats"
 }
 
@@ -431,7 +431,7 @@ stage_upgrade-hub() { stage_hub --upgrade; }
 
 stage_upgrade-cluster() {
     local previous
-    previous=$(tests/previous.sh)
+    previous=$(tests/environment/previous.sh)
     tests/cluster/upgrade.sh "${PREVIOUS_BINARY:-$previous/target/debug/rollcall}" "$binary"
 }
 
@@ -447,7 +447,7 @@ stage_cost() {
 
 stage_image() { tests/image.sh; }
 
-stage_install() { tests/cargo-install.sh; }
+stage_install() { tests/package/cargo-install.sh; }
 
 case ${1-} in
     --list) table ;;

@@ -22,7 +22,7 @@ skip() { say "NOT ${2:-TESTED}: the unit: $1"; exit 77; }
 passed=0
 ok() { say "ok    $*"; passed=$((passed + 1)); }
 
-source tests/nspawn.sh
+source tests/environment/nspawn.sh
 
 cleanup() {
     local status=$?

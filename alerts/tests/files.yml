@@ -1,4 +1,4 @@
-# Only one of the other two files is loaded. tests/mixed_rules.py has those of earlier releases.
+# Only one of the other two files is loaded. tests/rules/mixed.py has those of earlier releases.
 
 rule_files:
   - ../rollcall.rules.yml

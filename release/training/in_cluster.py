@@ -6,7 +6,6 @@ import time
 from datetime import timedelta
 from pathlib import Path
 
-import certificates
 import lab
 import metrics
 import objects
@@ -14,6 +13,7 @@ import order
 import simulation
 import targets
 from api_client import admin
+from harness import certificates
 from lab import RUN, Json, until
 from metrics import PATIENCE, reaches
 

@@ -5,11 +5,11 @@ import signal
 import urllib.request
 from datetime import timedelta
 
-import certificates
 import lab
 import objects
 import order
 import targets
+from harness import certificates
 from lab import WORK, Json, until
 from metrics import PATIENCE, reaches
 

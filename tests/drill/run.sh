@@ -9,7 +9,7 @@
 set -euo pipefail
 
 here=$(dirname "${BASH_SOURCE[0]}")
-export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/..
+export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1
 
 if (($# == 0)); then
     echo "usage: $0 BINARY [SCENE…]" >&2

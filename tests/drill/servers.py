@@ -8,7 +8,7 @@ from collections import Counter
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler
 
-import receivers
+from harness import receivers
 
 
 def call(port, method, path, body=None):

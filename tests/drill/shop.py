@@ -15,8 +15,8 @@ from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from harness.receivers import timestamp
 from lab import ROOT, TIMEOUT, Failure, Lab, Setup
-from receivers import timestamp
 from servers import Receiver, serve
 
 EXTERNAL_URL = "https://rollcall.example.org"

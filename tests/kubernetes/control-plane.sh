@@ -45,4 +45,4 @@ trap 'exit 130' INT TERM
 env -i PATH="$PATH" HOME="$state" WORK="$work" ROLLCALL_K8S_DIR="$state" \
     ROLLCALL_K8S_CONTROLLERS=serviceaccount-controller,endpointslice-controller \
     LAB_PATIENCE=300 PROMETHEUS_OPERATOR_CRDS="$crds" PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
-    PYTHONPATH="$PWD/tests" "${isolated[@]}" "$cluster" control-plane "$venv/bin/python" "tests/kubernetes/$script" "$binary"
+    "${isolated[@]}" "$cluster" control-plane "$venv/bin/python" "tests/kubernetes/$script" "$binary"

@@ -8,7 +8,7 @@
 #   tests/kubernetes/hub.sh BINARY --reports    agents that are restarted, cut off, forged or without a hub
 #   tests/kubernetes/hub.sh BINARY --nodes      lost DNS, nodes and hubs, a lost API server; the dashboard
 #   tests/kubernetes/hub.sh BINARY --spanning   outages that span workloads, each of which must ring once
-#   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/previous.sh builds
+#   tests/kubernetes/hub.sh BINARY --upgrade    from the last release, which tests/environment/previous.sh builds
 #   tests/kubernetes/hub.sh BINARY SCENE...     these functions of hub_stage.py's modules
 #
 # All but the first also play to a second release, which leaves its alerts to the rules. The scene
@@ -49,9 +49,9 @@ else
 fi
 
 if [[ $stage == upgrade-hub || " $* " == *" upgrade "* ]]; then
-    PREVIOUS_SOURCE=$(tests/previous.sh)
+    PREVIOUS_SOURCE=$(tests/environment/previous.sh)
     export PREVIOUS_SOURCE PREVIOUS_BINARY=${PREVIOUS_BINARY:-$PREVIOUS_SOURCE/target/debug/rollcall}
 fi
 
-export PROMETHEUS_OPERATOR_CRDS='' PYTHONPATH=$PYTHONPATH:$PWD/tests
+export PROMETHEUS_OPERATOR_CRDS=''
 in_cluster 3 "$binary" "$PWD/target/kubernetes/$stage" tests/kubernetes/hub_stage.py "$@"

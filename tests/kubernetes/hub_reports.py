@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import lab
 import monitoring
 import told
-from certificates import Authority, Site
+from harness.certificates import Authority, Site
 from hub_workloads import (
     RECREATE,
     change,

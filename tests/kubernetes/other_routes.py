@@ -14,11 +14,11 @@ from datetime import timedelta
 
 import lab
 import objects
-import receivers
 import targets
 import yaml
 from api_client import admin
-from certificates import Authority, Site
+from harness import receivers
+from harness.certificates import Authority, Site
 from lab import ROOT, WORK, expect, path, until
 from one_outage import await_roles
 from simulation import Cluster

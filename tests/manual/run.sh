@@ -20,7 +20,7 @@ trap 'rm -r "$programs"' EXIT
 ln -s "$binary" "$programs/rollcall"
 conda=$PWD/target/conda
 export PATH=$programs:$conda/helm/bin:$conda/consul/bin:$PATH:/usr/sbin
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$PWD/tests
+export PYTHONDONTWRITEBYTECODE=1
 
 python=target/venv/bin/python
 for program in "$python" "$conda/prometheus/bin/prometheus" helm consul prometheus promtool \

@@ -3,7 +3,7 @@
 import unittest
 from datetime import timedelta
 
-from certificates import Authority, Site
+from harness.certificates import Authority, Site
 from pages import page
 from walk import Walk, on_loopback
 

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# The life of the Debian package. run.sh runs this as root of a container; see tests/nspawn.sh.
+# The life of the Debian package. run.sh runs this as root of a container; see tests/environment/nspawn.sh.
 
 [[ -f /out/this.deb ]] || exit 1
-# shellcheck source=tests/trial.sh
+# shellcheck source=tests/environment/trial.sh
 source /out/common.sh
 
 # As on a server: services may start. And the index of all manual pages would take minutes.

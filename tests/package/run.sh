@@ -13,8 +13,8 @@ options=()
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=release/buildah.sh
 source release/buildah.sh
-# shellcheck source=tests/nspawn.sh
-source tests/nspawn.sh
+# shellcheck source=tests/environment/nspawn.sh
+source tests/environment/nspawn.sh
 PATH=$PATH:$PWD/target/conda/helm/bin
 
 die() { echo "FAIL  $*" >&2; exit 1; }
@@ -75,7 +75,7 @@ done
 bash -c 'source "$0" && complete -p rollcall' "$away/$name/completions/rollcall.bash" >/dev/null ||
     die "bash does not complete rollcall"
 ok "the archive has manual pages, completions and the unit"
-tests/netns.sh --strict tests/cargo-install.sh --example "$binary" "$away/$name"
+tests/netns.sh --strict tests/package/cargo-install.sh --example "$binary" "$away/$name"
 ok "the archive runs the README's example"
 
 (umask 077 && release/build.sh --binary "$binary" >/dev/null)

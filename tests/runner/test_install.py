@@ -26,7 +26,7 @@ unit_files() {
 class Install(Project):
     def setUp(self):
         super().setUp()
-        self.copy(*(f"tests/{it}.sh" for it in ("install", "stages", "debian", "conda")))
+        self.copy(*(f"tests/{it}.sh" for it in ("install", "stages", "debian", "environment/conda")))
         self.copy("tests/kubernetes/cluster.sh")
         self.replace_functions(AS_ROOT)
         self.programs = self.top / "bin"

@@ -5,7 +5,7 @@ import time
 from collections import defaultdict
 from datetime import datetime
 
-import receivers
+from harness import receivers
 from lab import ALERTMANAGER, DIRECT, PROMETHEUS, ROOT, TIMEOUT, Lab, Setup
 from servers import Targets, serve
 from table import ANNOUNCED

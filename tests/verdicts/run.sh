@@ -13,7 +13,7 @@
 set -euo pipefail
 
 here=$(dirname "${BASH_SOURCE[0]}")
-export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../drill:$here/..
+export PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../drill
 
 for program in python3 prometheus etcd ip; do
     command -v "$program" >/dev/null || {

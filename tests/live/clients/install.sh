@@ -16,7 +16,7 @@ unset GOROOT
 # Its source, because its tests are only there.
 get_python() {
     "$root/target/venv/bin/python" -m pip download --quiet --disable-pip-version-check --no-deps \
-        --no-binary py-consul --constraint "$root/tests/constraints.txt" py-consul
+        --no-binary py-consul --constraint "$root/tests/environment/constraints.txt" py-consul
     tar -xzf py_consul-*.tar.gz --strip-components=1
 }
 
@@ -51,7 +51,7 @@ get_grpc_go() {
 }
 
 case $client in
-    python) inputs=("$root/tests/constraints.txt") ;;
+    python) inputs=("$root/tests/environment/constraints.txt") ;;
     grpc_go) inputs=("$root"/tests/live/grpc-go/*) ;;
     *) inputs=("$here/$client"/*) ;;
 esac

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the scripts have in common that tests/nspawn.sh runs in its container. To be sourced there.
+# What the scripts have in common that tests/environment/nspawn.sh runs in its container. To be sourced there.
 
 set -euo pipefail
 exec >/out/results 2>&1

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Loads the present files of rules together with those of each release, as after an update of only some.
 
-    tests/mixed_rules.py
+    tests/rules/mixed.py
 
 Every outage that pages with the release's files must page with each mixture too, or else
 RollcallRulesOutdated must fire.
@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 RELEASES = "dde7df1", "9902d709", "b55c40de", "ffea9155", "0256a784"
 FILES = "rollcall.rules.yml", "rollcall.alerts.yml", "rollcall-kubernetes.alerts.yml"
 

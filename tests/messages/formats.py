@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Has daemons tell of outages in every format, to a real ntfy and to the stand-ins of receivers.py.
+"""Has daemons tell of outages in every format, to a real ntfy and to the stand-ins of harness/receivers.py.
 
-    tests/netns.sh tests/formats.py BINARY [--show] [--ntfy PROGRAM]
+    tests/netns.sh tests/messages/formats.py BINARY [--show] [--ntfy PROGRAM]
 """
 
 import argparse
@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from receivers import (
+from harness.receivers import (
     ROUTING_KEY,
     Inbox,
     Json,
@@ -35,7 +35,7 @@ from receivers import (
     url,
 )
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 SPRING = (ROOT / "crates/probe/src/http/components/recorded/spring.json").read_bytes()
 NTFY, TARGETS, RECEIVERS, DAEMONS = 2586, 8080, 9100, 8500
 TOKEN = "Bearer tk_0123456789"

@@ -13,7 +13,7 @@ make_container() {
     mount -t tmpfs tmpfs "$work/top"
     mkdir "$work/top/upper" "$work/top/work" "$work/top/root"
     mount -t overlay -o "lowerdir=/,upperdir=$work/top/upper,workdir=$work/top/work" overlay "$work/top/root"
-    cp tests/trial.sh "$work/out/common.sh"
+    cp tests/environment/trial.sh "$work/out/common.sh"
 
     # Only what is named here is started: nothing that this machine has enabled.
     cat >"$root/etc/systemd/system/trial.target" <<'UNIT'

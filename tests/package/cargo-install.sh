@@ -6,7 +6,7 @@
 set -euo pipefail
 export LC_ALL=C
 
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 readonly project=$PWD
 
 die() { echo "FAIL  $*" >&2; exit 1; }
@@ -50,7 +50,7 @@ trap 'exit 130' INT TERM
 # installs NAME SOURCE OPTION...: runs the example of the folder SOURCE with what these options install.
 installs() {
     (cd "$work" && cargo install --locked --debug --root "$work/$1" "${@:3}") || die "cargo install from $1"
-    tests/netns.sh --strict tests/cargo-install.sh --example "$work/$1/bin/rollcall" "$2"
+    tests/netns.sh --strict tests/package/cargo-install.sh --example "$work/$1/bin/rollcall" "$2"
     echo "ok    installed from $1, it runs the README's example"
 }
 

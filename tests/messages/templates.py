@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Has a real Alertmanager send the shipped messages to stand-ins for Slack, PagerDuty and mail.
 
-    tests/netns.sh tests/messages.py [--show] [--alertmanager PROGRAM]
+    tests/netns.sh tests/messages/templates.py [--show] [--alertmanager PROGRAM]
 
 The configuration is alerts/alertmanager.yml with the example of alerts/README.md, and shorter waits.
 """
@@ -23,10 +23,18 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-import receivers
-from receivers import ROUTING_KEY, Inbox, Json, Message, mail, require, slack_attachment
+from harness import receivers
+from harness.receivers import (
+    ROUTING_KEY,
+    Inbox,
+    Json,
+    Message,
+    mail,
+    require,
+    slack_attachment,
+)
 
-ALERTS = Path(__file__).resolve().parent.parent / "alerts"
+ALERTS = Path(__file__).resolve().parents[2] / "alerts"
 API, HTTP, SMTP = "127.0.0.1:9093", 9099, 2525
 START = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=2)
 SINCE = f"{START:%Y-%m-%d %H:%M:%S} UTC"

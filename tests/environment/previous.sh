@@ -5,7 +5,7 @@ set -euo pipefail
 
 release=0256a784
 
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 folder=$PWD/target/previous/$release
 mkdir -p "$folder"
 git archive "$release" | tar --extract --directory "$folder"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Plays what a chat and a pager must hear, and what must not get lost on the way to them.
 
-    tests/netns.sh tests/chats.py BINARY [--show] [SCENE...]
+    tests/netns.sh tests/messages/chats.py BINARY [--show] [SCENE...]
 
 The scenes run side by side, each with a daemon of its own. A scene fails on any message
 that it does not expect.
@@ -25,7 +25,6 @@ from pathlib import Path
 from socketserver import ThreadingTCPServer
 from threading import Thread
 
-from certificates import Authority, Site
 from formats import (
     DAEMONS,
     EXTERNAL_URL,
@@ -37,7 +36,8 @@ from formats import (
     running,
     wait,
 )
-from receivers import (
+from harness.certificates import Authority, Site
+from harness.receivers import (
     ROUTING_KEY,
     Answer,
     Json,

@@ -4,7 +4,7 @@
 set -euo pipefail
 export LC_ALL=C
 
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # Files that are older than these checks. Any other file is covered without being listed.
 exempt=(
@@ -82,7 +82,7 @@ fi
 for file in "${typed[@]}"; do
     modules=tests/kubernetes
     [[ $file != benches/cluster.py ]] || modules=tests/cluster
-    [[ $file != release/* ]] || modules+=:benches:tests
+    [[ $file != release/* ]] || modules+=:benches
     MYPYPATH=$modules "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
         --cache-dir target/mypy "$file" || status=1
 done
