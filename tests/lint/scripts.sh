@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks shell files with shellcheck, Python files with ruff, and Python files that are not tests
-# with mypy. `tests/install.sh scripts` installs the three. Runs from anywhere.
+# with mypy, as well as tests/harness. `tests/install.sh scripts` installs the three. Runs from anywhere.
 set -euo pipefail
 export LC_ALL=C
 
@@ -86,5 +86,6 @@ for file in "${typed[@]}"; do
     MYPYPATH=$modules "$venv/bin/mypy" --strict --follow-imports silent --no-error-summary \
         --cache-dir target/mypy "$file" || status=1
 done
+"$venv/bin/mypy" --strict --no-error-summary --cache-dir target/mypy tests/harness || status=1
 echo "shellcheck: ${#shell[@]} files, ruff: ${#python[@]}, mypy: ${#typed[@]}"
 exit "$status"
