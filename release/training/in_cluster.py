@@ -113,7 +113,7 @@ class Cluster(simulation.Cluster):
         authority = certificates.Authority(lab.WORK)
         site = certificates.Site(authority, timedelta(days=80), address=address)
         probes: dict[str, Json] = {
-            "secure": {"httpGet": {"port": site.server_port, "scheme": "HTTPS"}},
+            "secure": {"httpGet": {"port": site.port, "scheme": "HTTPS"}},
             "socket": {"tcpSocket": {"port": objects.PORT}},
         }
         for name, probe in probes.items():

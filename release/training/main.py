@@ -13,6 +13,7 @@ import lab
 import order
 import standalone
 import targets
+from harness import Failure
 
 BEGAN = time.monotonic()
 
@@ -57,5 +58,5 @@ if __name__ == "__main__":
     try:
         train(sys.argv[1])
         write_order(sys.argv[1])
-    except lab.Failure as failure:
+    except Failure as failure:
         sys.exit(f"train: {failure}")

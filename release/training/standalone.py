@@ -42,7 +42,7 @@ def service(name: str, address: str, port: int, *checks: Json) -> Json:
 
 def configuration() -> Json:
     authority = certificates.Authority(WORK)
-    port = certificates.Site(authority, timedelta(days=80)).server_port
+    port = certificates.Site(authority, timedelta(days=80)).port
     tls = {"ca_file": str(authority.cert)}
     https = {"http": {"url": f"https://127.0.0.1:{port}/", "tls": tls}}
     listen = {"http": HTTP, "grpc": GRPC, "dns": DNS}

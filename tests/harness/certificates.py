@@ -3,10 +3,10 @@
 import ssl
 import subprocess
 import tempfile
-import threading
 from datetime import UTC, datetime, timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+from .stand_in import StandIn, accept
 
 LIFETIME = timedelta(days=90)
 NEW_KEY = "-newkey=ec", "-pkeyopt=ec_paramgen_curve:P-256", "-noenc"
@@ -63,17 +63,7 @@ class Authority:
         return context
 
 
-class Page(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-class Site(ThreadingHTTPServer):
+class Site(StandIn):
     """Answers every request with 200, over TLS on a free port."""
 
     def __init__(
@@ -83,22 +73,10 @@ class Site(ThreadingHTTPServer):
         name: str = "IP:127.0.0.1",
         address: str = "127.0.0.1",
     ) -> None:
-        super().__init__((address, 0), Page)
+        super().__init__(host=address, get=accept)
         self.authority, self.name = authority, name
         self.renew(left)
-        threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def renew(self, left: timedelta = LIFETIME - timedelta(days=1)) -> None:
         self.expiry = datetime.now(UTC) + left
-        self.context = self.authority.issue(self.name, self.expiry)
-
-    def finish_request(self, request, client_address) -> None:
-        with self.context.wrap_socket(request, server_side=True) as secured:
-            super().finish_request(secured, client_address)
-
-    def handle_error(self, *_: object) -> None:
-        """Probes hang up after the handshake."""
-
-    def __exit__(self, *_: object) -> None:
-        self.shutdown()
-        self.server_close()
+        self.tls = self.authority.issue(self.name, self.expiry)

@@ -13,9 +13,11 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import urlsplit
+
+from .client import Response
+from .stand_in import Request, StandIn
 
 ROUTING_KEY = "0123456789abcdef" * 2
 
@@ -241,7 +243,7 @@ def discord(body: bytes) -> Message:
     if "timestamp" in embed:
         timestamp(embed["timestamp"])
     links = [url(embed["url"], 2048)] if "url" in embed else []
-    require(all("." in urlsplit(it).hostname for it in links), f"a host without a dot in {links}")
+    require(all("." in (urlsplit(it).hostname or "") for it in links), f"a host without a dot in {links}")
     links += [url(it) for it in values if re.match("https?://", it)]
     shown = "\n".join(map(markdown, [text, *map("{}: {}".format, names, values)]))
     # A title has Markdown, but neither links nor mentions.
@@ -326,46 +328,34 @@ class Inbox:
 
     def serve(self, port: int, routes: dict[str, tuple[Receiver, int, Json]]) -> None:
         """A path has its receiver, its status of success, and the headers that it needs."""
-        inbox = self
         # On a busy machine the sender may give a request up, and rightly repeat it. That is one
         # message. The repetition of a request that was answered counts as a second.
         turns = {path: threading.Lock() for path in routes}
         unanswered: set[tuple[str, bytes]] = set()
 
-        class Handler(BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                body = self.rfile.read(int(self.headers["Content-Length"]))
-                with turns[self.path]:
-                    hang_up = select.poll()
-                    hang_up.register(self.connection, select.POLLIN)
-                    if not hang_up.poll(0):
-                        self.take(body)
+        def take(request: Request) -> None:
+            path, body = request.path, request.body
+            receiver, status, headers = routes[path]
+            needed = {"Content-Type": "application/json"} | headers
+            more: dict[str, str] = {}
+            if any(request.headers.get(name, "").split(";")[0] != it for name, it in needed.items()):
+                self.refusals.append(f"{path} needs {needed}, not {dict(request.headers)}")
+                status = 403
+            elif answer := self.intercept(path, body):
+                status, more = answer
+            elif (path, body) in unanswered or self.accept(receiver, body):
+                unanswered.add((path, body))
+            else:
+                status = 400
+            request.reply(Response(status, {204: b"", 400: b"invalid_payload"}.get(status, b"ok"), more))
+            unanswered.discard((path, body))
 
-            def take(self, body: bytes) -> None:
-                receiver, status, headers = routes[self.path]
-                needed = {"Content-Type": "application/json"} | headers
-                more: dict[str, str] = {}
-                if any(self.headers.get(name, "").split(";")[0] != it for name, it in needed.items()):
-                    inbox.refusals.append(f"{self.path} needs {needed}, not {dict(self.headers)}")
-                    status = 403
-                elif answer := inbox.intercept(self.path, body):
-                    status, more = answer
-                elif (self.path, body) in unanswered or inbox.accept(receiver, body):
-                    unanswered.add((self.path, body))
-                else:
-                    status = 400
-                self.send_response(status)
-                for name, value in more.items():
-                    self.send_header(name, value)
-                self.end_headers()
-                unanswered.discard((self.path, body))
-                self.wfile.write({204: b"", 400: b"invalid_payload"}.get(status, b"ok"))
+        def take_in_turn(request: Request) -> None:
+            with turns[request.path]:
+                hang_up = select.poll()
+                hang_up.register(request.connection, select.POLLIN)
+                if hang_up.poll(0):
+                    raise ConnectionAbortedError
+                take(request)
 
-            def log_message(self, *_: object) -> None:
-                pass
-
-        class Server(ThreadingHTTPServer):
-            request_queue_size = 128
-
-        server = Server(("127.0.0.1", port), Handler)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        StandIn(port, post=take_in_turn)

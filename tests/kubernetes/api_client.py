@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPResponse, HTTPSConnection
 from typing import TypeVar
 
-from lab import ADDRESS, AS_ADMIN, AS_NOBODY, Failure, Json
+from harness import Failure
+from lab import ADDRESS, AS_ADMIN, AS_NOBODY, Json
 
 T = TypeVar("T")
 

@@ -3,16 +3,15 @@
 import base64
 import gzip
 import json
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from functools import cache
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lab
 import monitoring
 import told
+from harness import Response, StandIn
 from harness.certificates import Authority, Site
 from hub_workloads import (
     RECREATE,
@@ -151,25 +150,17 @@ def selector():
     api("PATCH", service, {"spec": {"selector": {"typo": None}}})
 
 
-class External(BaseHTTPRequestHandler):
+class External:
     """A server outside the cluster."""
 
     status = 200
-
-    def do_GET(self):
-        self.send_response(self.status)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
 
 
 @cache
 def external_service():
     """Its entry in the chart's `config`."""
-    server = ThreadingHTTPServer((lab.ADDRESS, 0), External)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    url = f"http://{lab.ADDRESS}:{server.server_port}/"
+    server = StandIn(host=lab.ADDRESS, get=lambda _: Response(External.status))
+    url = f"http://{lab.ADDRESS}:{server.port}/"
     return {"name": "configured", "checks": [{"http": url}]}
 
 
@@ -321,7 +312,7 @@ def certificate():
     name, host = "certificate", "certificate.shop.svc.cluster.local"
     service = f"{name}.shop.ing"
     with Site(authority(), timedelta(days=5), f"DNS:{host}", lab.ADDRESS) as site:
-        expose_site(name, host, site.server_port)
+        expose_site(name, host, site.port)
         told.due_direct.add(("RollcallCertificateExpiry", service))
         until("Leases with a notice", lambda: len(reports(NOTICES)), 2)
         first = told.message(

@@ -2,15 +2,14 @@
 
 import json
 import re
-import threading
 import time
 import urllib.request
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
 
 import yaml
+from harness import StandIn
 from installs import RESTRICTED, TEAMS, create_secret, release
 from lab import (
     ADDRESS,
@@ -63,31 +62,22 @@ ALL = *PAGING, DEVELOPMENT
 received = []
 
 
-class Receiver(BaseHTTPRequestHandler):
+def receive(request):
     """Slack at /OWNER, and PagerDuty, whose routing keys are the owners' names."""
-
-    def do_POST(self):
-        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if self.path == "/pager":
-            received.append((body["routing_key"], "pager", body))
-        else:
-            received.append((self.path.strip("/"), "chat", body))
-        self.send_response(200)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+    body = request.json()
+    if request.path == "/pager":
+        received.append((body["routing_key"], "pager", body))
+    else:
+        received.append((request.path.strip("/"), "chat", body))
 
 
 @contextmanager
 def listening():
-    with ThreadingHTTPServer((ADDRESS, PORT), Receiver) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
+    try:
+        with StandIn(PORT, ADDRESS, post=receive):
             yield
-        finally:
-            server.shutdown()
-            (WORK / "teams.jsonl").write_text("\n".join(map(json.dumps, received)))
+    finally:
+        (WORK / "teams.jsonl").write_text("\n".join(map(json.dumps, received)))
 
 
 def bodies(owner, kind):

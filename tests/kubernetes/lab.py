@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import yaml
+from harness import Failure, wait
 
 T = TypeVar("T")
 Json = dict[str, Any]
@@ -56,10 +57,6 @@ AS_NOBODY = ssl.create_default_context(cafile=RUN / "pki/ca.crt")
 os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
 
 
-class Failure(Exception):
-    """Something is not as it should be."""
-
-
 def expect(what: str, found: object, wanted: object = True) -> None:
     if found != wanted:
         raise Failure(f"{what}: wanted {wanted!r}, found {found!r}")
@@ -69,16 +66,7 @@ def until(
     what: str, look: Callable[[], T], wanted: object = ..., seconds: float = 60
 ) -> T:
     """Waits until `look` returns `wanted`, or without that, anything true."""
-    seconds = max(seconds, PATIENCE)
-    end = time.monotonic() + seconds
-    while True:
-        found = look()
-        if found == wanted or (wanted is ... and found):
-            return found
-        if time.monotonic() > end:
-            goal = "" if wanted is ... else f"wanted {wanted!r}, "
-            raise Failure(f"{what}: {goal}found {found!r} after {seconds:.0f} s")
-        time.sleep(0.5)
+    return wait(what, look, max(seconds, PATIENCE), wanted=wanted, pause=0.5)
 
 
 def throughout(

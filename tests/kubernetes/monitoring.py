@@ -3,14 +3,13 @@
 import json
 import re
 import shutil
-import threading
 import time
 from contextlib import contextmanager
 from functools import partial
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlencode
 
 import yaml
+from harness import Response, StandIn
 from lab import (
     PROMETHEUS,
     ROOT,
@@ -51,33 +50,19 @@ notifications = []
 messages = []
 
 
-class Receiver(BaseHTTPRequestHandler):
-    def do_POST(self):
-        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        messages.append(message | {"at": time.time(), "release": self.server.release})
-        firing = [
-            alert["labels"]
-            for alert in message["alerts"]
-            if alert["status"] == "firing"
-        ]
-        notifications.extend(
-            {"receiver": message["receiver"], **alert} for alert in firing
-        )
-        self.send_response(200)
-        self.end_headers()
+def receive(release, request):
+    message = request.json()
+    messages.append(message | {"at": time.time(), "release": release})
+    firing = [it["labels"] for it in message["alerts"] if it["status"] == "firing"]
+    notifications.extend({"receiver": message["receiver"], **it} for it in firing)
 
-    def do_GET(self):
-        """The release's pods, for HTTP discovery. After an error, Prometheus keeps those it has."""
-        status, text = call("GET", path("pods", self.server.release))
-        pods = json.loads(text)["items"] if status == 200 else []
-        groups = [target_group(it) for it in pods if "podIP" in it["status"]]
-        self.send_response(status or 503)
-        self.send_header("Content-Type", "application/json")
-        self.end_headers()
-        self.wfile.write(json.dumps(groups).encode())
 
-    def log_message(self, *_):
-        pass
+def list_pods(release, _):
+    """For HTTP discovery. After an error, Prometheus keeps those it has."""
+    status, text = call("GET", path("pods", release))
+    pods = json.loads(text)["items"] if status == 200 else []
+    groups = [target_group(it) for it in pods if "podIP" in it["status"]]
+    return Response(status or 503, json.dumps(groups).encode(), {"Content-Type": "application/json"})
 
 
 def target_group(pod):
@@ -154,17 +139,14 @@ def running(namespace="rollcall", shift=0, keep_firing=False):
         "--cluster.listen-address=",
     ]
     with (
-        ThreadingHTTPServer(("127.0.0.1", receiving), Receiver) as receivers,
+        StandIn(receiving, get=partial(list_pods, namespace), post=partial(receive, namespace)),
         background(f"{namespace}/prometheus", *prometheus),
         background(f"{namespace}/alertmanager", *alertmanager),
     ):
-        receivers.release = namespace
-        threading.Thread(target=receivers.serve_forever, daemon=True).start()
         for port in web, routing:
             ready = partial(status_of, f"http://127.0.0.1:{port}/-/ready")
             until("Prometheus and Alertmanager", ready, 200)
         yield
-        receivers.shutdown()
 
 
 def ask(route, **parameters):

@@ -151,8 +151,8 @@ def start_daemon(stack, binary, settings):
 
     services = [
         site("shop", f"http://{SHOP}:{objects.PORT}/"),
-        site("blog", f"https://127.0.0.1:{blog.server_port}/"),
-        site("wiki", f"https://127.0.0.1:{wiki.server_port}/"),
+        site("blog", f"https://127.0.0.1:{blog.port}/"),
+        site("wiki", f"https://127.0.0.1:{wiki.port}/"),
     ]
     config = settings | {"services": services, "data_dir": str(WORK / "data")}
     file = lab.write_yaml("sites.yml", config)
@@ -163,7 +163,7 @@ def start_daemon(stack, binary, settings):
         return [it["name"] for it in services if f'"{it["name"]}"' not in passing]
 
     until("the sites that do not pass", unready, [])
-    return blog.__exit__
+    return blog.stop
 
 
 def lose(node):

@@ -1,22 +1,14 @@
 """Changes to the configuration and to a mounted Secret reach running agents."""
 
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from harness import Response, StandIn
 from lab import ADDRESS, agents, api, expect, helm, path, until
 from monitoring import health, total
 from shared import one_prober
 
 
-class WantsToken(BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.send_response(
-            200 if self.headers["Authorization"] == "Bearer second" else 401
-        )
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+def wants_token(request):
+    return Response(200 if request.headers["Authorization"] == "Bearer second" else 401)
 
 
 def create_secret():
@@ -37,13 +29,12 @@ def containers():
 def changed_files(values):
     """a changed ConfigMap and a changed Secret take effect without a restart"""
     before = containers()
-    with ThreadingHTTPServer((ADDRESS, 0), WantsToken) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with StandIn(host=ADDRESS, get=wants_token) as server:
         http = {"auth": {"bearer_file": "/secrets/vault/token"}, "close": "fin"}
         service = {
             "name": "vault",
             "instances": [
-                {"id": "vault-1", "address": ADDRESS, "port": server.server_port}
+                {"id": "vault-1", "address": ADDRESS, "port": server.port}
             ],
             "checks": [
                 {
@@ -73,5 +64,4 @@ def changed_files(values):
         one_prober("vault-1")
         helm("upgrade", **values)
         until("the service, once it is removed", lambda: health("vault-1"), [])
-        server.shutdown()
     expect("the agents' containers", containers(), before)

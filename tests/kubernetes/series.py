@@ -12,13 +12,12 @@ import sys
 import tempfile
 import threading
 import time
-import urllib.request
 from collections import Counter
 from contextlib import ExitStack, contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import yaml
+from harness import Program, Response, StandIn, call, wait
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "dashboards"))
@@ -98,26 +97,16 @@ LISTS = {
 }
 
 
-class Handler(BaseHTTPRequestHandler):
-    def do_GET(self):
-        path, _, query = self.path.partition("?")
-        self.send_response(429 if is_broken.is_set() and path == f"/{BROKEN}" else 200)
-        self.end_headers()
-        if "watch=true" in query:
-            time.sleep(25)
-        else:
-            found = {"metadata": {"resourceVersion": "1"}, "items": LISTS.get(path, [])}
-            self.wfile.write(json.dumps(found).encode())
-
-    def log_message(self, *_):
-        pass
-
-
-class Server(ThreadingHTTPServer):
-    request_queue_size = 256
-
-    def handle_error(self, *_):
-        """Probes hang up without reading the body."""
+def answer(request):
+    path, _, query = request.path.partition("?")
+    if "watch=true" in query:
+        request.send_response(200)
+        request.end_headers()
+        request.wfile.flush()
+        return time.sleep(25)
+    status = 429 if is_broken.is_set() and path == f"/{BROKEN}" else 200
+    found = {"metadata": {"resourceVersion": "1"}, "items": LISTS.get(path, [])}
+    return Response(status, json.dumps(found).encode())
 
 
 def kubeconfig(folder):
@@ -134,7 +123,7 @@ def kubeconfig(folder):
 
 @contextmanager
 def agent(port, *values):
-    """Runs an agent as the chart would with these values, and gives the URL of its metrics."""
+    """Runs an agent as the chart would with these values, and gives the port of its metrics."""
     binary, helm = sys.argv[1:]
     template = [helm, "template", ROOT / "deploy/helm/rollcall"]
     template += ["--show-only=templates/configmap.yaml", f"--set=metrics.port={port}"]
@@ -149,18 +138,15 @@ def agent(port, *values):
         command = [binary, "run", f"--config={config}", f"--data-dir={folder}/data"]
         command += ["--node-name=node0", "--http=127.0.0.1:0", "--grpc=127.0.0.1:0"]
         env = {"KUBECONFIG": kubeconfig(folder)}
-        with subprocess.Popen([*command, "--log-filter=error"], env=env) as process:
-            try:
-                yield f"http://127.0.0.1:{port}/metrics"
-            finally:
-                process.kill()
+        with Program(*command, "--log-filter=error", env=env):
+            yield port
 
 
 class Scrape:
-    def __init__(self, url):
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    def __init__(self, port):
         try:
-            text = direct.open(url, timeout=HANG).read().decode()
+            response = call(port, "GET", "/metrics", timeout=HANG)
+            text = response.body.decode() if response.status == 200 else ""
         except OSError:
             text = ""
         # Each agent probes its peers at its own port.
@@ -181,21 +167,20 @@ class Scrape:
         }
 
 
-def settled(url, unhealthy):
+def settled(port, unhealthy):
     """A scrape in which every target has its verdict, and every failure its series."""
     wanted = {1: WORKLOADS + PEERS - unhealthy, 0: unhealthy}
     wanted |= dict.fromkeys(OF_A_FAILURE, unhealthy)
-    end = time.monotonic() + HANG
-    while True:
-        scrape = Scrape(url)
+
+    def counts():
+        scrape = Scrape(port)
         found = Counter(scrape.of("rollcall_target_healthy").values())
         found.update({metric: len(scrape.of(metric)) for metric in OF_A_FAILURE})
-        if found == Counter(wanted):
-            # The next one, since a scrape reads its families one after the other.
-            return Scrape(url)
-        if time.monotonic() > end:
-            expect(f"the targets by health at {url}", found, wanted)
-        time.sleep(1)
+        return found
+
+    wait(f"the targets by health at port {port}", counts, HANG, wanted=Counter(wanted), pause=1)
+    # The next one, since a scrape reads its families one after the other.
+    return Scrape(port)
 
 
 def shipped_queries():
@@ -278,21 +263,20 @@ def failure_is_shown(full, compact):
 def main():
     selectors = shipped_selectors()
     subprocess.run(["ip", "address", "add", "10.9.0.1/16", "dev", "lo"], check=True)
-    server = Server(("", PORT), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    StandIn(PORT, "", get=answer)
     with ExitStack() as stack:
-        urls = [
+        ports = [
             stack.enter_context(agent(9850)),
             stack.enter_context(agent(9851, "--set=config.metrics.compact=true")),
         ]
-        full, compact = (settled(url, 0) for url in urls)
+        full, compact = (settled(port, 0) for port in ports)
         default_is_unchanged(full)
         counts = compare(full, compact, selectors)
         pods = [dict(labels) for labels in compact.of("rollcall_kubernetes_pods")]
         expect("the states that have pods", pods, [{"state": "probed"}])
 
         is_broken.set()
-        full, compact = (settled(url, 1) for url in urls)
+        full, compact = (settled(port, 1) for port in ports)
         compare(full, compact, selectors)
         failure_is_shown(full, compact)
     print(f"config.metrics.compact leaves {counts}")

@@ -6,7 +6,8 @@ import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from lab import WORK, Failure
+from harness import Failure
+from lab import WORK
 
 # Its docstring is its title. One that cannot run here returns the reason.
 Scenario = Callable[[], str | None]

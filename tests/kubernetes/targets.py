@@ -3,11 +3,10 @@
 import socket
 import time
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lab
 import objects
-from api_client import spawn
+from harness import Request, Response, StandIn
 
 URL = f"http://127.0.0.1:{objects.PORT}"
 RECEIVERS = {
@@ -18,50 +17,33 @@ CHAT, ALERTS = "/chat", "/api/v2/alerts"
 
 # The addresses at which it answers 503.
 failing: set[str] = set()
-connections: set[socket.socket] = set()
 # The path, the body and the time of arrival.
 posts: list[tuple[str, str, float]] = []
+server: StandIn
+
+TEXT = {"Content-Type": "text/plain"}
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+def probed(request: Request) -> Response:
+    return Response(503 if request.connection.getsockname()[0] in failing else 200, b"ok", TEXT)
 
-    def handle(self) -> None:
-        connections.add(self.connection)
-        with suppress(OSError):
-            super().handle()
-        connections.discard(self.connection)
 
-    def do_GET(self) -> None:
-        self.answer(503 if self.connection.getsockname()[0] in failing else 200)
-
-    def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        posts.append((self.path, body.decode(), time.time()))
-        self.answer(200)
-
-    def answer(self, status: int) -> None:
-        self.send_response(status)
-        self.send_header("Content-Type", "text/plain")
-        self.send_header("Content-Length", "2")
-        self.end_headers()
-        self.wfile.write(b"ok")
-
-    def log_message(self, *_: object) -> None:
-        pass
+def posted(request: Request) -> Response:
+    posts.append((request.path, request.body.decode(), time.time()))
+    return Response(200, b"ok", TEXT)
 
 
 def start() -> None:
+    global server
     for network in objects.POD_NETWORK, objects.SERVICE_NETWORK:
         lab.run("ip", "route", "add", "local", network, "dev", "lo")
-    ThreadingHTTPServer.request_queue_size = 128
-    spawn(ThreadingHTTPServer(("", objects.PORT), Handler).serve_forever)
+    server = StandIn(objects.PORT, "", get=probed, post=posted, keep_alive=True)
 
 
 def fail(*addresses: str) -> None:
     """Also closes the connections to them, which cuts the tripwires."""
     failing.update(addresses)
-    for connection in list(connections):
+    for connection in list(server.connections):
         with suppress(OSError):
             if connection.getsockname()[0] in addresses:
                 connection.shutdown(socket.SHUT_RDWR)

@@ -8,8 +8,8 @@ import threading
 import time
 from contextlib import contextmanager
 from datetime import datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from harness import StandIn
 from lab import ADDRESS, WORK, call, expect, fetch, path, until
 from monitoring import ALERTMANAGER, messages
 
@@ -45,22 +45,15 @@ verdicts = {}
 held_until = 0
 
 
-class Chat(BaseHTTPRequestHandler):
-    def do_POST(self):
-        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        name = self.path.strip("/")
-        if name == "pager":
-            pager.append(message | {"at": time.time()})
-        else:
-            # Every chat hears of that, beside the outage of its own scene.
-            if "the Kubernetes API server" in message["title"]:
-                name = about_api_server(name)
-            chats.append(message | {"at": time.time(), "chat": name})
-        self.send_response(200)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+def receive(request):
+    message, name = request.json(), request.path.strip("/")
+    if name == "pager":
+        pager.append(message | {"at": time.time()})
+    else:
+        # Every chat hears of that, beside the outage of its own scene.
+        if "the Kubernetes API server" in message["title"]:
+            name = about_api_server(name)
+        chats.append(message | {"at": time.time(), "chat": name})
 
 
 def note_arrivals():
@@ -100,14 +93,12 @@ def note_verdicts():
 def listening():
     for watcher in note_arrivals, note_verdicts:
         threading.Thread(target=watcher, daemon=True).start()
-    with ThreadingHTTPServer((ADDRESS, CHAT_PORT), Chat) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
+    try:
+        with StandIn(CHAT_PORT, ADDRESS, post=receive):
             yield
-        finally:
-            server.shutdown()
-            lines = sorted(messages + chats, key=lambda each: each["at"])
-            (WORK / "told.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    finally:
+        lines = sorted(messages + chats, key=lambda each: each["at"])
+        (WORK / "told.jsonl").write_text("\n".join(map(json.dumps, lines)))
 
 
 def about_api_server(chat_name):

@@ -18,7 +18,7 @@ class Certificate(Walk):
         site = self.enterContext(Site(authority, timedelta(days=5)))
         text, url = self.file.read_text(), on_loopback("https://shop.example.org/")
         self.assertIn(url, text)
-        address = f"127.0.0.1:{site.server_port}"
+        address = f"127.0.0.1:{site.port}"
         self.file.write_text(text.replace(url, f"https://{address}/"))
         # The variable stands for the system's authorities.
         with self.start("rollcall run", SSL_CERT_FILE=str(authority.cert)):

@@ -11,7 +11,6 @@ import argparse
 import json
 import re
 import socket
-import subprocess
 import sys
 import tempfile
 import time
@@ -20,22 +19,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
-from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from socketserver import ThreadingTCPServer
-from threading import Thread
 
-from formats import (
-    DAEMONS,
-    EXTERNAL_URL,
-    PATIENCE,
-    RECEIVERS,
-    Stage,
-    Targets,
-    call,
-    running,
-    wait,
-)
+from formats import EXTERNAL_URL, RECEIVERS, Stage, verdict, wait
+from harness import Daemon, Request, Response, StandIn
 from harness.certificates import Authority, Site
 from harness.receivers import (
     ROUTING_KEY,
@@ -68,18 +55,10 @@ ERROR_PAGE = b"""<!DOCTYPE html>
 failing: dict[str, tuple[str, bytes]] = {}
 
 
-class Target(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        failure = failing.get(self.path)
-        kind, body = failure or ("text/plain", b"well")
-        self.send_response(503 if failure else 200)
-        self.send_header("Content-Type", kind)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_: object) -> None:
-        pass
+def target(request: Request) -> Response:
+    failure = failing.get(request.path)
+    kind, body = failure or ("text/plain", b"well")
+    return Response(503 if failure else 200, body, {"Content-Type": kind})
 
 
 def service(name: str, port: int, address: str = "127.0.0.1", **check: object) -> Json:
@@ -92,6 +71,13 @@ def service(name: str, port: int, address: str = "127.0.0.1", **check: object) -
 def line_of(message: Message) -> str:
     """Such as `slack 🔴 web is down` or `pagerduty resolve`."""
     return f"{message.service} {message.level} {message.title}".strip()
+
+
+@contextmanager
+def running(daemon: Daemon, *wrapper: str) -> Iterator[None]:
+    with daemon.start(wrapper=wrapper):
+        yield
+        require(daemon.stop() == 0, "the daemon does not stop in good order")
 
 
 class Scene(Stage):
@@ -123,34 +109,11 @@ class Scene(Stage):
 
     # What is done
 
-    @contextmanager
-    def daemon(self, config: str, *wrapper: str) -> Iterator[None]:
-        command = *wrapper, self.binary, "run", "--config", config
-        with running(self.folder / "log", *command) as process:
-            port = DAEMONS + self.number
-            wait(
-                "the start",
-                lambda: process.poll() or call(port, "GET", "/-/ready")[0] == 200,
-            )
-            require(process.poll() is None, "the daemon does not start")
-            yield
-            process.terminate()
-            require(process.wait(PATIENCE) == 0, "the daemon does not stop in good order")
-
     def own_names(self, hosts: str) -> tuple[str, ...]:
         """A wrapper for a daemon that has the scene's file `hosts`, and no DNS."""
         files = self.file("hosts", hosts), self.file("resolv.conf", "nameserver 127.0.0.1")
         mounts = "".join(f"mount -n --bind {it} /etc/{Path(it).name} && " for it in files)
         return "unshare", "--mount", "sh", "-c", f'{mounts}exec "$@"', "sh"
-
-    def ask(self, method: str, path: str, body: bytes | None = None) -> str:
-        status, answer = call(DAEMONS + self.number, method, path, body)
-        require(status == 200, f"{method} {path}: {status} {answer!r}")
-        return answer.decode()
-
-    def command(self, *arguments: str) -> str:
-        address = f"--http-addr=127.0.0.1:{DAEMONS + self.number}"
-        return subprocess.check_output([self.binary, *arguments, address], text=True)
 
     def fail(self, name: str, kind: str = "text/plain", body: bytes = b"too busy"):
         failing[f"/{self.number}/{name}"] = kind, body
@@ -161,7 +124,7 @@ class Scene(Stage):
     # What must happen
 
     def total(self, metric: str) -> float:
-        values = re.findall(rf"(?m)^{metric}\{{.* (\S+)$", self.ask("GET", "/metrics"))
+        values = re.findall(rf"(?m)^{metric}\{{.* (\S+)$", self.daemon.ask("GET", "/metrics"))
         require(values, f"there is no {metric}")
         return sum(map(float, values))
 
@@ -219,8 +182,8 @@ def certificates(scene: Scene) -> None:
         "dates": (6, {"certificate": unverified}),
     }
     sites = {name: Site(authority, timedelta(it[0])) for name, it in checks.items()}
-    services = [service(it, sites[it].server_port, **checks[it][1]) for it in checks]
-    with scene.daemon(scene.configure(services, [scene.chat(), scene.pager()])):
+    services = [service(it, sites[it].port, **checks[it][1]) for it in checks]
+    with running(scene.configure(services, [scene.chat(), scene.pager()])):
         page, urgent, *_ = scene.told(
             "pagerduty critical the certificate of hours expires in 12 hours",
             "slack 🔴 the certificate of hours expires in 12 hours",
@@ -231,9 +194,9 @@ def certificates(scene: Scene) -> None:
         has_lines(
             urgent,
             f"It is valid until {sites['hours'].expiry:%H:%M UTC on %Y-%m-%d}",
-            f"It is served at 127.0.0.1:{sites['hours'].server_port}",
+            f"It is served at 127.0.0.1:{sites['hours'].port}",
         )
-        incidents = json.loads(scene.command("incidents", "--json"))["incidents"]
+        incidents = json.loads(scene.daemon.command("incidents", "--json"))["incidents"]
         require(not incidents, f"it is taken for an outage: {incidents}")
         sites["hours"].renew()
         sites["days"].renew()
@@ -253,7 +216,7 @@ def no_result(scene: Scene) -> None:
         dial = {"resolver": "{}:{}".format(*silent.getsockname())}
         check = {"http": "/", "timeout": "2s", "dial": dial}
         services = [service("intranet", TARGETS, "intranet.test", **check)]
-        with scene.daemon(scene.configure(services, [scene.chat(), scene.pager()])):
+        with running(scene.configure(services, [scene.chat(), scene.pager()])):
             why = "rollcall's name servers do not answer"
             (notice,) = scene.told(f"slack 🟡 intranet cannot be checked: {why}")
             has_lines(notice, "An outage there would go unnoticed", "*intranet.test*")
@@ -267,8 +230,8 @@ def denied(scene: Scene) -> None:
     """a probe that the egress policy denies is a failure, whose message names the setting"""
     services = [scene.web("intranet", "localhost")]
     egress = {"deny": ["127.0.0.0/8", "::1/128"]}
-    config = scene.configure(services, [scene.chat(), scene.pager()], egress=egress)
-    with scene.daemon(config):
+    daemon = scene.configure(services, [scene.chat(), scene.pager()], egress=egress)
+    with running(daemon):
         title = "intranet is down: the configuration forbids the probe"
         opening, _ = scene.told(f"slack 🔴 {title}", f"pagerduty critical {title}")
         has_lines(opening, "intranet: GET http://localhost:*`egress.deny` contains *")
@@ -281,12 +244,12 @@ def jobs(scene: Scene) -> None:
     heartbeats = [
         {"name": name, "ttl": it, "token": TOKEN} for name, it in times.items()
     ]
-    config = scene.configure([], [scene.chat(), scene.pager()], heartbeats=heartbeats)
-    with scene.daemon(config):
+    daemon = scene.configure([], [scene.chat(), scene.pager()], heartbeats=heartbeats)
+    with running(daemon):
         before = datetime.now(UTC)
-        scene.ask("POST", f"/heartbeat/sync/{TOKEN}")
+        scene.daemon.ask("POST", f"/heartbeat/sync/{TOKEN}")
         moments = {f"{it:%H:%M UTC on %Y-%m-%d}" for it in (before, datetime.now(UTC))}
-        scene.ask("POST", f"/heartbeat/backup/{TOKEN}/3")
+        scene.daemon.ask("POST", f"/heartbeat/backup/{TOKEN}/3")
         failed, silent, _, page = scene.told(
             "slack 🔴 backup failed with exit code 3",
             "slack 🔴 sync has not reported since *",
@@ -297,7 +260,7 @@ def jobs(scene: Scene) -> None:
         require(page.title == silent.title, f"the summary of {page}")
         has_lines(failed)
         has_lines(silent)
-        scene.ask("POST", f"/heartbeat/backup/{TOKEN}/0")
+        scene.daemon.ask("POST", f"/heartbeat/backup/{TOKEN}/0")
         scene.told("slack 🟢 Resolved after *: backup failed")
 
 
@@ -306,10 +269,10 @@ def traced_job(scene: Scene) -> None:
     other = "4f1c9a7e2b6d8053c1e7"
     heartbeats = [{"name": "backup", "ttl": "1h", "token": TOKEN}]
     log = f"disk full\n+ T={TOKEN}\n+ curl 'http://r/heartbeat/sync/{other}/start'\n"
-    with scene.daemon(scene.configure([], [scene.chat()], heartbeats=heartbeats)):
-        scene.ask("POST", f"/heartbeat/backup/{TOKEN}/2?msg={TOKEN}", log.encode())
+    with running(scene.configure([], [scene.chat()], heartbeats=heartbeats)):
+        scene.daemon.ask("POST", f"/heartbeat/backup/{TOKEN}/2?msg={TOKEN}", log.encode())
         (message,) = scene.told("slack 🔴 backup failed with exit code 2*")
-        checks = scene.ask("GET", "/v1/health/state/any")
+        checks = scene.daemon.ask("GET", "/v1/health/state/any")
         require("disk full" in checks, f"the log is lost: {checks}")
         for text in str(message), checks, (scene.folder / "log").read_text():
             require(TOKEN not in text and other not in text, f"a token in {text}")
@@ -317,7 +280,7 @@ def traced_job(scene: Scene) -> None:
 
 def error_page(scene: Scene) -> None:
     """an error page in HTML is quoted by its title"""
-    with scene.daemon(scene.configure([scene.web()], [scene.chat()])):
+    with running(scene.configure([scene.web()], [scene.chat()])):
         scene.passes(1)
         scene.fail("web", "text/html", ERROR_PAGE)
         why = "503 Service Unavailable: Back soon & better"
@@ -334,8 +297,8 @@ def error_page(scene: Scene) -> None:
 def reminders(scene: Scene) -> None:
     """two incidents are recalled after a minute; the chat hears of an `ack`, and after a restart only the other is recalled"""
     services = [scene.web("taken"), scene.web("left")]
-    config = scene.configure(services, [scene.chat(remind_every="1m"), scene.pager()])
-    with scene.daemon(config):
+    daemon = scene.configure(services, [scene.chat(remind_every="1m"), scene.pager()])
+    with running(daemon):
         scene.passes(2)
         scene.fail("taken")
         # With the same words, they would be one incident.
@@ -349,13 +312,13 @@ def reminders(scene: Scene) -> None:
         )
         hint = re.search(r"to stop reminders: rollcall (ack \w+)", reminder.text)
         require(hint, f"no command in {reminder}")
-        scene.command(*hint[1].split(), "--note", "restoring the database")
+        scene.daemon.command(*hint[1].split(), "--note", "restoring the database")
         (notice,) = scene.told("slack 🟡 Acknowledged by *: taken")
         require("restoring the database" in notice.text, f"no note in {notice}")
-    with scene.daemon(config):
+    with running(daemon):
         scene.told(f"slack 🔴 Reminder after *: {left}")
         scene.silence()
-        listed = scene.command("incidents", "--open", "--json")
+        listed = scene.daemon.command("incidents", "--open", "--json")
         require("restoring the database" in listed, f"the note is lost: {listed}")
         require(scene.passing() == 0, "a status has changed")
 
@@ -374,7 +337,7 @@ def refused_link(scene: Scene) -> None:
         return 400, {}
 
     scene.inbox.intercept = refuse_links
-    with scene.daemon(scene.configure([scene.web()], [scene.chat()])):
+    with running(scene.configure([scene.web()], [scene.chat()])):
         scene.passes(1)
         scene.fail("web")
         scene.told(f"slack 🔴 web {DOWN}")
@@ -395,7 +358,7 @@ def rate_limit(scene: Scene) -> None:
 
     scene.inbox.intercept = limit_the_first
     webhook = {"url": scene.url(DISCORD), "format": "discord"}
-    with scene.daemon(scene.configure([scene.web()], [webhook])):
+    with running(scene.configure([scene.web()], [webhook])):
         scene.passes(1)
         scene.fail("web")
         scene.told(f"discord * web {DOWN}")
@@ -411,14 +374,14 @@ def new_url(scene: Scene) -> None:
     def waiting() -> float:
         return scene.total("rollcall_notifications_queue_length")
 
-    with scene.daemon(scene.configure([scene.web()], [webhook])):
+    with running(scene.configure([scene.web()], [webhook])):
         scene.passes(1)
         scene.fail("web")
         wait("the first message in the outbox", lambda: waiting() == 1)
         scene.mend("web")
         wait("its end in the outbox", lambda: waiting() == 2)
         scene.file("url", scene.url(NEW_SLACK))
-        scene.ask("POST", "/-/reload")
+        scene.daemon.ask("POST", "/-/reload")
         scene.told(f"slack 🔴 web {DOWN}")
         scene.told("slack 🟢 Resolved after *: web was down")
         scene.silence()
@@ -429,13 +392,13 @@ def new_url(scene: Scene) -> None:
 
 def moved_key(scene: Scene) -> None:
     """a pager's incident is resolved although its key's file has moved during a restart"""
-    with scene.daemon(scene.configure([scene.web()], [scene.pager("old.key")])):
+    with running(scene.configure([scene.web()], [scene.pager("old.key")])):
         scene.passes(1)
         scene.fail("web")
         (page,) = scene.told(f"pagerduty critical web {DOWN}")
     (scene.folder / "old.key").unlink()
     scene.mend("web")
-    with scene.daemon(scene.configure([scene.web()], [scene.pager("new.key")])):
+    with running(scene.configure([scene.web()], [scene.pager("new.key")])):
         (end,) = scene.told("pagerduty resolve")
         require(end.key == page.key, f"{end} does not end {page}")
         scene.silence()
@@ -449,21 +412,12 @@ class Recorder:
 
     def __init__(self, address: str, port: int) -> None:
         self.status, self.bodies = 200, list[bytes]()
-        recorder = self
+        StandIn(port, address, get=self.answer, post=self.answer)
 
-        class Handler(Target):
-            def do_GET(self) -> None:
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                if (status := recorder.status) == 200:
-                    recorder.bodies.append(body)
-                self.send_response(status)
-                self.end_headers()
-
-            do_POST = do_GET
-
-        # An HTTPServer would ask DNS for the name of its address.
-        server = ThreadingTCPServer((address, port), Handler)
-        Thread(target=server.serve_forever, daemon=True).start()
+    def answer(self, request: Request) -> Response:
+        if (status := self.status) == 200:
+            self.bodies.append(request.body)
+        return Response(status)
 
     def pages(self) -> bool:
         """Whether it would as an Alertmanager."""
@@ -476,8 +430,8 @@ class Recorder:
 def no_dns(scene: Scene) -> None:
     """the very first message arrives although the chat's name no longer resolves"""
     chat = scene.chat(url=scene.url(SLACK).replace("127.0.0.1", "chat.test"))
-    config = scene.configure([scene.web()], [chat])
-    with scene.daemon(config, *scene.own_names("127.0.0.1 chat.test")):
+    daemon = scene.configure([scene.web()], [chat])
+    with running(daemon, *scene.own_names("127.0.0.1 chat.test")):
         scene.passes(1)
         scene.silence()
         scene.file("hosts", "")
@@ -495,13 +449,13 @@ def replicas(scene: Scene) -> None:
         "alertmanagers": [f"http://alertmanager.test:{port}"],
         "alerting": {"resend_interval": "1h"},
     }
-    config = scene.configure([scene.web()], [], **receivers)
-    with scene.daemon(config, "env", "RESOLV_MULTI=on", *scene.own_names(hosts)):
+    daemon = scene.configure([scene.web()], [], **receivers)
+    with running(daemon, "env", "RESOLV_MULTI=on", *scene.own_names(hosts)):
         scene.passes(1)
         scene.fail("web")
         wait("the page at both", lambda: first.pages() and second.pages())
         second.status = 503
-        scene.ask("PUT", "/v1/agent/service/maintenance/web?enable=true")
+        scene.daemon.ask("PUT", "/v1/agent/service/maintenance/web?enable=true")
         wait("its end at the first", lambda: not first.pages())
         scene.silence(2)
         second.status = 200
@@ -514,12 +468,12 @@ def dead_mans_switch(scene: Scene) -> None:
     switch = Recorder("127.0.0.2", port)
     scene.inbox.intercept = lambda *_: (404, {})
     scene.fail("web")
-    with scene.daemon(scene.configure([scene.web()], [scene.chat()])):
+    with running(scene.configure([scene.web()], [scene.chat()])):
         wait("a refusal", lambda: scene.total("rollcall_notifications_errors_total") > 0)
         url = {"url_file": scene.file("switch", f"http://127.0.0.2:{port}/ping")}
         alerting = {"external_url": EXTERNAL_URL, "dead_mans_switch": url}
         scene.configure([scene.web()], [scene.chat()], alerting=alerting)
-        scene.ask("POST", "/-/reload")
+        scene.daemon.ask("POST", "/-/reload")
         log = scene.folder / "log"
         wait("the reason", lambda: "does not accept notifications" in log.read_text())
         require(not switch.bodies, "it is reset although nobody can be told")
@@ -548,8 +502,7 @@ def main() -> int:
     if unknown := set(options.scenes) - set(SCENES):
         parser.error(f"no such scene: {', '.join(unknown)}")
     plays = [SCENES[it] for it in options.scenes or SCENES]
-    targets = Targets(("127.0.0.1", TARGETS), Target)
-    Thread(target=targets.serve_forever, daemon=True).start()
+    StandIn(TARGETS, get=target)
     failures = 0
     with tempfile.TemporaryDirectory() as name, ThreadPoolExecutor(len(plays)) as pool:
         scenes = [Scene(options.binary, Path(name), n) for n in range(len(plays))]
@@ -557,8 +510,7 @@ def main() -> int:
         for play, scene, run in zip(plays, scenes, runs, strict=True):
             error = run.exception()
             failures += bool(error)
-            title = f"{play.__name__}: {play.__doc__}"
-            print(f"FAIL  {title}: {error}" if error else f"ok    {title}")
+            print(verdict(f"{play.__name__}: {play.__doc__}", error))
             for message in scene.inbox.messages if options.show else []:
                 print(f"\n--- {line_of(message)}\n{message.text}")
     return int(failures > 0)

@@ -5,22 +5,20 @@
 """
 
 import argparse
-import http.client
 import json
 import re
 import shutil
 import subprocess
 import sys
 import tempfile
-import threading
-import time
-from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from functools import partial
 from pathlib import Path
+from typing import Any
 
+import harness
+from harness import UNREACHABLE, Daemon, Program, Request, Response, StandIn, call
 from harness.receivers import (
     ROUTING_KEY,
     Inbox,
@@ -62,23 +60,15 @@ MENTIONED = {
 
 TEMPLATE = """{"title": {{ title }}, "text": {{ text }}, "link": {{ link }}}"""
 
-
-def call(port: int, method: str, path: str, body: bytes | None = None) -> tuple[int, bytes]:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE)
-    try:
-        connection.request(method, path, body)
-        answer = connection.getresponse()
-        return answer.status, answer.read()
-    finally:
-        connection.close()
+wait = partial(harness.wait, seconds=PATIENCE, despite=UNREACHABLE)
 
 
 def ntfy(body: bytes) -> Message:
     """What the real server has made of it. It would ignore unknown keys."""
     post = fields(json.loads(body), "topic title message priority tags", "click")
-    status, answer = call(NTFY, "POST", "/", body)
-    require(status == 200, f"{status} {answer!r}")
-    kept = json.loads(answer)
+    response = call(NTFY, "POST", "/", body, timeout=PATIENCE)
+    require(response.status == 200, f"{response.status} {response.body!r}")
+    kept = response.json()
     require(kept["topic"] == "outages", "topic")
     require(kept["message"] == post["message"].strip(), "the message is cut, or has become a file")
     links = [url(kept["click"])] if "click" in kept else []
@@ -168,57 +158,30 @@ OUTAGES = [
 going_on: set[int] = set()
 
 
-class Target(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        number = int(self.path[1:])
-        status, body = (503, OUTAGES[number].body) if number in going_on else (200, b"well")
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-class Targets(ThreadingHTTPServer):
-    request_queue_size = 1024
-
-    def handle_error(self, *_: object) -> None:
-        """Daemons are killed in the middle of requests."""
+def target(request: Request) -> Response:
+    number = int(request.path[1:])
+    return Response(503, OUTAGES[number].body) if number in going_on else Response(200, b"well")
 
 
 # --- The daemons ------------------------------------------------------------------------------
 
 
-def wait(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while True:
-        with suppress(OSError, http.client.HTTPException):
-            if condition():
-                return
-        require(time.monotonic() < deadline, f"waited in vain for {what}")
-        time.sleep(0.2)
-
-
-@contextmanager
-def running(log: Path, *command: str | Path) -> Iterator[subprocess.Popen[bytes]]:
-    with log.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
-        try:
-            yield process
-        except AssertionError as error:
-            end = [line[:400] for line in log.read_text().splitlines()[-8:]]
-            raise AssertionError("\n      | ".join([str(error), *end])) from error
-        finally:
-            process.kill()
+def verdict(title: str, error: BaseException | None) -> str:
+    """A failure has the end of the daemon's log."""
+    if error is None:
+        return f"ok    {title}"
+    log = "\n".join(getattr(error, "__notes__", [])).splitlines()
+    return "\n      | ".join([f"FAIL  {title}: {error}", *(line[:400] for line in log[-8:])])
 
 
 class Stage:
-    """A daemon's configuration, with a receiver for each format."""
+    """A daemon, with a receiver for each format."""
 
     def __init__(self, binary: str, folder: Path, number: int) -> None:
-        self.binary, self.number, self.folder = binary, number, folder / str(number)
+        self.number, self.folder = number, folder / str(number)
         self.folder.mkdir()
+        log = self.folder / "log"
+        self.daemon = Daemon(binary, self.folder, port=DAEMONS + number, log=log, patience=PATIENCE)
         self.inbox = Inbox()
         self.serve()
 
@@ -253,16 +216,9 @@ class Stage:
         named = zip(FORMATS, webhooks, strict=True)
         return [it | {"format": name} | more.get(name, {}) for name, it in named]
 
-    def configure(self, services: list[Json], webhooks: list[Json], **more: object) -> str:
-        listen = {"http": f"127.0.0.1:{DAEMONS + self.number}", "grpc": "127.0.0.1:0", "dns": "off"}
-        config = {
-            "data_dir": str(self.folder / "data"),
-            "listen": listen,
-            "alerting": {"external_url": EXTERNAL_URL},
-            "webhooks": webhooks,
-            "services": services,
-        }
-        return self.file("rollcall.json", json.dumps(config | more, ensure_ascii=False))
+    def configure(self, services: list[Json], webhooks: list[Json], **more: Any) -> Daemon:
+        settings = {"alerting": {"external_url": EXTERNAL_URL}} | more
+        return self.daemon.configure(services=services, webhooks=webhooks, **settings)
 
     def received(self, count: int) -> dict[str, Message]:
         """Waits until every receiver has exactly so many messages, and returns the last of each."""
@@ -277,12 +233,11 @@ class Stage:
         return {message.service: message for message in self.inbox.messages}
 
     def incident_sizes(self) -> list[int]:
-        _, answer = call(DAEMONS + self.number, "GET", "/v1/rollcall/incidents")
-        incidents = json.loads(answer)["incidents"]
+        incidents = json.loads(self.daemon.ask("GET", "/v1/rollcall/incidents"))["incidents"]
         return [len(it["services"]) + it["more_services"] for it in incidents]
 
     def passing(self) -> float:
-        text = call(DAEMONS + self.number, "GET", "/metrics")[1].decode()
+        text = self.daemon.call("GET", "/metrics").body.decode()
         return sum(map(float, re.findall(r'(?m)^rollcall_targets\{.*state="passing".* (\S+)$', text)))
 
 
@@ -306,20 +261,13 @@ def play(stage: Stage) -> None:
     alerting = {"external_url": outage.external_url}
     mentioned = MENTIONED if outage.is_urgent else {}
     stage.inbox.meant = {it for some in mentioned.values() for it in some}
-    config = stage.configure(services, [], alerting=alerting)
-    with running(stage.folder / "log", stage.binary, "run", "--config", config) as daemon:
-        count = len(outage.services)
-        wait("the start", lambda: daemon.poll() is not None or stage.passing() == count)
-        require(daemon.poll() is None, "the daemon does not start")
+    count = len(outage.services)
+    with stage.configure(services, [], alerting=alerting).start(lambda: stage.passing() == count) as daemon:
         going_on.add(stage.number)
         # The receivers come only now, so that the message is the same however slow the machine is.
-        try:
-            wait("the whole incident", lambda: stage.incident_sizes() == [count])
-        except AssertionError as error:
-            raise AssertionError(f"{error}: their sizes are {stage.incident_sizes()}") from error
+        wait("the sizes of the incidents", stage.incident_sizes, wanted=[count])
         stage.configure(services, stage.webhooks(is_urgent=outage.is_urgent), alerting=alerting)
-        status, answer = call(DAEMONS + stage.number, "POST", "/-/reload")
-        require(status == 200, f"the reload: {status} {answer!r}")
+        daemon.ask("POST", "/-/reload")
         openings = stage.received(1)
         for message in openings.values():
             for text in outage.shows:
@@ -342,8 +290,8 @@ def play(stage: Stage) -> None:
 
 def notify_test(stage: Stage) -> None:
     def run(key: str) -> subprocess.CompletedProcess[str]:
-        config = stage.configure([], stage.webhooks(key))
-        command = [stage.binary, "notify", "test", "--config", config]
+        daemon = stage.configure([], stage.webhooks(key))
+        command = [daemon.binary, "notify", "test", "--config", daemon.config]
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
     result = run(ROUTING_KEY)
@@ -371,20 +319,20 @@ def main() -> int:
     if not shutil.which(options.ntfy):
         print(f"NOT INSTALLED: {options.ntfy}")
         return 77
-    threading.Thread(target=Targets(("127.0.0.1", TARGETS), Target).serve_forever, daemon=True).start()
+    StandIn(TARGETS, get=target)
     scenes = [(outage.name, play) for outage in OUTAGES] + [("notify test", notify_test)]
     failures = 0
     with tempfile.TemporaryDirectory() as name, ThreadPoolExecutor(len(scenes)) as pool:
         folder = Path(name)
         (folder / "ntfy.yml").write_text(f"listen-http: 127.0.0.1:{NTFY}\n")
-        with running(folder / "ntfy.log", options.ntfy, "serve", "--config", folder / "ntfy.yml"):
-            wait("ntfy", lambda: call(NTFY, "GET", "/v1/health")[0] == 200)
+        with Program(options.ntfy, "serve", "--config", folder / "ntfy.yml", log=folder / "ntfy.log") as server:
+            server.await_start(lambda: call(NTFY, "GET", "/v1/health").status == 200, PATIENCE)
             stages = [Stage(options.binary, folder, number) for number in range(len(scenes))]
             runs = [pool.submit(scene, it) for (_, scene), it in zip(scenes, stages, strict=True)]
             for (title, _), stage, run in zip(scenes, stages, runs, strict=True):
                 error = run.exception()
                 failures += bool(error)
-                print(f"FAIL  {title}: {error}" if error else f"ok    {title}")
+                print(verdict(title, error))
                 for message in stage.inbox.messages if options.show else []:
                     print(f"\n--- {message.service}\n{message.title}\n{message.text}")
     return int(failures > 0)

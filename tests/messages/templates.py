@@ -12,18 +12,15 @@ import json
 import re
 import shutil
 import socketserver
-import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.parse
-import urllib.request
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from harness import receivers
+from harness import Program, call, receivers, wait
 from harness.receivers import (
     ROUTING_KEY,
     Inbox,
@@ -35,7 +32,9 @@ from harness.receivers import (
 )
 
 ALERTS = Path(__file__).resolve().parents[2] / "alerts"
-API, HTTP, SMTP = "127.0.0.1:9093", 9099, 2525
+API, HTTP, SMTP = 9093, 9099, 2525
+# In seconds, for a start or a message.
+PATIENCE = 20
 START = datetime.now(UTC).replace(microsecond=0) - timedelta(hours=2)
 SINCE = f"{START:%Y-%m-%d %H:%M:%S} UTC"
 RUNBOOKS = "https://git.example.org/runbooks"
@@ -106,26 +105,13 @@ def configuration() -> str:
 
 def post(alerts: list[Json]) -> None:
     headers = {"Content-Type": "application/json"}
-    request = urllib.request.Request(
-        f"http://{API}/api/v2/alerts", json.dumps(alerts).encode(), headers
-    )
-    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30).close()
+    response = call(API, "POST", "/api/v2/alerts", alerts, headers=headers, timeout=30)
+    if response.status != 200:
+        raise ConnectionError(f"{response.status}: {response.body[:300]!r}")
 
 
-def wait(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 20
-    while not condition():
-        require(not refusals, "\n".join(refusals[:3]))
-        require(time.monotonic() < deadline, f"no {what}")
-        time.sleep(0.05)
-
-
-def is_ready() -> bool:
-    try:
-        post([])
-    except OSError:
-        return False
-    return True
+def await_messages(what: str, have_come: Callable[[], bool]) -> None:
+    wait(what, lambda: have_come() or require(not refusals, "\n".join(refusals[:3])), PATIENCE, pause=0.05)
 
 
 @contextlib.contextmanager
@@ -135,15 +121,10 @@ def alertmanager(program: str) -> Iterator[None]:
         shutil.copy(ALERTS / "alertmanager.tmpl", folder)
         command = [program, f"--config.file={folder}/alertmanager.yml"]
         command += [f"--storage.path={folder}", "--cluster.listen-address=", "--log.level=warn"]
-        command += [f"--web.listen-address={API}", f"--web.external-url=http://{API}"]
-        process = subprocess.Popen(command)
-        try:
-            wait("Alertmanager", lambda: process.poll() is not None or is_ready())
-            require(process.poll() is None, "Alertmanager does not start")
+        command += [f"--web.listen-address=127.0.0.1:{API}", f"--web.external-url=http://127.0.0.1:{API}"]
+        with Program(*command) as process:
+            process.await_start(lambda: post([]) is None, PATIENCE)
             yield
-        finally:
-            process.kill()
-            process.wait()
 
 
 def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str, Message]:
@@ -152,7 +133,7 @@ def expect(title: str, *texts: str, links: list[str] | None = None) -> dict[str,
     def found() -> dict[str, Message]:
         return {message.service: message for message in messages if title in message.title}
 
-    wait(f"message to every service with the title {title!r}", lambda: len(found()) == 3)
+    await_messages(f"a message to every service with the title {title!r}", lambda: len(found()) == 3)
     latest = found()
     for message in latest.values():
         for text in texts:
@@ -303,7 +284,7 @@ def incidents() -> None:
     post([*host, team, *others])
     expect(f"[of-team] [critical] {title}", text, "of service cart are critical")
     expect("[critical] dns and ntp fail", "dns", "ntp")
-    wait("three pages to each service", lambda: len(messages) - before == 9)
+    await_messages("three pages to each service", lambda: len(messages) - before == 9)
     for message in (it for it in messages if it.title.startswith("[critical] 4 services")):
         require(message.title == f"[critical] {title}", f"more in the title of {message}")
         require(text in message.text and "of service cdn" in message.text, f"less in {message}")
