@@ -12,7 +12,7 @@ from pathlib import Path
 
 from playwright.sync_api import sync_playwright
 from shop import Shop, failing, incident
-from stage import Daemon, Target, certificate, chromium
+from stage import Monitor, Target, certificate, chromium
 
 HOUR = 3600
 DAYS = 28
@@ -112,11 +112,11 @@ def dead(browser, daemon, stem):
 def scenes(browser, daemon, out):
     shoot(browser, daemon, out / "empty", VIEWS)
     shop = Shop(interval="2s")
-    daemon.configure(services=[*shop.services, checkout(daemon.folder)])
-    daemon.call("/-/reload", "PUT")
+    daemon.change(services=[*shop.services, checkout(daemon.folder)])
+    daemon.ask("PUT", "/-/reload")
     backup = {"Name": "backup", "Check": {"CheckID": "ran", "TTL": "24h"}}
-    daemon.call("/v1/agent/service/register", "PUT", backup)
-    daemon.call("/v1/agent/check/pass/ran?note=4.2+GB+written", "PUT")
+    daemon.ask("PUT", "/v1/agent/service/register", backup)
+    daemon.ask("PUT", "/v1/agent/check/pass/ran?note=4.2+GB+written")
     time.sleep(10)
     more = {"heartbeat": "instance?id=backup", "jobs": "service?name=backup", "tls": "instance?id=checkout-1"}
     shoot(browser, daemon, out / "healthy", VIEWS | more)
@@ -124,7 +124,7 @@ def scenes(browser, daemon, out):
     first = outage(browser, daemon, out / "redis", lambda it: failing(it) == 7)
     shop.recover()
     incident(daemon, lambda it: it["ended"])
-    daemon.call("/v1/agent/service/maintenance/search-1?enable=true&reason=Reindexing", "PUT")
+    daemon.ask("PUT", "/v1/agent/service/maintenance/search-1?enable=true&reason=Reindexing")
     more = {"incident": f"incident?id={first}", "maintenance": "instance?id=search-1"}
     shoot(browser, daemon, out / "recovered", more | {"filter": "?q=search&window=7d"})
     page = browser.new_page(viewport={"width": 300, "height": 20})
@@ -134,7 +134,7 @@ def scenes(browser, daemon, out):
     daemon.stop()
     (daemon.folder / "data/incidents.json").unlink()
     daemon.start()
-    daemon.call("/v1/agent/service/maintenance/search-1?enable=false", "PUT")
+    daemon.ask("PUT", "/v1/agent/service/maintenance/search-1?enable=false")
     time.sleep(5)
     shop.lose_host(2)
     outage(browser, daemon, out / "host", lambda it: failing(it) == 4 and it["cause"][0]["kind"] == "place")
@@ -148,7 +148,7 @@ def main(out):
         folder, browser = Path(temporary), chromium(playwright)
         make_up_history(folder)
         make_up_latency(folder)
-        daemon = Daemon(folder, status_page={"title": "Shop status", "services": ["*"]})
+        daemon = Monitor(folder, status_page={"title": "Shop status", "services": ["*"]})
         try:
             scenes(browser, daemon, out)
         finally:

@@ -33,7 +33,7 @@ class Shop:
             )
 
     def lose_redis(self):
-        self.targets["redis-9"].die()
+        self.targets["redis-9"].stop()
         for name, target in self.targets.items():
             if name.startswith(("api", "web")):
                 target.status, target.body = 503, NO_REDIS
@@ -41,7 +41,7 @@ class Shop:
     def lose_host(self, number):
         for name, target in self.targets.items():
             if name.endswith(f"-{number}"):
-                target.die()
+                target.stop()
 
     def recover(self):
         for name, target in self.targets.items():
@@ -51,14 +51,14 @@ class Shop:
 
     def close(self):
         for target in self.targets.values():
-            target.die()
+            target.stop()
 
 
 def incident(daemon, is_wanted):
     """Waits for an incident of which something holds."""
 
     def find():
-        incidents = json.loads(daemon.call("/v1/rollcall/incidents"))["incidents"]
+        incidents = json.loads(daemon.ask("GET", "/v1/rollcall/incidents"))["incidents"]
         return next(filter(is_wanted, incidents), None)
 
     return until("the incident", find)

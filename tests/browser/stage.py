@@ -1,19 +1,19 @@
 """A daemon, its targets and Chromium, all on loopback."""
 
-import json
 import os
 import shutil
-import socket
 import ssl
 import subprocess
-import threading
 import time
-import urllib.request
-from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from functools import partial
+
+import harness
+from harness import Response, StandIn, free_port
 
 # A name for loopback that Chromium does not trust as it does an address: it sends no Sec-Fetch-Site.
 PLAIN_HOST = "rollcall.test"
+
+until = partial(harness.wait, seconds=120, despite=OSError, pause=0.05)
 
 
 def chromium(playwright):
@@ -23,54 +23,20 @@ def chromium(playwright):
     )
 
 
-def until(what, is_true, seconds=120):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        with suppress(OSError):
-            if found := is_true():
-                return found
-        time.sleep(0.05)
-    raise AssertionError(f"not within {seconds} s: {what}")
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
-
-
-class Target(ThreadingHTTPServer):
+class Target(StandIn):
     """An HTTP server whose answer can be set."""
 
     def __init__(self, port=0, pem=None, host="127.0.0.1"):
-        super().__init__((host, port), Answer)
-        self.host, self.port = self.server_address
         self.status, self.body, self.delay = 200, "ok", 0
+        tls = None
         if pem:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             tls.load_cert_chain(pem)
-            self.socket = tls.wrap_socket(self.socket, server_side=True)
-        threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
+        super().__init__(port, host, get=self.answer, tls=tls)
 
-    def handle_error(self, *_):
-        """Probes reset their connections."""
-
-    def die(self):
-        self.shutdown()
-        self.server_close()
-
-
-class Answer(BaseHTTPRequestHandler):
-    def do_GET(self):
-        time.sleep(self.server.delay)
-        body = self.server.body.encode()
-        self.send_response(self.server.status)
-        self.send_header("Content-Type", "text/html")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
+    def answer(self, _):
+        time.sleep(self.delay)
+        return Response(self.status, self.body.encode(), {"Content-Type": "text/html"})
 
 
 def certificate(folder, days):
@@ -82,41 +48,23 @@ def certificate(folder, days):
     return pem
 
 
-class Daemon:
+class Monitor(harness.Daemon):
+    """A daemon that runs, with a second port for the public."""
+
     def __init__(self, folder, **settings):
-        self.folder = folder
-        http, metrics = (f"127.0.0.1:{free_port()}" for _ in range(2))
-        self.url, self.public_url = f"http://{http}", f"http://{metrics}"
-        self.settings = {
-            "node_name": "monitor-1",
-            "data_dir": str(folder / "data"),
-            "listen": {"http": http, "grpc": "127.0.0.1:0", "dns": "off", "metrics": metrics},
-            "log": {"filter": "error"},
-        }
-        self.configure(**settings)
+        super().__init__(os.environ["ROLLCALL_BIN"], folder)
+        public = f"127.0.0.1:{free_port()}"
+        self.public_url = f"http://{public}"
+        self.settings = {"node_name": "monitor-1", "listen": {"metrics": public}, "log": {"filter": "error"}}
+        self.change(**settings)
         self.start()
 
-    def configure(self, **settings):
+    def change(self, **settings):
         self.settings |= settings
-        (self.folder / "rollcall.yml").write_text(json.dumps(self.settings))
-
-    def start(self):
-        config = self.folder / "rollcall.yml"
-        self.process = subprocess.Popen([os.environ["ROLLCALL_BIN"], "run", "--config", config])
-        until("the daemon is ready", lambda: self.call("/-/ready"))
-
-    def stop(self):
-        self.process.terminate()
-        self.process.wait()
-
-    def call(self, path, method="GET", body=None):
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(self.url + path, data, method=method)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
-            return answer.read().decode()
+        self.configure(**self.settings)
 
     def observed(self, instance):
-        return json.loads(self.call(f"/v1/rollcall/explain/{instance}"))[0]["observed"]
+        return self.call("GET", f"/v1/rollcall/explain/{instance}").json()[0]["observed"]
 
     def wait_for(self, instance, status):
         until(f"{instance} is {status}", lambda: self.observed(instance)["status"] == status)

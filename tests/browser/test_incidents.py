@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from playwright.sync_api import expect, sync_playwright
 from shop import Shop, failing, incident
-from stage import Daemon, Target, chromium
+from stage import Monitor, Target, chromium
 
 MARKUP = "\"'><img src=x id=injected></title><script>alert(1)</script>&amp;#?"
 
@@ -30,7 +30,7 @@ def setUpModule():
 class Incidents(unittest.TestCase):
     def start(self, services, has_script=True, **settings):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.daemon = Daemon(folder, services=services, damping={"enabled": False}, **settings)
+        self.daemon = Monitor(folder, services=services, damping={"enabled": False}, **settings)
         self.addCleanup(self.daemon.stop)
         self.page = browser.new_page(
             java_script_enabled=has_script, base_url=self.daemon.url, timezone_id=ZONE, locale="en-GB"
@@ -73,7 +73,7 @@ class Incidents(unittest.TestCase):
         row.locator("summary").click()
         expect(row.locator("[data-key=web-2]")).to_contain_text("redis: DOWN (Unable to connect to Redis)")
         # It stays unfolded while the page changes.
-        self.daemon.call("/v1/agent/service/maintenance/search-1?enable=true", "PUT")
+        self.daemon.ask("PUT", "/v1/agent/service/maintenance/search-1?enable=true")
         expect(page.locator(".services [data-key=search]")).to_contain_text("1 maintenance")
         expect(self.link("web-2")).to_be_visible()
 
@@ -107,8 +107,8 @@ class Incidents(unittest.TestCase):
         page, long = self.page, "x" * 200
         for name, meta in [(MARKUP, {}), (long, {"depends_on": MARKUP})]:
             check = {"CheckID": name, "TTL": "1h"}
-            self.daemon.call("/v1/agent/service/register", "PUT", {"Name": name, "Meta": meta, "Check": check})
-            self.daemon.call(f"/v1/agent/check/update/{quote(name, safe='')}", "PUT", {"Status": "critical", "Output": f"out{MARKUP}"})
+            self.daemon.ask("PUT", "/v1/agent/service/register", {"Name": name, "Meta": meta, "Check": check})
+            self.daemon.ask("PUT", f"/v1/agent/check/update/{quote(name, safe='')}", {"Status": "critical", "Output": f"out{MARKUP}"})
         found = incident(self.daemon, lambda it: failing(it) == 2)
         page.set_viewport_size({"width": 320, "height": 640})
         name = quote(MARKUP, safe="")
@@ -131,7 +131,7 @@ class Incidents(unittest.TestCase):
 
     def test_a_page_says_that_the_daemon_is_dead_and_has_the_latency_again_after_it(self):
         target = Target()
-        self.addCleanup(target.die)
+        self.addCleanup(target.stop)
         instance = {"id": "web-1", "address": target.host, "port": target.port}
         self.start([{"name": "web", "instances": [instance], "checks": [{"http": {}}]}])
         self.daemon.wait_for("web-1", "passing")

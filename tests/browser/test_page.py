@@ -10,7 +10,7 @@ from urllib.parse import quote
 from xml.etree import ElementTree
 
 from playwright.sync_api import expect, sync_playwright
-from stage import PLAIN_HOST, Daemon, Target, certificate, chromium, until
+from stage import PLAIN_HOST, Monitor, Target, certificate, chromium, until
 
 MARKUP = "\"'><img src=x id=injected></title><script>alert(1)</script>&amp;../#?"
 
@@ -47,7 +47,7 @@ class Either:
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.target, self.other = Target(), Target()
-        self.daemon = Daemon(
+        self.daemon = Monitor(
             self.folder,
             services=[service("web", self.target), service("api", self.other)],
             status_page={"services": ["web"]},
@@ -76,8 +76,8 @@ class Either:
         return self.page.get_by_role("link", name=name, exact=True)
 
     def reconfigure(self, **settings):
-        self.daemon.configure(**settings)
-        self.daemon.call("/-/reload", "PUT")
+        self.daemon.change(**settings)
+        self.daemon.ask("PUT", "/-/reload")
 
     def test_from_the_root_to_the_cause_of_an_outage(self):
         self.target.status = 503
@@ -101,7 +101,7 @@ class Either:
         self.page.get_by_label("Reason for maintenance").fill("new disk & fan")
         self.button("Start maintenance").click()
         expect(self.page.locator(".title .state")).to_have_text("maintenance")
-        checks = json.loads(self.daemon.call("/v1/agent/checks"))
+        checks = json.loads(self.daemon.ask("GET", "/v1/agent/checks"))
         self.assertEqual(checks["_service_maintenance:web-1"]["Notes"], "new disk & fan")
         self.button("End maintenance").click()
         expect(self.page.get_by_role("status")).to_have_text("Maintenance has ended.")
@@ -110,7 +110,7 @@ class Either:
         expect(self.page.locator(".callout.paused")).to_contain_text("until")
         self.button("End maintenance").click()
         expect(self.page.get_by_role("status")).to_have_text("Maintenance has ended.")
-        self.assertEqual(len(json.loads(self.daemon.call("/v1/health/service/web?passing"))), 1)
+        self.assertEqual(len(json.loads(self.daemon.ask("GET", "/v1/health/service/web?passing"))), 1)
 
     def test_recheck_by_button(self):
         self.reconfigure(services=[service("web", self.target, interval="1h", initial_delay="1h")])
@@ -128,9 +128,9 @@ class Either:
         meta = {"target_namespace": MARKUP}
         body = {"ID": MARKUP, "Name": MARKUP, "Tags": [MARKUP], "Meta": meta, "Check": check}
         self.reconfigure(status_page={"title": MARKUP, "services": ["*"]})
-        self.daemon.call("/v1/agent/service/register", "PUT", body)
-        self.daemon.call(f"/v1/agent/check/fail/c{name}?note=output{name}", "PUT")
-        until("it is sampled", lambda: self.daemon.call("/ui/status").count("injected") > 2)
+        self.daemon.ask("PUT", "/v1/agent/service/register", body)
+        self.daemon.ask("PUT", f"/v1/agent/check/fail/c{name}?note=output{name}")
+        until("it is sampled", lambda: self.daemon.ask("GET", "/ui/status").count("injected") > 2)
 
         def shows(selector, text=MARKUP):
             expect(self.page.locator(selector).first).to_contain_text(text)
@@ -150,7 +150,7 @@ class Either:
         self.page.goto("/ui/status")
         shows("h1")
         shows(".availability b")
-        badge = self.daemon.call(f"/ui/status.svg?service={name}")
+        badge = self.daemon.ask("GET", f"/ui/status.svg?service={name}")
         self.assertEqual(ElementTree.fromstring(badge).find(".//{*}text").text, MARKUP[:40] + "…")
 
     def test_no_view_is_wider_than_a_phone(self):
@@ -177,7 +177,7 @@ class WithoutScript(Either, unittest.TestCase):
 
         wait_for_headline("All services are up")
         self.page.goto("/ui/")
-        self.target.die()
+        self.target.stop()
         wait_for_headline("1 service is down")
         expect(self.page.locator("h1")).to_have_text("All services are up")
         self.link("Refresh").click()
@@ -195,7 +195,7 @@ class WithScript(Either, unittest.TestCase):
         while len(delays) < 6 and not (len(delays) >= 2 and max(delays[-2:]) <= 1):
             expect(self.page.locator("h1")).to_have_text("All services are up")
             self.page.evaluate(NOTE_OUTAGE)
-            self.target.die()
+            self.target.stop()
             shown = until("the page shows it", lambda: self.page.evaluate("window.shown"))
             changed = datetime.fromisoformat(self.daemon.observed("web-1")["since"])
             delays.append(round(shown / 1000 - changed.timestamp(), 3))
@@ -259,7 +259,7 @@ class WithScript(Either, unittest.TestCase):
             "roles": {"web": {"services": {"web": "write"}, "nodes": "read"}},
             "tokens": [{"name": "web", "token_file": str(token), "role": "web"}],
         }
-        self.daemon.configure(auth=auth)
+        self.daemon.change(auth=auth)
         self.daemon.start()
         credentials = {"username": "anybody", "password": token.read_text()}
         page = browser.new_page(http_credentials=credentials)
@@ -280,7 +280,7 @@ class WithScript(Either, unittest.TestCase):
         expect(bar).to_have_attribute("aria-label", re.compile(r"down \d+s"))
         self.daemon.stop()
         expect(self.page.get_by_role("alert")).to_contain_text("No connection")
-        self.daemon.configure(services=[])
+        self.daemon.change(services=[])
         self.daemon.start()
         expect(self.page.locator(".availability .state")).to_have_text("unknown")
         expect(self.page.get_by_role("alert")).to_be_hidden()

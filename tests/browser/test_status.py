@@ -1,19 +1,17 @@
 """The public status page in Chromium. Every test also fails on an error in the console."""
 
-import http.client
 import json
 import re
 import tempfile
-import threading
 import unittest
 from datetime import UTC, datetime, timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from urllib.parse import quote, urljoin
+from urllib.parse import quote, urljoin, urlsplit
 from xml.etree import ElementTree
 
+from harness import Response, StandIn, call
 from playwright.sync_api import expect, sync_playwright
-from stage import PLAIN_HOST, Daemon, Target, chromium, until
+from stage import PLAIN_HOST, Monitor, Target, chromium, until
 
 MARKUP = "\"'><img src=x id=injected></title><script>alert(1)</script>]]>&amp;"
 MESSAGES = "/v1/rollcall/status-page/messages"
@@ -31,32 +29,12 @@ def setUpModule():
     expect.set_options(timeout=30_000)
 
 
-class Proxy(BaseHTTPRequestHandler):
-    """Publishes /ui/status/ at a path of its own, and nothing else."""
-
-    def do_GET(self):
-        if not self.path.startswith(self.server.prefix):
-            return self.send_error(404)
-        upstream = http.client.HTTPConnection(self.server.upstream)
-        upstream.request("GET", "/ui/status/" + self.path.removeprefix(self.server.prefix))
-        answer = upstream.getresponse()
-        self.send_response_only(answer.status)
-        for name, value in answer.getheaders():
-            self.send_header(name, value)
-        self.end_headers()
-        self.wfile.write(answer.read())
-        return upstream.close()
-
-    def log_message(self, *_):
-        pass
-
-
 class StatusPage(unittest.TestCase):
     def start(self, has_script=True, **settings):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (folder / "logo.svg").write_text(LOGO)
         self.settings = {"services": ["*"], "logo_file": str(folder / "logo.svg")} | settings
-        self.daemon = Daemon(folder, status_page=self.settings, damping={"enabled": False})
+        self.daemon = Monitor(folder, status_page=self.settings, damping={"enabled": False})
         self.addCleanup(self.daemon.stop)
         self.page = browser.new_page(
             java_script_enabled=has_script,
@@ -76,21 +54,21 @@ class StatusPage(unittest.TestCase):
         for instance in instances:
             check = {"CheckID": instance, "TTL": "1h"}
             body = {"Name": service, "ID": instance, "Check": check}
-            self.daemon.call("/v1/agent/service/register", "PUT", body)
+            self.daemon.ask("PUT", "/v1/agent/service/register", body)
             self.report("pass", instance)
 
     def report(self, result, instance, note=""):
-        self.daemon.call(f"/v1/agent/check/{result}/{instance}?note={quote(note, safe='')}", "PUT")
+        self.daemon.ask("PUT", f"/v1/agent/check/{result}/{instance}?note={quote(note, safe='')}")
 
     def post(self, title, number="", **more):
-        return json.loads(self.daemon.call(MESSAGES + number, "POST", {"title": title} | more))
+        return json.loads(self.daemon.ask("POST", MESSAGES + number, {"title": title} | more))
 
     def plan(self, title, **more):
         start, end = ((datetime.now(UTC) + timedelta(days=days)).isoformat() for days in (1, 2))
         return self.post(title, kind="maintenance", start=start, end=end, **more)
 
     def feed(self):
-        return ElementTree.fromstring(self.daemon.call("/ui/status/feed.atom"))
+        return ElementTree.fromstring(self.daemon.ask("GET", "/ui/status/feed.atom"))
 
     def test_an_open_page_follows_an_outage_to_its_end(self):
         groups = [{"name": "Shop", "services": ["web"]}]
@@ -128,7 +106,7 @@ class StatusPage(unittest.TestCase):
         self.post(text, text=text, services=["web"])
         self.post(text, text=text, resolved=True)
         self.plan(text, text=text + "\ufffe")
-        until("both outages are shown", lambda: self.daemon.call("/ui/status/").count("Output: ") == 2)
+        until("both outages are shown", lambda: self.daemon.ask("GET", "/ui/status/").count("Output: ") == 2)
         page = self.page
         page.set_viewport_size({"width": 320, "height": 640})
         page.goto("/ui/status/")
@@ -154,16 +132,22 @@ class StatusPage(unittest.TestCase):
     def test_it_is_whole_at_any_path_of_a_proxy(self):
         self.start()
         self.register("web", "web-1")
-        proxy = ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
-        proxy.upstream = self.daemon.public_url.removeprefix("http://")
-        threading.Thread(target=proxy.serve_forever, args=[0.02], daemon=True).start()
-        self.addCleanup(proxy.server_close)
-        self.addCleanup(proxy.shutdown)
-        page, site = self.page, f"http://127.0.0.1:{proxy.server_address[1]}"
-        for prefix, url in [("/a/b/", site + "/a/b/"), ("/", site + "/"), ("/", "/ui/status")]:
+        public = urlsplit(self.daemon.public_url).port
+
+        def publish(request):
+            """/ui/status/ at the prefix, and nothing else."""
+            if not request.path.startswith(prefix):
+                return Response(404)
+            response = call(public, "GET", "/ui/status/" + request.path.removeprefix(prefix))
+            del response.headers["Content-Length"]
+            return response
+
+        proxy = self.enterContext(StandIn(get=publish))
+        page, site = self.page, f"http://127.0.0.1:{proxy.port}"
+        for path, url in [("/a/b/", site + "/a/b/"), ("/", site + "/"), ("/", "/ui/status")]:
             # An open page would go on asking for the former path.
             page.goto("about:blank")
-            proxy.prefix = prefix
+            prefix = path
             page.goto(url)
             page.get_by_role("link", name="7 days").click()
             expect(page).to_have_url(urljoin(self.daemon.public_url, url) + "?window=7d")
@@ -176,7 +160,7 @@ class StatusPage(unittest.TestCase):
 
     def test_only_named_sites_can_frame_it_and_a_logo_runs_no_script(self):
         site = Target()
-        self.addCleanup(site.die)
+        self.addCleanup(site.stop)
         named, other = (f"http://{host}:{site.port}" for host in (PLAIN_HOST, "127.0.0.1"))
         self.start(frame_ancestors=[named])
         urls = [self.daemon.public_url + "/ui/status/", self.daemon.url + "/ui/"]
