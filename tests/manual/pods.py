@@ -4,6 +4,7 @@ import json
 import time
 
 import yaml
+from harness import Response
 from programs import PATIENCE, Background, eventually, http_server, run
 
 KUBECONFIG = """
@@ -30,12 +31,12 @@ def kubernetes(folder, text):
     wrong = {"metadata": {"annotations": {"rollcall.dev/interval": "soon"}}}
     pods = [pod("example", yaml.safe_load(text)), pod("wrong", wrong)]
 
-    def answer(request, _):
+    def answer(request):
         if "watch=true" in request.path:
             time.sleep(PATIENCE)
-            return 200, b""
+            return Response()
         items = pods if request.path.startswith("/api/v1/pods?") else []
-        return 200, json.dumps({"metadata": {"resourceVersion": "1"}, "items": items}).encode()
+        return Response(200, json.dumps({"metadata": {"resourceVersion": "1"}, "items": items}).encode())
 
     def complaints():
         lines = run(folder, "curl", "--fail", "http://127.0.0.1:8500/metrics").splitlines()

@@ -4,11 +4,10 @@ import os
 import signal
 import subprocess
 import tempfile
-import threading
-import time
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from unittest.mock import ANY
+
+from harness import Program, StandIn, wait
 
 # Catches a hang.
 PATIENCE = 180
@@ -38,30 +37,16 @@ def run(folder, *command):
 
 def eventually(attempt):
     """Repeats a function until its assertions hold."""
-    end = time.monotonic() + PATIENCE
-    while True:
-        try:
-            return attempt()
-        except AssertionError:
-            if time.monotonic() > end:
-                raise
-        time.sleep(0.3)
+    return wait("the assertions", attempt, PATIENCE, wanted=ANY, despite=AssertionError, pause=0.3)
 
 
-class Background(subprocess.Popen):
-    """A program that runs until the end of a `with`."""
+class Background(Program):
+    """A program that runs in a folder until the end of a `with`."""
 
     def __init__(self, folder, *command, **variables):
-        log, name = tempfile.mkstemp(dir=folder, suffix=".log")
-        self.log = Path(name)
-        env = environment(folder, **variables)
-        super().__init__(
-            command, cwd=folder, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-        )
-        os.close(log)
-
-    def output(self):
-        return self.log.read_text(encoding="utf-8", errors="replace")
+        file, log = tempfile.mkstemp(dir=folder, suffix=".log")
+        os.close(file)
+        super().__init__(*command, log=Path(log), cwd=folder, env=environment(folder, **variables))
 
     def await_answer(self, *request):
         """Waits until curl succeeds with these arguments."""
@@ -73,39 +58,7 @@ class Background(subprocess.Popen):
         self.send_signal(signal.SIGINT)
         return self.wait(PATIENCE)
 
-    def __exit__(self, kind, error, trace):
-        self.kill()
-        self.wait()
-        if error:
-            error.add_note(f"The output of {self.args}:\n{self.output()[-4000:]}")
 
-
-@contextmanager
 def http_server(port, answer):
-    """Serves all addresses of the namespace. `answer(request, body)` gives a status and a body."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self):
-            status, body = answer(self, self.rfile.read(int(self.headers.get("Content-Length", 0))))
-            self.send_response(status)
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        do_POST = do_GET
-
-        def log_message(self, *_):
-            pass
-
-    class Server(ThreadingHTTPServer):
-        request_queue_size = 64
-
-        def handle_error(self, *_):
-            """Probes hang up without reading the body."""
-
-    with Server(("0.0.0.0", port), Handler) as server:
-        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
-        try:
-            yield
-        finally:
-            server.shutdown()
+    """Serves all addresses of the namespace."""
+    return StandIn(port, "0.0.0.0", get=answer, post=answer)

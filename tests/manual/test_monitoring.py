@@ -25,11 +25,10 @@ class Monitoring(Walk):
         self.assert_shipped_job()
         pages = []
 
-        def receive(request, body):
+        def receive(request):
             if request.path == "/page":
-                for labels in (alert["labels"] for alert in json.loads(body)["alerts"]):
+                for labels in (alert["labels"] for alert in request.json()["alerts"]):
                     pages.append((labels["alertname"], labels.get("service_name")))
-            return 200, b""
 
         with (
             http_server(9099, receive),

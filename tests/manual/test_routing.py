@@ -27,9 +27,8 @@ class Routing(Walk):
         routes = f"--config.file={ROOT / 'alerts/alertmanager.yml'}"
         alerts = {}
 
-        def receive(request, body):
-            alerts[request.path] = json.loads(body)["alerts"]
-            return 200, b""
+        def receive(request):
+            alerts[request.path] = request.json()["alerts"]
 
         with (
             http_server(9099, receive),

@@ -8,6 +8,7 @@ import unittest
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from harness import Response
 from programs import Background, eventually, http_server, run
 
 COMMAND = re.compile(r"(rollcall|dig|curl|prometheus|promtool|alertmanager|amtool) ")
@@ -35,11 +36,11 @@ class Walk(unittest.TestCase):
         self.broken, self.chat = [], []
         self.enterContext(http_server(8080, self.answer))
 
-    def answer(self, request, body):
+    def answer(self, request):
         if request.command == "POST":
-            self.chat.append(json.dumps(json.loads(body), ensure_ascii=False))
+            self.chat.append(json.dumps(request.json(), ensure_ascii=False))
         place = request.connection.getsockname()[0] + request.path
-        return (503, b"down") if any(part in place for part in self.broken) else (200, b"ok")
+        return Response(503, b"down") if any(part in place for part in self.broken) else Response(200, b"ok")
 
     def take(self, start):
         """The words of the page's first command that begins so and has not been run."""

@@ -15,6 +15,7 @@ from enum import Enum
 
 import grpc
 from grpc_health.v1 import health_pb2, health_pb2_grpc
+from harness import Response
 from programs import http_server, run
 
 ADDRESSES = (f"127.0.1.{number}" for number in itertools.count(1))
@@ -83,7 +84,7 @@ class Http(Application):
 
     @contextmanager
     def server(self):
-        with http_server(self.port, lambda *_: (200 if self.passes() else 503, b"")):
+        with http_server(self.port, lambda _: Response(200 if self.passes() else 503)):
             try:
                 yield
             finally:
