@@ -10,7 +10,8 @@ import subprocess
 from dataclasses import dataclass, replace
 from itertools import accumulate
 
-from lab import ROOT, Failure
+from harness import Failure
+from lab import ROOT
 
 PASSING, CRITICAL, MAINTENANCE, STALE = "passing", "critical", "maintenance", "stale"
 WELL, DOWN = (PASSING,) * 3, (CRITICAL,) * 3

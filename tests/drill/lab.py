@@ -5,7 +5,6 @@ with the shipped addresses. Only the list of daemons to scrape is replaced.
 """
 
 import base64
-import http.client
 import json
 import os
 import shutil
@@ -19,7 +18,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from urllib.parse import quote
 
-from servers import Proxy, Receiver, Resolver, Targets, call
+from harness import UNREACHABLE, Failure, call, wait
+from servers import JSON, Proxy, Receiver, Resolver, Targets
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -40,10 +40,6 @@ PATIENCE = 330
 TIMEOUT = "20s"
 
 WEB = ("web-1", "web-2", "web-3")
-
-
-class Failure(Exception):
-    pass
 
 
 @dataclass(frozen=True)
@@ -109,17 +105,13 @@ class Lab:
 
     # Waiting
 
+    def require_all_to_run(self):
+        for name, process in self.processes.items():
+            if process.poll() is not None:
+                raise Failure(f"{name} has ended with {process.returncode}")
+
     def wait_for(self, what, condition):
-        deadline = time.monotonic() + PATIENCE
-        while time.monotonic() < deadline:
-            for name, process in self.processes.items():
-                if process.poll() is not None:
-                    raise Failure(f"{name} has ended with {process.returncode}")
-            with suppress(OSError, http.client.HTTPException):
-                if condition():
-                    return
-            time.sleep(0.5)
-        raise Failure(f"waited in vain: {what}")
+        wait(what, lambda: self.require_all_to_run() or condition(), PATIENCE, despite=UNREACHABLE, pause=0.5)
 
     def news(self):
         """The next notification, if there is one."""
@@ -144,12 +136,12 @@ class Lab:
         self.wait_for(what, lambda: self.expect_no_news() or condition())
 
     def query(self, expression):
-        status, body = call(PROMETHEUS, "GET", f"/api/v1/query?query={quote(expression)}")
-        return json.loads(body)["data"]["result"] if status == 200 else []
+        response = call(PROMETHEUS, "GET", f"/api/v1/query?query={quote(expression)}")
+        return response.json()["data"]["result"] if response.status == 200 else []
 
     def total(self, metric, *labels):
         """The sum over all daemons, as they say it now."""
-        texts = (call(port, "GET", "/metrics")[1].decode() for port in self.ports.values())
+        texts = (call(port, "GET", "/metrics").body.decode() for port in self.ports.values())
         return sum(
             float(line.rsplit(" ", 1)[1])
             for text in texts
@@ -176,7 +168,7 @@ class Lab:
 
     def launch(self, name, port, path, *command):
         self.spawn(name, *command)
-        self.wait_for(f"{name} is ready", lambda: call(port, "GET", path)[0] == 200)
+        self.wait_for(f"{name} is ready", lambda: call(port, "GET", path).status == 200)
 
     def stop(self, name, how=signal.SIGTERM):
         process = self.processes.pop(name)
@@ -280,10 +272,10 @@ class Lab:
         return {"id": name, "address": address, "port": Targets.PORT, "checks": checks}
 
     def ask(self, port, method, path, body=None):
-        status, text = call(port, method, path, body and json.dumps(body))
-        if status != 200:
-            raise Failure(f"{method} {path}: {status} {text!r}")
-        return text
+        response = call(port, method, path, body, headers=JSON)
+        if response.status != 200:
+            raise Failure(f"{method} {path}: {response.status} {response.body!r}")
+        return response.body
 
     def finish(self):
         """Silence proves something only if the whole path has worked."""
@@ -398,9 +390,9 @@ class Lab:
 
     def fill_etcd(self):
         value = base64.b64encode(os.urandom(400_000)).decode()
-        put = json.dumps({"key": base64.b64encode(b"ballast").decode(), "value": value})
+        put = {"key": base64.b64encode(b"ballast").decode(), "value": value}
         self.wait_for(
-            "etcd is full", lambda: b"space exceeded" in call(ETCD, "POST", "/v3/kv/put", put)[1]
+            "etcd is full", lambda: b"space exceeded" in call(ETCD, "POST", "/v3/kv/put", put, headers=JSON).body
         )
 
     def free_etcd(self):

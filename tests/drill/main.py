@@ -11,7 +11,8 @@ from pathlib import Path
 
 import hours
 from causes import CAUSES, TELLING
-from lab import CHAT, ROOT, Failure
+from harness import Failure
+from lab import CHAT, ROOT
 from scenes import SCENES
 
 WORK = ROOT / "target/tmp/drill"

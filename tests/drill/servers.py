@@ -1,57 +1,13 @@
 """What stands around the programs under test: targets, receivers, a proxy and a resolver."""
 
-import http.client
-import json
 import socketserver
 import threading
 from collections import Counter
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler
 
-from harness import receivers
+from harness import Response, StandIn, call, receivers
 
-
-def call(port, method, path, body=None):
-    """The status and the body of an answer from loopback."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
-    try:
-        connection.request(method, path, body, {"Content-Type": "application/json"})
-        answer = connection.getresponse()
-        return answer.status, answer.read()
-    finally:
-        connection.close()
-
-
-def serve(port, answer, host="127.0.0.1"):
-    """Serves HTTP with `answer(path, body)`, which returns a status and a body."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self):
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            status, text = answer(self.path, body)
-            self.send_response(status)
-            self.send_header("Content-Length", str(len(text)))
-            self.end_headers()
-            self.wfile.write(text)
-
-        do_POST = do_GET
-
-        def log_message(self, *_):
-            pass
-
-    class Server(socketserver.ThreadingTCPServer):
-        allow_reuse_address = daemon_threads = True
-        request_queue_size = 128
-
-        def handle_error(self, *_):
-            """Clients are killed in the middle of requests."""
-
-    return in_background(Server((host, port), Handler))
-
-
-def in_background(server):
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return server
+JSON = {"Content-Type": "application/json"}
 
 
 class Targets:
@@ -65,15 +21,15 @@ class Targets:
         self.down = set()
         self.failures_left = Counter()
         self.lock = threading.Lock()
-        serve(self.PORT, self.answer, host="")
+        StandIn(self.PORT, "", get=self.answer)
 
-    def answer(self, path, _):
-        name = path[1:]
+    def answer(self, request):
+        name = request.path[1:]
         with self.lock:
             if self.failures_left[name] > 0:
                 self.failures_left[name] -= 1
-                return 503, self.ERROR_PAGE
-        return (503, self.ERROR_PAGE) if name in self.down else (200, b"well")
+                return Response(503, self.ERROR_PAGE)
+        return Response(503, self.ERROR_PAGE) if name in self.down else Response(200, b"well")
 
 
 class Receiver:
@@ -89,14 +45,14 @@ class Receiver:
         self.first_heard = self.last_page = None
         self.heartbeats = 0
         self.webhook_status = 200
-        serve(self.PORT, self.answer)
+        StandIn(self.PORT, post=self.answer)
 
-    def answer(self, path, body):
-        receiver, post = path[1:], json.loads(body)
+    def answer(self, request):
+        receiver, post = request.path[1:], request.json()
         if receiver == "deadman":
             self.heartbeats += 1
         elif receiver == "chat":
-            return self.read_chat(body)
+            return self.read_chat(request.body)
         elif receiver != "webhook":
             if receiver == "page" and post["status"] == "firing":
                 self.last_page = post
@@ -104,17 +60,17 @@ class Receiver:
         elif self.webhook_status == 200:
             self.hear(f"webhook: {post['instance']} {post['to']}")
         else:
-            return self.webhook_status, b"out of order"
-        return 200, b""
+            return Response(self.webhook_status, b"out of order")
+        return Response()
 
     def read_chat(self, body):
         with self.lock:
             if not self.chat.accept(receivers.slack, body):
                 self.hear(f"refusal: {self.chat.refusals[-1]}")
-                return 400, b"invalid_blocks"
+                return Response(400, b"invalid_blocks")
             message = self.chat.messages[-1]
             self.hear(f"chat: {message.title}", *message.text.splitlines())
-        return 200, b"ok"
+        return Response(200, b"ok")
 
     def hear(self, line, *more):
         self.first_heard = self.first_heard or datetime.now(UTC)
@@ -146,14 +102,15 @@ class Proxy:
         self.status = None
         self.limit = None
         self.refused = 0
-        serve(port, self.answer)
+        StandIn(port, get=self.answer, post=self.answer)
 
-    def answer(self, path, body):
-        status = 413 if self.limit and len(body) > self.limit else self.status
+    def answer(self, request):
+        status = 413 if self.limit and len(request.body) > self.limit else self.status
         if status:
             self.refused += 1
-            return status, b"refused by the proxy"
-        return call(self.upstream, "POST", path, body)
+            return Response(status, b"refused by the proxy")
+        response = call(self.upstream, "POST", request.path, request.body, headers=JSON)
+        return Response(response.status, response.body)
 
 
 class Resolver:
@@ -170,7 +127,8 @@ class Resolver:
                 query, channel = self.request
                 channel.sendto(answer(query), self.client_address)
 
-        in_background(socketserver.UDPServer(self.ADDRESS, Handler))
+        server = socketserver.UDPServer(self.ADDRESS, Handler)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
 
     def answer(self, query):
         question = query[12 : query.index(b"\0", 12) + 5]

@@ -15,9 +15,10 @@ from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from harness import Failure, Response, StandIn
 from harness.receivers import timestamp
-from lab import ROOT, TIMEOUT, Failure, Lab, Setup
-from servers import Receiver, serve
+from lab import ROOT, TIMEOUT, Lab, Setup
+from servers import Receiver
 
 EXTERNAL_URL = "https://rollcall.example.org"
 
@@ -107,11 +108,11 @@ class Application:
     def __init__(self, service, host):
         self.redis = address(service.uses.hosts[0]), service.uses.port
         self.fault = None
-        self.server = serve(service.port, self.answer, address(host))
+        self.server = StandIn(service.port, address(host), get=self.answer)
 
-    def answer(self, *_):
+    def answer(self, _):
         state = self.ask_redis() or self.fault or "up"
-        return 200 if state == "up" else 503, BODIES[state]
+        return Response(200 if state == "up" else 503, BODIES[state])
 
     def ask_redis(self):
         try:
@@ -122,10 +123,6 @@ class Application:
             return "redis-hangs"
         except OSError:
             return "redis-refuses"
-
-    def stop(self):
-        self.server.shutdown()
-        self.server.server_close()
 
 
 def nginx_conf(service, folder):
@@ -286,7 +283,7 @@ class Shop(Lab):
                 self.stop(name, signal.SIGKILL)
                 continue
             for key in self.applications_of(name):
-                self.applications.pop(key).stop()
+                self.applications.pop(key).server.stop()
 
     def restart_in_turn(self, service):
         """Each instance refuses connections until it is critical, and is back when the next goes."""

@@ -5,9 +5,9 @@ import time
 from collections import defaultdict
 from datetime import datetime
 
-from harness import receivers
+from harness import Response, StandIn, receivers
 from lab import ALERTMANAGER, DIRECT, PROMETHEUS, ROOT, TIMEOUT, Lab, Setup
-from servers import Targets, serve
+from servers import Targets
 from table import ANNOUNCED
 
 # One daemon; three with instances of their own; three that share all checks.
@@ -32,10 +32,10 @@ class Alertmanager:
         self.ends = {}
         self.now_down = set()
         self.history = defaultdict(list)
-        serve(ALERTMANAGER, self.answer)
+        StandIn(ALERTMANAGER, get=self.answer, post=self.answer)
 
-    def answer(self, _, body):
-        for alert in json.loads(body or "[]"):
+    def answer(self, request):
+        for alert in json.loads(request.body or "[]"):
             labels = alert["labels"]
             if "now_down" in labels:
                 self.now_down.add(labels["now_down"])
@@ -45,7 +45,6 @@ class Alertmanager:
                 if (end > now) != (self.ends.get(key, 0) > now):
                     self.history[key[0]].append(f"{key[1]} {'fires' if end > now else 'ends'}")
                 self.ends[key] = end
-        return 200, b""
 
     def firing(self, service):
         """The check of each alert. One that two daemons label differently comes twice."""
@@ -67,20 +66,20 @@ class Deployment(Lab):
         self.inboxes = {
             (form, row.name): receivers.Inbox() for form in ("slack", "pagerduty") for row in rows
         }
-        serve(RECEIVERS, self.receive)
+        StandIn(RECEIVERS, post=self.receive)
 
     def note(self, text):
         """In one write, since the receivers' threads take notes too."""
         print(f"{time.monotonic() - self.began:5.0f} s  {text}\n", end="")
 
-    def receive(self, path, body):
-        _, form, service = path.split("/")
+    def receive(self, request):
+        _, form, service = request.path.split("/")
         inbox = self.inboxes[form, service]
-        if not inbox.accept(getattr(receivers, form), body):
-            return 400, b"invalid_payload"
+        if not inbox.accept(getattr(receivers, form), request.body):
+            return Response(400, b"invalid_payload")
         message = inbox.messages[-1]
         self.note(f"  -> {form} of {service}: {message.level} {message.title} {message.key}")
-        return 200, b"ok"
+        return Response(200, b"ok")
 
     def instances(self, row):
         """Each with its id and the daemon that has it, unless it is shared."""
@@ -152,10 +151,6 @@ class Deployment(Lab):
         probed = [it for *_, it in self.all_instances() if it.state not in ("pending", "inconclusive")]
         checks = sum(len(it.checks) for it in probed)
         self.wait_for("all targets pass", lambda: self.count("passing") == checks)
-
-    def require_all_to_run(self):
-        """The lab looks for programs that have ended whenever it waits."""
-        self.wait_for("nothing", lambda: True)
 
     def start_prometheus(self):
         # The rule leaves out what a daemon has delivered itself. Here both must speak.

@@ -1,7 +1,6 @@
 """Plays the table to each deployment, side by side, each in a process and a network namespace."""
 
 import argparse
-import http.client
 import shutil
 import signal
 import subprocess
@@ -11,7 +10,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from deployment import KINDS, SINGLE, Deployment
-from lab import ROOT, Failure
+from harness import UNREACHABLE, Failure
+from lab import ROOT
 from readers import Look
 from table import TABLE
 
@@ -48,7 +48,7 @@ class Play:
                 wrong = self.differences(rows, compare)
                 if is_last or wrong.keys() <= self.failures.keys():
                     break
-            except (OSError, http.client.HTTPException) as error:
+            except UNREACHABLE as error:
                 if is_last:
                     raise Failure(f"{when}: {error!r}") from error
             self.lab.require_all_to_run()

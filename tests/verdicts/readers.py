@@ -8,7 +8,7 @@ import json
 import re
 from functools import cache
 
-from servers import call
+from harness import call
 from table import ANNOUNCED
 
 LEVELS = {"🔴": "critical", "🟡": "warning", "🟢": "resolved"}
@@ -34,7 +34,7 @@ class Look:
     def __init__(self, lab):
         self.lab = lab
         self.query = cache(lab.query)
-        self.get = cache(lambda daemon, path: call(lab.ports[daemon], "GET", path)[1].decode())
+        self.get = cache(lambda daemon, path: call(lab.ports[daemon], "GET", path).body.decode())
 
     # The public
 
