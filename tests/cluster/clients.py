@@ -7,7 +7,8 @@ import threading
 import time
 from dataclasses import dataclass
 
-from lab import UNREACHABLE, external
+from harness import UNREACHABLE
+from lab import external
 
 
 @dataclass

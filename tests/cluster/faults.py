@@ -101,7 +101,7 @@ def lock_held(daemon):
     wait(
         f"the lock that was taken at {daemon.name} is still held",
         lambda: ask("GET", f"kv/held/{session}?consistent")[0].get("Session") == session,
-        30,
+        seconds=30,
     )
 
 

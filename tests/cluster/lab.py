@@ -5,19 +5,20 @@ import http.client
 import json
 import signal
 import subprocess
-import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
+
+import harness
+from harness import UNREACHABLE, Failure, Response, call
 
 # The address of the test itself, on the bridge that joins the hosts.
 BRIDGE = "10.77.0.1"
 PREFIX = "/rollcall/v1/"
 SLOTS = 4096
 
-# What a request raises when its server is down, stopped or cut off.
-UNREACHABLE = (OSError, http.client.HTTPException)
+wait = partial(harness.wait, seconds=60, despite=UNREACHABLE)
 
 
 def run(command: str) -> None:
@@ -31,31 +32,6 @@ def make_bridge(*aliases: str) -> None:
     for address in (BRIDGE, *aliases):
         run(f"ip address add {address}/24 dev lab")
     run("ip link set lab up")
-
-
-def wait(what: str, holds: Callable[[], object], seconds: float = 60, pause: float = 0.2) -> None:
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if holds():
-                return
-        except UNREACHABLE:
-            pass
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"not within {seconds} s: {what}")
-        time.sleep(pause)
-
-
-@dataclass
-class Answer:
-    status: int
-    headers: http.client.HTTPMessage
-    body: bytes
-
-    def json(self) -> Any:
-        if self.status != 200:
-            raise ConnectionError(f"{self.status}: {self.body[:300]!r}")
-        return json.loads(self.body)
 
 
 class Host:
@@ -98,14 +74,8 @@ class Host:
     def heal(self) -> None:
         run(f"{self.inside} nft delete table ip cut")
 
-    def call(self, method: str, path: str, body: object = None, timeout: float = 3) -> Answer:
-        connection = http.client.HTTPConnection(self.address, self.port, timeout=timeout)
-        try:
-            connection.request(method, path, None if body is None else json.dumps(body))
-            answer = connection.getresponse()
-            return Answer(answer.status, answer.headers, answer.read())
-        finally:
-            connection.close()
+    def call(self, method: str, path: str, body: object = None, timeout: float = 3) -> Response:
+        return call(self.port, method, path, body, host=self.address, timeout=timeout)
 
 
 def tied(command: list[str]) -> list[str]:
@@ -200,9 +170,9 @@ def wait_until_steady(daemons: list[Daemon], checks: int, seconds: float = 60) -
         return is_even and sum(seen["checks"]) == checks and not any(seen["unwritten"])
 
     try:
-        wait("the checks are divided", is_steady, seconds, pause=seconds / 100)
-    except TimeoutError as error:
-        raise TimeoutError(f"{error}: {seen}") from None
+        wait("the checks are divided", is_steady, seconds=seconds, pause=seconds / 100)
+    except Failure as error:
+        raise Failure(f"{error}: {seen}") from None
 
 
 def external(node: str, service: str, checks: dict[str, dict[str, str]]) -> dict[str, object]:

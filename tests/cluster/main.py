@@ -14,6 +14,7 @@ import checker
 import faults
 import lab
 from clients import Clients
+from harness import Failure
 from history import History
 from servers import PORT, RELAY, TARGETS, Relay, World
 
@@ -78,10 +79,7 @@ class Stage:
         }
 
     def published(self):
-        try:
-            lab.wait("statuses and alerts are true", lambda: not self.wrong(), 40)
-        except TimeoutError as error:
-            raise TimeoutError(f"{error}: {self.wrong()}") from None
+        lab.wait("statuses and alerts that are not true", self.wrong, wanted={}, seconds=40)
 
     def settle(self):
         for member in self.etcd:
@@ -188,7 +186,7 @@ def main():
             stage.repeat(schedule, arguments.seconds)
         stage.recover()
         stage.settle()
-    except TimeoutError as error:
+    except (Failure, TimeoutError) as error:
         print(f"FAILED {error}")
         settled = False
     stage.clients.stop()

@@ -1,12 +1,12 @@
 """What the daemons talk to: targets, the receiver of their alerts, and a relay in front of etcd."""
 
 import asyncio
-import json
 import math
 import threading
 import time
 from collections import Counter, defaultdict
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from harness import Response, StandIn
 
 # Targets are on two addresses, so that a daemon can lose some of them.
 TARGETS = ("10.77.0.2", "10.77.0.3")
@@ -42,7 +42,13 @@ class World:
         """The address that probed the target most often of late."""
         return Counter(self.probes[name][-3:]).most_common(1)[0][0]
 
-    def notified(self, sender, path, body):
+    def probed(self, request):
+        name = request.path[1:]
+        self.probes[name].append(request.client_address[0])
+        return Response(503 if self.is_down(name) else 200)
+
+    def notified(self, request):
+        sender, path, body = request.client_address[0], request.path, request.json()
         if path == "/api/v2/alerts":
             self.posts += [(time.monotonic(), sender, alert) for alert in body]
         elif path == "/alertmanager":
@@ -53,34 +59,7 @@ class World:
             self.hooks[body["instance"].split("/")[0]][body["at"], body["sequence"]] = body["to"]
 
     def serve(self):
-        world = self
-
-        class Handler(BaseHTTPRequestHandler):
-            def do_GET(self):
-                name = self.path[1:]
-                world.probes[name].append(self.client_address[0])
-                self.answer(503 if world.is_down(name) else 200)
-
-            def do_POST(self):
-                body = self.rfile.read(int(self.headers["Content-Length"]))
-                world.notified(self.client_address[0], self.path, json.loads(body))
-                self.answer(200)
-
-            def answer(self, status):
-                self.send_response(status)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            def log_message(self, *_):
-                pass
-
-        class Server(ThreadingHTTPServer):
-            request_queue_size = 512
-
-            def handle_error(self, *_):
-                """Daemons are killed in the middle of requests."""
-
-        threading.Thread(target=Server(("", PORT), Handler).serve_forever, daemon=True).start()
+        StandIn(PORT, "", get=self.probed, post=self.notified)
 
 
 class Relay:

@@ -8,10 +8,10 @@ import json
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import grpc
 from grpc_health.v1 import health_pb2, health_pb2_grpc
+from harness import Response, StandIn
 from opentelemetry.proto.collector.trace.v1 import (
     trace_service_pb2,
     trace_service_pb2_grpc,
@@ -58,26 +58,16 @@ class Health(health_pb2_grpc.HealthServicer):
         return health_pb2.HealthCheckResponse(status="SERVING")
 
 
-class Http(BaseHTTPRequestHandler):
-    def do_GET(self):
-        note(target="http", traceparent=self.headers.get("traceparent"))
-        self.answer(200)
+def probed(request):
+    note(target="http", traceparent=request.headers.get("traceparent"))
 
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        if self.path != "/v1/traces":
-            return self.answer(404)
-        request = trace_service_pb2.ExportTraceServiceRequest.FromString(body)
-        receive(request, "http", self.headers.get("x-key"))
-        return self.answer(200)
 
-    def answer(self, status):
-        self.send_response(status)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, *args):
-        pass
+def exported(request):
+    if request.path != "/v1/traces":
+        return Response(404)
+    spans = trace_service_pb2.ExportTraceServiceRequest.FromString(request.body)
+    receive(spans, "http", request.headers.get("x-key"))
+    return Response()
 
 
 otlp_grpc, otlp_http, target_grpc, target_http = map(int, sys.argv[1:])
@@ -87,6 +77,6 @@ health_pb2_grpc.add_HealthServicer_to_server(Health(), server)
 for port in (otlp_grpc, target_grpc):
     server.add_insecure_port(f"127.0.0.1:{port}")
 server.start()
-receiver = ThreadingHTTPServer(("127.0.0.1", otlp_http), Http)
-threading.Thread(target=receiver.serve_forever, daemon=True).start()
-ThreadingHTTPServer(("127.0.0.1", target_http), Http).serve_forever()
+for port in (otlp_http, target_http):
+    StandIn(port, get=probed, post=exported)
+server.wait_for_termination()
