@@ -18,12 +18,12 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import Any
+
+from harness import Daemon, Program, Request, StandIn, free_port, wait
 
 ALERTS = Path(__file__).resolve().parent.parent / "alerts"
 CPU_BOUND = 1 / 3
@@ -36,8 +36,6 @@ MODULES = """modules:
   https: { prober: http, http: { tls_config: { ca_file: cert.pem } } }
 """
 
-Process = subprocess.Popen[bytes]
-
 
 class Stage(ExitStack):
     """A temporary folder, and processes that end with it."""
@@ -49,17 +47,13 @@ class Stage(ExitStack):
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)
 
-    def start(self, port: int, *command: str) -> Process:
-        with (self.folder / f"{port}.log").open("w") as log:
-            process = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=log)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        wait(lambda: process.poll() is not None or accepts(port))
-        if process.poll() is not None:
-            sys.exit(f"{command[0]}: {(self.folder / f'{port}.log').read_text()}")
+    def start(self, port: int, *command: str) -> Program:
+        log = self.folder / f"{port}.log"
+        process = self.enter_context(Program(*command, log=log, cwd=self.folder))
+        process.await_start(lambda: accepts(port), PATIENCE)
         return process
 
-    def nginx(self, port: int, more: str = "") -> Process:
+    def nginx(self, port: int, more: str = "") -> Program:
         kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         paths = "".join(f"{kind}_temp_path {kind};" for kind in kinds)
         self.write(
@@ -71,29 +65,16 @@ class Stage(ExitStack):
         options = ["-p", str(self.folder), "-e", "stderr", "-c", f"{port}.conf"]
         return self.start(port, "/usr/sbin/nginx", *options)
 
-    def serve(self, *command: str) -> tuple[Process, int]:
+    def serve(self, *command: str) -> tuple[Program, int]:
         """Starts a program that has Prometheus's option for where to listen."""
         port = free_port()
         listen = f"--web.listen-address=127.0.0.1:{port}"
         return self.start(port, *command, listen), port
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])
-
-
 def accepts(port: int) -> bool:
     with socket.socket() as client:
         return client.connect_ex(("127.0.0.1", port)) == 0
-
-
-def wait(holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not holds():
-        if time.monotonic() > deadline:
-            sys.exit("waited in vain")
-        time.sleep(0.05)
 
 
 def get(connection: http.client.HTTPConnection, path: str) -> bytes:
@@ -102,7 +83,7 @@ def get(connection: http.client.HTTPConnection, path: str) -> bytes:
     return connection.getresponse().read()
 
 
-def cpu_per_request(process: Process, port: int, path: str, requests: int) -> float:
+def cpu_per_request(process: Program, port: int, path: str, requests: int) -> float:
     clock = ~process.pid << 3 | 2  # as clock_getcpuclockid(3) makes it
     connection = http.client.HTTPConnection("127.0.0.1", port)
     before = time.clock_gettime(clock)
@@ -154,28 +135,17 @@ def cpu(stage: Stage, binary: str, requests: int, rounds: int) -> bool:
 def webhook(stage: Stage, heard: queue.Queue[tuple[str, float]]) -> int:
     """Reports the service of each page, and when it came."""
 
-    class Receiver(BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            now = time.monotonic()
-            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            self.send_response(200)
-            self.end_headers()
-            for alert in body["alerts"]:
-                if (alert["labels"]["alertname"], alert["status"]) == (ALERT, "firing"):
-                    heard.put((alert["labels"]["service_name"], now))
+    def receive(request: Request) -> None:
+        now = time.monotonic()
+        for alert in request.json()["alerts"]:
+            if (alert["labels"]["alertname"], alert["status"]) == (ALERT, "firing"):
+                heard.put((alert["labels"]["service_name"], now))
 
-        def log_message(self, format: str, *args: object) -> None:
-            pass
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Receiver)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    stage.callback(server.shutdown)
-    return server.server_port
+    return stage.enter_context(StandIn(post=receive)).port
 
 
-def daemon(stage: Stage, binary: str, targets: dict[str, int], **more: object) -> int:
+def daemon(stage: Stage, binary: str, targets: dict[str, int], **more: Any) -> int:
     """Starts a daemon whose checks have the default settings."""
-    port = free_port()
     services = [
         {
             "name": name,
@@ -184,15 +154,13 @@ def daemon(stage: Stage, binary: str, targets: dict[str, int], **more: object) -
         }
         for name, target in targets.items()
     ]
-    listen = {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"}
-    config = {"listen": listen, "data_dir": f"data-{port}", "services": services}
-    stage.write(f"{port}.yml", json.dumps(config | more))
-    stage.start(port, binary, "run", "--config", f"{port}.yml")
-    connection = http.client.HTTPConnection("127.0.0.1", port)
-    path = "/v1/health/state/passing"
-    wait(lambda: get(connection, path).count(b'"HTTP GET') == len(targets))
-    connection.close()
-    return port
+    folder = Path(tempfile.mkdtemp(dir=stage.folder))
+    own = Daemon(binary, folder, log=folder / "log", patience=PATIENCE).configure(services=services, **more)
+
+    def all_pass() -> bool:
+        return own.call("GET", "/v1/health/state/passing").body.count(b'"HTTP GET') == len(targets)
+
+    return stage.enter_context(own.start(all_pass)).port
 
 
 def alert(stage: Stage, binary: str, kills: int) -> bool:
@@ -219,7 +187,7 @@ def alert(stage: Stage, binary: str, kills: int) -> bool:
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]
     port = stage.serve("prometheus", *options)[1]
     connection = http.client.HTTPConnection("127.0.0.1", port)
-    wait(lambda: b'"rollcall"' in get(connection, "/api/v1/query?query=up"))
+    wait("a scrape", lambda: b'"rollcall"' in get(connection, "/api/v1/query?query=up"), PATIENCE, pause=0.05)
 
     killed = {}
     for pair in zip(direct, rules, strict=True):

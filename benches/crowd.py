@@ -11,8 +11,6 @@ rounds. Only responses with status 200 count.
 """
 
 import argparse
-import http.client
-import json
 import multiprocessing
 import re
 import resource
@@ -23,9 +21,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
+
+from harness import Daemon, call, free_port, wait
 
 # The least factor of the page's rate, and the most by which visitors may slow DNS.
 RATE_GOAL = 10
@@ -59,20 +59,13 @@ class Round(NamedTuple):
     skipped: float
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
-
-
 def accept_all(listener: socket.socket) -> None:
     while True:
         listener.accept()[0].close()
 
 
 def get(port: int, path: str) -> str:
-    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE)) as connection:
-        connection.request("GET", path)
-        return connection.getresponse().read().decode()
+    return call(port, "GET", path, timeout=PATIENCE).body.decode()
 
 
 def total(ports: Ports, series: str) -> float:
@@ -81,22 +74,16 @@ def total(ports: Ports, series: str) -> float:
 
 
 def await_verdicts(ports: Ports, services: int) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        time.sleep(2)
-        with suppress(ConnectionError):
-            passing, critical = (
-                total(ports, f'rollcall_targets{{.*state="{state}"') for state in ("passing", "critical")
-            )
-            if (passing, critical) == (services - services // 2, services // 2):
-                return
-    sys.exit("not all services have their verdicts")
+    def counts() -> list[float]:
+        return [total(ports, f'rollcall_targets{{.*state="{it}"') for it in ("passing", "critical")]
+
+    wait("the verdicts", counts, PATIENCE, wanted=[services - services // 2, services // 2], pause=2)
 
 
 @contextmanager
 def running(binary: str, services: int, open_port: int) -> Iterator[Ports]:
     ports, targets = Ports(free_port(), free_port(), free_port()), [open_port, free_port()]
-    listen = dict(zip(("http", "metrics", "dns"), (f"127.0.0.1:{it}" for it in ports), strict=True))
+    listen = {"metrics": f"127.0.0.1:{ports.page}", "dns": f"127.0.0.1:{ports.dns}"}
     fleet = [
         {
             "name": f"s{n}",
@@ -106,15 +93,11 @@ def running(binary: str, services: int, open_port: int) -> Iterator[Ports]:
         for n in range(services)
     ]
     with tempfile.TemporaryDirectory() as folder:
-        config = Path(folder, "rollcall.yml")
-        settings = {"data_dir": folder, "listen": listen | {"grpc": "127.0.0.1:0"}, "log": {"filter": "error"}}
-        config.write_text(json.dumps(settings | {"services": fleet, "status_page": {"services": ["*"]}}))
-        with subprocess.Popen([binary, "run", "--config", config]) as process:
-            try:
-                await_verdicts(ports, services)
-                yield ports
-            finally:
-                process.kill()
+        daemon = Daemon(binary, Path(folder), port=ports.api, patience=PATIENCE)
+        daemon.configure(listen, log={"filter": "error"}, services=fleet, status_page={"services": ["*"]})
+        with daemon.start():
+            await_verdicts(ports, services)
+            yield ports
 
 
 def timed(work: Callable[[], object]) -> float:

@@ -11,22 +11,21 @@ one nginx, which is killed and started again.
 """
 
 import argparse
-import http.client
 import json
 import re
 import resource
 import socket
-import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
+
+import harness
+from harness import Daemon, Program, StandIn, accept, free_port
 
 MOST_MESSAGES = 10
 MOST_RINGS = 3
@@ -41,6 +40,8 @@ QUIET = 15
 # The number of addresses that the instances share.
 HOSTS = 100
 
+wait = partial(harness.wait, seconds=PATIENCE, despite=ConnectionError, pause=1)
+
 
 class Outcome(NamedTuple):
     titles: list[str]
@@ -50,40 +51,8 @@ class Outcome(NamedTuple):
     skipped: Counter[str]
 
 
-class Chat(ThreadingHTTPServer):
-    request_queue_size = 1024
-
-    def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Post)
-        self.titles: list[str] = []
-        self.pages: set[str] = set()
-        self.last = 0.0
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def ends(self) -> int:
-        return sum("Resolved after" in title for title in self.titles)
-
-
-class Post(BaseHTTPRequestHandler):
-    server: Chat
-
-    def do_POST(self) -> None:
-        post = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if self.path == "/pager":
-            self.server.pages.add(post["dedup_key"])
-        else:
-            self.server.last = time.monotonic()
-            self.server.titles.append(post["text"].splitlines()[0])
-        self.send_response(200)
-        self.end_headers()
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
+def titles_in(chat: StandIn) -> list[str]:
+    return [json.loads(body)["text"].splitlines()[0] for _, body, _ in chat.posts]
 
 
 def address(number: int) -> str:
@@ -95,37 +64,13 @@ def accepts(port: int) -> bool:
         return True
 
 
-def wait(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        with suppress(ConnectionError):
-            if condition():
-                return
-        time.sleep(1)
-    sys.exit(f"waited in vain for {what}")
-
-
-def totals(port: int, metric: str, label: str) -> Counter[str]:
+def totals(daemon: Daemon, metric: str, label: str) -> Counter[str]:
     """The sums of a metric by one of its labels."""
-    connection = http.client.HTTPConnection("127.0.0.1", port)
-    try:
-        connection.request("GET", "/metrics")
-        text = connection.getresponse().read().decode()
-    finally:
-        connection.close()
+    text = daemon.call("GET", "/metrics").body.decode()
     sums = Counter[str]()
     for key, value in re.findall(rf'(?m)^{metric}\{{.*\b{label}="(\w+)".* (\S+)$', text):
         sums[key] += round(float(value))
     return sums
-
-
-@contextmanager
-def running(*command: str | Path) -> Iterator[None]:
-    with subprocess.Popen(command) as process:
-        try:
-            yield
-        finally:
-            process.kill()
 
 
 def nginx(folder: Path, port: int) -> list[str | Path]:
@@ -154,43 +99,40 @@ def fleet(services: int, each: int, port: int) -> list[object]:
 
 
 def play(binary: str, folder: Path, services: int, each: int) -> Outcome:
-    chat, port, target = Chat(), free_port(), free_port()
-    url = f"http://127.0.0.1:{chat.server_port}"
+    chat, pager, target = StandIn(post=accept), StandIn(post=accept), free_port()
     (folder / "key").write_text("0" * 32)
-    pager = {"url": f"{url}/pager", "format": "pagerduty", "routing_key_file": str(folder / "key")}
-    config = {
-        "data_dir": str(folder / "data"),
-        "listen": {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"},
-        "log": {"filter": "error"},
-        "webhooks": [{"url": url, "format": "slack"}, pager],
-        "services": fleet(services, each, target),
-    }
-    (folder / "rollcall.yml").write_text(json.dumps(config))
+    webhooks = [
+        {"url": f"http://127.0.0.1:{chat.port}", "format": "slack"},
+        {"url": f"http://127.0.0.1:{pager.port}", "format": "pagerduty", "routing_key_file": str(folder / "key")},
+    ]
+    daemon = Daemon(binary, folder, patience=PATIENCE)
+    daemon.configure(log={"filter": "error"}, webhooks=webhooks, services=fleet(services, each, target))
 
     def all_are(state: str) -> None:
         count = services * each
-        wait(f"all to be {state}", lambda: totals(port, "rollcall_targets", "state")[state] == count)
+        wait(f"all to be {state}", lambda: totals(daemon, "rollcall_targets", "state")[state] == count)
 
-    with ExitStack() as daemon:
-        with running(*nginx(folder, target)):
+    with ExitStack() as stack:
+        with Program(*nginx(folder, target)):
             wait("nginx", lambda: accepts(target))
-            daemon.enter_context(running(binary, "run", "--config", folder / "rollcall.yml"))
+            stack.enter_context(daemon.start())
             all_are("passing")
         began = time.monotonic()
-        while not chat.titles and time.monotonic() < began + PATIENCE:
+        while not chat.posts and time.monotonic() < began + PATIENCE:
             time.sleep(0.1)
         delay = time.monotonic() - began
         all_are("critical")
         time.sleep(max(0, began + OUTAGE - time.monotonic()))
-        with running(*nginx(folder, target)):
+        with Program(*nginx(folder, target)):
             all_are("passing")
             recovered = time.monotonic()
-            wait("an end", chat.ends)
-            wait("silence", lambda: time.monotonic() > max(recovered + QUIET, chat.last + 5))
-            skipped = totals(port, "rollcall_scheduler_skipped_runs_total", "reason")
+            wait("an end", lambda: any("Resolved after" in it for it in titles_in(chat)))
+            wait("silence", lambda: time.monotonic() > max(recovered + QUIET, chat.posts[-1][2] + 5))
+            skipped = totals(daemon, "rollcall_scheduler_skipped_runs_total", "reason")
             if not skipped:
                 sys.exit("the daemon does not count skipped probes")
-            return Outcome(chat.titles, len(chat.pages), delay, skipped)
+            pages = {json.loads(body)["dedup_key"] for _, body, _ in pager.posts}
+            return Outcome(titles_in(chat), len(pages), delay, skipped)
 
 
 def main() -> int:

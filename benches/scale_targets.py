@@ -2,11 +2,10 @@
 
 import json
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lab
 import objects
-from api_client import spawn
+from harness import Request, StandIn, accept
 from lab import WORK, Json
 
 CHAT = {
@@ -17,32 +16,16 @@ CHAT = {
 messages: list[Json] = []
 
 
-class Everyone(BaseHTTPRequestHandler):
-    """Answers as every pod and Service, and as the chat."""
-
-    protocol_version = "HTTP/1.1"
-
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def do_POST(self) -> None:
-        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        messages.append(message | {"at": time.time()})
-        (WORK / "chat.json").write_text(json.dumps(messages, indent=2))
-        self.do_GET()
-
-    def log_message(self, *_: object) -> None:
-        pass
+def receive(request: Request) -> None:
+    messages.append(request.json() | {"at": time.time()})
+    (WORK / "chat.json").write_text(json.dumps(messages, indent=2))
 
 
 def answer_everywhere() -> None:
     """The real agent listens on every address, and so answers for its peers."""
     for network in objects.POD_NETWORK, objects.SERVICE_NETWORK:
         lab.run("ip", "route", "add", "local", network, "dev", "lo")
-    ThreadingHTTPServer.request_queue_size = 128
-    spawn(ThreadingHTTPServer(("", objects.PORT), Everyone).serve_forever)
+    StandIn(objects.PORT, "", get=accept, post=receive, keep_alive=True)
 
 
 def silence(addresses: list[str]) -> None:

@@ -7,8 +7,7 @@ twice as much per item. Usage: benches/scaling.py BINARY [WORDS IN THE NAMES OF 
 
 import http.client
 import json
-import socket
-import subprocess
+import os
 import sys
 import tempfile
 import time
@@ -17,6 +16,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness import Daemon
+
 SMALL, LARGE = 100, 1000
 MAX_RATIO = 2 * LARGE / SMALL
 # Less memory than this is the allocator's noise.
@@ -24,10 +25,12 @@ NOISE_MIB = 2.0
 TAGS = [f"tag-{n}" for n in range(8)]
 
 
-class Daemon:
-    def __init__(self, pid: int, port: int) -> None:
-        self.pid = pid
-        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=300)
+class Client:
+    """Asks a daemon over one connection, and reads what that has cost it."""
+
+    def __init__(self, daemon: Daemon) -> None:
+        self.pid = daemon.process.pid
+        self.connection = http.client.HTTPConnection("127.0.0.1", daemon.port, timeout=300)
 
     def ask(self, method: str, path: str, body: object = None) -> bytes:
         self.connection.request(method, path, None if body is None else json.dumps(body))
@@ -53,97 +56,81 @@ class Daemon:
 
 
 @contextmanager
-def started(binary: str) -> Iterator[Daemon]:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    with tempfile.TemporaryDirectory() as data:
-        command = [binary, "run", "--data-dir", data, "--http", f"127.0.0.1:{port}"]
-        command += ["--grpc", "127.0.0.1:0", "--dns", "127.0.0.1:0"]
-        with subprocess.Popen(command, stderr=subprocess.DEVNULL) as process:
-            try:
-                daemon = Daemon(process.pid, port)
-                while True:
-                    try:
-                        daemon.ask("GET", "/-/ready")
-                        break
-                    except (OSError, http.client.HTTPException):
-                        if process.poll() is not None:
-                            sys.exit(f"{binary} did not start")
-                        daemon.connection.close()
-                        time.sleep(0.02)
-                yield daemon
-            finally:
-                process.kill()
+def started(binary: str) -> Iterator[Client]:
+    with tempfile.TemporaryDirectory() as folder:
+        daemon = Daemon(binary, Path(folder), log=Path(os.devnull))
+        with daemon.configure(listen={"dns": "127.0.0.1:0"}).start():
+            yield Client(daemon)
 
 
-def checks_in_one_registration(daemon: Daemon, n: int) -> None:
+def checks_in_one_registration(client: Client, n: int) -> None:
     for ttl in ["1h", "2h"]:
-        daemon.put("agent/service/register", {"Name": "web", "Checks": [{"TTL": ttl}] * n})
+        client.put("agent/service/register", {"Name": "web", "Checks": [{"TTL": ttl}] * n})
     for path in ["agent/checks", "health/service/web", "agent/health/service/name/web?format=text"]:
-        daemon.connection.request("GET", f"/v1/{path}")
-        daemon.connection.getresponse().read()
-    daemon.put("agent/service/deregister/web")
+        client.connection.request("GET", f"/v1/{path}")
+        client.connection.getresponse().read()
+    client.put("agent/service/deregister/web")
 
 
-def one_by_one(daemon: Daemon, n: int, service: str) -> None:
+def one_by_one(client: Client, n: int, service: str) -> None:
     ids = [f"check-{i}" for i in range(n - 1)]
     for check in ids:
-        daemon.put("agent/check/register", {"Name": check, "ServiceID": service, "TTL": "1h"})
+        client.put("agent/check/register", {"Name": check, "ServiceID": service, "TTL": "1h"})
     for verb in ["pass", "deregister"]:
         for check in ids:
-            daemon.put(f"agent/check/{verb}/{check}")
+            client.put(f"agent/check/{verb}/{check}")
 
 
-def instance_checks_one_by_one(daemon: Daemon, n: int) -> None:
-    daemon.put("agent/service/register", {"Name": "web", "Tags": TAGS})
-    one_by_one(daemon, n, "web")
+def instance_checks_one_by_one(client: Client, n: int) -> None:
+    client.put("agent/service/register", {"Name": "web", "Tags": TAGS})
+    one_by_one(client, n, "web")
 
 
-def node_checks_one_by_one(daemon: Daemon, n: int) -> None:
-    one_by_one(daemon, n, "")
+def node_checks_one_by_one(client: Client, n: int) -> None:
+    one_by_one(client, n, "")
 
 
-def node_checks_over_many_services(daemon: Daemon, n: int) -> None:
+def node_checks_over_many_services(client: Client, n: int) -> None:
     for i in range(n):
-        daemon.catalog(Service={"Service": f"service-{i}"})
-    daemon.catalog(Checks=[{"Name": f"check-{i}"} for i in range(n)])
-    daemon.ask("GET", "/v1/health/node/other")
-    daemon.put("catalog/deregister", {"Node": "other"})
+        client.catalog(Service={"Service": f"service-{i}"})
+    client.catalog(Checks=[{"Name": f"check-{i}"} for i in range(n)])
+    client.ask("GET", "/v1/health/node/other")
+    client.put("catalog/deregister", {"Node": "other"})
 
 
-def node_checks_over_many_instances(daemon: Daemon, n: int) -> None:
+def node_checks_over_many_instances(client: Client, n: int) -> None:
     for i in range(n):
-        daemon.catalog(Service={"ID": f"web-{i}", "Service": "web", "Tags": [f"tag-{i}"]})
+        client.catalog(Service={"ID": f"web-{i}", "Service": "web", "Tags": [f"tag-{i}"]})
     for i in range(n):
-        daemon.catalog(Check={"Name": f"check-{i}"})
+        client.catalog(Check={"Name": f"check-{i}"})
     for query in ["passing", "tag=tag-7"]:
-        daemon.ask("GET", f"/v1/health/service/web?{query}")
+        client.ask("GET", f"/v1/health/service/web?{query}")
 
 
-def instances_with_aliases(daemon: Daemon, n: int) -> None:
+def instances_with_aliases(client: Client, n: int) -> None:
     for i in range(n):
         checks = [{"TTL": "1h", "Status": "passing"}, {"AliasService": f"web-{i // 2}"}]
-        daemon.put("agent/service/register", {"ID": f"web-{i}", "Name": "web", "Checks": checks})
+        client.put("agent/service/register", {"ID": f"web-{i}", "Name": "web", "Checks": checks})
 
 
-def health_of_each_instance(daemon: Daemon, n: int) -> None:
+def health_of_each_instance(client: Client, n: int) -> None:
     for i in range(n):
-        daemon.put("agent/service/register", {"ID": f"web-{i}", "Name": "web", "Tags": TAGS})
+        client.put("agent/service/register", {"ID": f"web-{i}", "Name": "web", "Tags": TAGS})
     for i in range(n):
-        daemon.ask("GET", f"/v1/agent/health/service/id/web-{i}")
+        client.ask("GET", f"/v1/agent/health/service/id/web-{i}")
 
 
-def nodes_with_sessions(daemon: Daemon, n: int) -> None:
+def nodes_with_sessions(client: Client, n: int) -> None:
     for i in range(n):
         check = {"Name": "alive", "Status": "passing"}
-        daemon.catalog(f"node-{i}", ID=str(uuid.uuid4()), Check=check)
-        session = daemon.put("session/create", {"Node": f"node-{i}", "NodeChecks": ["alive"]})
-        daemon.ask("GET", f"/v1/session/info/{json.loads(session)['ID']}")
+        client.catalog(f"node-{i}", ID=str(uuid.uuid4()), Check=check)
+        session = client.put("session/create", {"Node": f"node-{i}", "NodeChecks": ["alive"]})
+        client.ask("GET", f"/v1/session/info/{json.loads(session)['ID']}")
     for i in range(n):
-        daemon.put("catalog/deregister", {"Node": f"node-{i}"})
+        client.put("catalog/deregister", {"Node": f"node-{i}"})
 
 
-WORKLOADS: list[Callable[[Daemon, int], None]] = [
+WORKLOADS: list[Callable[[Client, int], None]] = [
     checks_in_one_registration,
     instance_checks_one_by_one,
     node_checks_one_by_one,
@@ -155,14 +142,14 @@ WORKLOADS: list[Callable[[Daemon, int], None]] = [
 ]
 
 
-def cost(binary: str, workload: Callable[[Daemon, int], None], n: int) -> tuple[float, float]:
+def cost(binary: str, workload: Callable[[Client, int], None], n: int) -> tuple[float, float]:
     """The daemon's CPU time in milliseconds, and the growth of its peak memory in MiB."""
-    with started(binary) as daemon:
-        cpu, memory = daemon.cpu_ms(), daemon.peak_mib()
-        workload(daemon, n)
+    with started(binary) as client:
+        cpu, memory = client.cpu_ms(), client.peak_mib()
+        workload(client, n)
         # Some of the work follows the last response.
         time.sleep(0.2)
-        return daemon.cpu_ms() - cpu, daemon.peak_mib() - memory
+        return client.cpu_ms() - cpu, client.peak_mib() - memory
 
 
 def main() -> int:

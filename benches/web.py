@@ -11,7 +11,6 @@ request, which makes one incident of them all.
 import argparse
 import http.client
 import json
-import socket
 import statistics
 import subprocess
 import sys
@@ -19,8 +18,9 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
+
+from harness import Daemon, free_port, wait
 
 MEMORY_GOAL = 0.1
 
@@ -37,38 +37,18 @@ HISTORIES = 10_000
 CASES = {"no outage": 1, "an outage a week": 9, "the most that is kept": 95}
 
 
-@dataclass
-class Daemon:
-    pid: int
-    port: int
-
-    def get(self, path: str) -> bytes:
-        connection = http.client.HTTPConnection("127.0.0.1", self.port)
-        try:
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            if answer.status != 200:
-                raise ConnectionError(f"{path}: {answer.status}")
-            return answer.read()
-        finally:
-            connection.close()
-
-    def cpu_seconds(self) -> float:
-        """Reads the CPU clock of the process, whose id is that of clock_getcpuclockid(3)."""
-        return time.clock_gettime(~self.pid << 3 | 2)
-
-    def memory(self) -> int:
-        """Anonymous resident bytes, once the allocator has returned what is free."""
-        for _ in range(6):
-            time.sleep(0.5)
-            self.get("/-/ready")
-        status = Path(f"/proc/{self.pid}/status").read_text()
-        return int(status.split("RssAnon:")[1].split()[0]) * 1024
+def cpu_seconds(daemon: Daemon) -> float:
+    """Reads the CPU clock of the process, whose id is that of clock_getcpuclockid(3)."""
+    return time.clock_gettime(~daemon.process.pid << 3 | 2)
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
+def memory(daemon: Daemon) -> int:
+    """Anonymous resident bytes, once the allocator has returned what is free."""
+    for _ in range(6):
+        time.sleep(0.5)
+        daemon.ask("GET", "/-/ready")
+    status = Path(f"/proc/{daemon.process.pid}/status").read_text()
+    return int(status.split("RssAnon:")[1].split()[0]) * 1024
 
 
 def fleet(services: int, each: int) -> list[object]:
@@ -97,24 +77,12 @@ def history(points: int) -> str:
 @contextmanager
 def running(binary: str, services: list[object], saved: str | None = None) -> Iterator[Daemon]:
     with tempfile.TemporaryDirectory() as folder:
-        port, config = free_port(), Path(folder, "rollcall.yml")
-        listen = {"http": f"127.0.0.1:{port}", "grpc": "127.0.0.1:0", "dns": "off"}
-        settings = {"data_dir": folder, "listen": listen, "log": {"filter": "error"}}
-        config.write_text(json.dumps(settings | {"services": services}))
+        daemon = Daemon(binary, Path(folder), patience=PATIENCE)
+        daemon.configure(data_dir=folder, log={"filter": "error"}, services=services)
         if saved:
             Path(folder, "availability.json").write_text(saved)
-        with subprocess.Popen([binary, "run", "--config", config]) as process:
-            try:
-                daemon = Daemon(process.pid, port)
-                while process.poll() is None:
-                    try:
-                        daemon.get("/-/ready")
-                        break
-                    except ConnectionError:
-                        time.sleep(0.1)
-                yield daemon
-            finally:
-                process.kill()
+        with daemon.start():
+            yield daemon
 
 
 def fail_one_of_each(daemon: Daemon, services: int) -> None:
@@ -126,28 +94,27 @@ def fail_one_of_each(daemon: Daemon, services: int) -> None:
             sys.exit(f"cannot have a check probed: {answer.read()!r}")
         answer.read()
     connection.close()
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        incidents = json.loads(daemon.get("/v1/rollcall/incidents?open&limit=1000"))["incidents"]
-        if sum(len(it["services"]) + it["more_services"] for it in incidents) == services:
-            return
-        time.sleep(2)
-    sys.exit("not all failures have become part of an incident")
+
+    def in_incidents() -> int:
+        incidents = daemon.call("GET", "/v1/rollcall/incidents?open&limit=1000").json()["incidents"]
+        return sum(len(it["services"]) + it["more_services"] for it in incidents)
+
+    wait("the failures that are part of an incident", in_incidents, PATIENCE, wanted=services, pause=2)
 
 
 def cost(daemon: Daemon, work: Callable[[], object]) -> tuple[float, float]:
     """The daemon's CPU time and the elapsed time, in milliseconds."""
-    cpu, began = daemon.cpu_seconds(), time.monotonic()
+    cpu, began = cpu_seconds(daemon), time.monotonic()
     work()
-    return (daemon.cpu_seconds() - cpu) * 1000, (time.monotonic() - began) * 1000
+    return (cpu_seconds(daemon) - cpu) * 1000, (time.monotonic() - began) * 1000
 
 
 def compare(binary: str, daemon: Daemon, rounds: int) -> bool:
-    ls = [binary, "ls", "--http-addr", f"127.0.0.1:{daemon.port}"]
+    ls = [binary, "ls", "--http-addr", daemon.address]
     arms: dict[str, Callable[[], object]] = {
         "`rollcall ls`": lambda: subprocess.run(ls, check=True, stdout=subprocess.DEVNULL),
-        "overview": lambda: daemon.get("/ui/"),
-        "overview, searching": lambda: daemon.get("/ui/?q=service-77-"),
+        "overview": lambda: daemon.ask("GET", "/ui/"),
+        "overview, searching": lambda: daemon.ask("GET", "/ui/?q=service-77-"),
     }
     runs = [[cost(daemon, work) for work in arms.values()] for _ in range(rounds)]
     cpu, elapsed = (
@@ -177,18 +144,18 @@ def main() -> int:
         return 0 if is_met else 1
 
     with running(args.binary, []) as daemon:
-        empty = daemon.memory()
+        empty = memory(daemon)
     with running(args.binary, fleet(services, 1)) as daemon:
-        per_service = {1: (daemon.memory() - empty) / services}
+        per_service = {1: (memory(daemon) - empty) / services}
     with running(args.binary, fleet(services, 10)) as daemon:
-        per_service[10] = (daemon.memory() - empty) / services
+        per_service[10] = (memory(daemon) - empty) / services
 
     # Availability cannot be turned off, so it is measured in a daemon that has nothing else.
     heads = [f"of {size / each:.0f} B per check, {each} per service" for each, size in per_service.items()]
     print(f"\n| availability with | per service | {' | '.join(heads)} |\n|---|---|---|---|")
     for case, points in CASES.items():
         with running(args.binary, [], history(points)) as daemon:
-            own = (daemon.memory() - empty) / HISTORIES
+            own = (memory(daemon) - empty) / HISTORIES
         shares = [own / (size - own if points == 1 else size) for size in per_service.values()]
         print(f"| {case} | {own:.0f} B | {' | '.join(f'{share:.1%}' for share in shares)} |")
         is_met &= points == max(CASES.values()) or max(shares) <= MEMORY_GOAL
