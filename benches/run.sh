@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Measures a binary for docs/reference/performance.md, beside HAProxy, blackbox_exporter and etcd. Installs those
-# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about an hour
+# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about 80 minutes
 # after the build. Goes on after a part that fails or misses a bound.
 #
 #   benches/run.sh BINARY [PART...]
 #
-# Parts: probes million detection registry cluster kubernetes scale blackbox outage
+# Parts: probes million detection registry cluster kubernetes scale blackbox outage soak
 set -euo pipefail
 
 if [[ ! -f ${1-} || ! -x $1 ]]; then
@@ -15,7 +15,7 @@ fi
 ROLLCALL_MEASURED=$(readlink -f "$1")
 export ROLLCALL_MEASURED
 shift
-(($#)) || set -- probes million detection registry cluster kubernetes scale blackbox outage
+(($#)) || set -- probes million detection registry cluster kubernetes scale blackbox outage soak
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source tests/debian.sh
@@ -58,6 +58,7 @@ for part; do
         scale) run benches/scale.sh "$ROLLCALL_MEASURED" ;;
         blackbox) run benches/blackbox.py "$ROLLCALL_MEASURED" ;;
         outage) run benches/outage.py "$ROLLCALL_MEASURED" ;;
+        soak) run benches/soak.py "$ROLLCALL_MEASURED" ;;
         *) echo "$0: there is no part $part" >&2 && exit 2 ;;
     esac
 done
