@@ -119,9 +119,8 @@ impl<'a> Outages<'a> {
         let (condition, leading) = leading(&concerned);
         // A service may have been degraded for weeks before it went down. But one that errs is down for a moment
         // whenever all its instances are critical by chance, and its degradation does not begin anew for that.
-        let start = |outage: &&Outage| match condition {
-            Condition::Down => outage.changed,
-            _ => outage.began,
+        let start = |outage: &&Outage| {
+            if condition == Condition::Down { outage.changed } else { outage.began }
         };
         let since = leading.iter().filter(|outage| outage.ended.is_none()).map(start).min();
         let services = distinct(concerned.iter().map(|it| &it.service));
