@@ -21,15 +21,16 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The stages of a phase run side by side, and the phases one after the other. No stage of the default
 # has a bound on real time. Some of the long pieces have, and their phases leave two cores room for it.
 # `drill-smoke` is among the stages that compute, because it waits for five minutes and needs little CPU.
+# `rules` only computes, and takes the CPU time that the real programs leave.
 # `live-smoke` runs alone, because it asserts that no alert is about its daemon, which must not be short of CPU.
 table() {
     cat <<'END'
 default       1 unit            build  unit tests
 default       1 integration     build  the real binary
-default       1 rules           -      rules, runbooks and routing, by promtool and amtool
 default       1 dashboards      -      dashboards
 default       1 runner          -      tests/run.sh and its installer
 default       1 drill-smoke     build  a few outages, through Prometheus, Alertmanager and a chat
+default       2 rules           -      rules, runbooks and routing, by promtool and amtool
 default       2 control-plane   build  the chart, and an agent and a hub on a real API server
 default       2 etcd-smoke      build  etcd as the store, and a takeover
 default       2 consul-smoke    build  a real Consul, and py-consul
