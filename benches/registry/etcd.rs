@@ -15,12 +15,12 @@ use crate::Failure;
 pub(crate) struct Connection {
     sender: http2::SendRequest<Full<Bytes>>,
     authority: SocketAddr,
-    connection: JoinHandle<()>,
+    driver: JoinHandle<()>,
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.connection.abort();
+        self.driver.abort();
     }
 }
 
@@ -56,8 +56,8 @@ impl Connection {
         let (sender, connection) =
             http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
         #[expect(clippy::disallowed_methods, reason = "nothing supervises tasks of a benchmark")]
-        let connection = tokio::spawn(async move { drop(connection.await) });
-        Ok(Self { sender, authority: address, connection })
+        let driver = tokio::spawn(async move { drop(connection.await) });
+        Ok(Self { sender, authority: address, driver })
     }
 
     pub(crate) async fn put(&mut self, message: Bytes) -> Result<(), Failure> {
