@@ -219,6 +219,8 @@ impl Daemon {
         let stops = Stops::default();
         let mut tasks = Tasks::default();
         let (mut core, commands) = Core::new(&config, store).await?;
+        // The sampler starts before the configured instances are scheduled, and must not take them for new ones.
+        let unread_configuration = core.unread_sources.token();
         services::start(&core, &config, &stops.listening, &mut tasks).await;
         sinks::start(&mut core, &config, &reloader, &stops.listening, &mut tasks).await?;
 
@@ -261,6 +263,7 @@ impl Daemon {
         let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
+        drop(unread_configuration);
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
         tasks.spawn_until(&end(), "reloader", reloader.run(core.reloaded(), requests, hang_up));
         cluster::introduce(&core).await;

@@ -11,11 +11,14 @@ use tracing::warn;
 mod comparison;
 mod pass;
 
-use rollcall_judge::incident::{History, Millis, Sample};
+use rollcall_judge::{
+    incident::{History, Millis, Sample},
+    page::timing::has_passed,
+};
 
-use self::pass::{Counted, Pass};
+use self::pass::{Counted, Pass, millis};
 use super::{
-    Sampled,
+    STARTUP, Sampled,
     newcomers::Roster,
     population::{Population, Subject},
 };
@@ -42,6 +45,8 @@ pub(super) struct Sampler {
     /// Whether the roster had all instances, so that any other is new.
     is_roster_complete: bool,
     first_sampled: Option<Millis>,
+    /// Whether the last sample may have lacked the instances of a source.
+    was_incomplete: bool,
     /// The services with a [`NOTIFY_AFTER`] that cannot be used, so that each is logged only once.
     misconfigured: BTreeSet<ArcStr>,
 }
@@ -85,9 +90,22 @@ impl Sampler {
         let is_roster_complete = !after.roster.is_empty() && !population.is_stale();
         let first_sampled = self.first_sampled.unwrap_or(context.now).min(context.now);
         sample.surroundings.started = first_sampled;
-        *self = Self { is_roster_complete, first_sampled: Some(first_sampled), ..after };
+        let was_incomplete = sample.is_incomplete;
+        *self = Self {
+            is_roster_complete,
+            first_sampled: Some(first_sampled),
+            was_incomplete,
+            ..after
+        };
         comparison::add(population, &mut sample, serving_wholes);
         Snapshot { services, sample, profiles }
+    }
+
+    /// Whether the next sample may be the first to have some of the instances that the daemon has started with. A
+    /// source that is never read must not make that last.
+    fn awaits_initial_instances(&self, now: Millis) -> bool {
+        let is_early = |first| !has_passed(first, millis(STARTUP), now);
+        self.first_sampled.is_none_or(|first| self.was_incomplete && is_early(first))
     }
 }
 

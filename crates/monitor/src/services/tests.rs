@@ -26,6 +26,8 @@ const MOMENT: Duration = Duration::from_millis(1);
 #[derive(Default)]
 struct Single {
     meta: Pairs,
+    /// Whether it is another instance, which has never passed.
+    is_new: bool,
     fails: AtomicBool,
     is_changed: AtomicBool,
     is_stale: AtomicBool,
@@ -74,7 +76,11 @@ impl Subject for Single {
     }
 
     fn key(&self) -> u64 {
-        1
+        1 + u64::from(self.is_new)
+    }
+
+    fn has_passed(&self) -> Option<bool> {
+        self.is_new.then_some(false)
     }
 
     fn meta(&self) -> &Pairs {
@@ -261,5 +267,46 @@ fn an_unknown_dependency_is_no_problem_for_who_sees_only_some_services() {
         Services::default().sample(&single, &incidents, false, &metrics);
         let found: Vec<_> = incidents.present().problems.iter().map(Problem::kind).collect();
         assert_eq!((&found[..], metrics.unknown.get()), (kinds, unknown));
+    }
+}
+
+/// A daemon's first run. Once its source is read, `web` has an instance that has never passed, and one that serves.
+#[derive(Default)]
+struct FirstRun {
+    is_read: AtomicBool,
+}
+
+impl Population for FirstRun {
+    fn each(&self, look: &mut dyn FnMut(&dyn Subject)) {
+        if self.is_read.load(SeqCst) {
+            look(&Single::default());
+            look(&Single { is_new: true, fails: true.into(), ..Single::default() });
+        }
+    }
+
+    fn has_changed(&self) -> bool {
+        true
+    }
+
+    fn is_incomplete(&self) -> bool {
+        !self.is_read.load(SeqCst)
+    }
+
+    fn is_first_run(&self) -> bool {
+        true
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_the_first_run_is_configured_with_counts_at_once_although_a_sample_came_before() {
+    let _clock = clock::played::begin(Timestamp::from_seconds(1_795_183_200));
+    for (read_after, open) in [(Duration::from_secs(1), 1), (STARTUP, 0)] {
+        let (services, incidents) = (Services::default(), Incidents::default());
+        let (population, metrics) = (FirstRun::default(), Daemon::new().incidents);
+        services.sample(&population, &incidents, false, &metrics);
+        advance(read_after).await;
+        population.is_read.store(true, SeqCst);
+        services.sample(&population, &incidents, false, &metrics);
+        assert_eq!(metrics.open.get(), open, "{read_after:?}");
     }
 }

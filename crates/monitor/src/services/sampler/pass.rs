@@ -101,7 +101,7 @@ impl<'a> Pass<'a> {
             context,
             before,
             failing: context.history.failing(),
-            is_initial: before.first_sampled.is_none() && population.is_first_run(),
+            is_initial: before.awaits_initial_instances(context.now) && population.is_first_run(),
             after: Sampler::default(),
             services: Sampled::default(),
             sample: Sample::default(),
@@ -349,6 +349,6 @@ fn is_new(subject: &dyn Subject, was_roster_complete: bool, outage_pages: Option
     subject.has_passed().map_or(was_roster_complete, |has_passed| !has_passed)
 }
 
-fn millis(time: Duration) -> Millis {
+pub(super) fn millis(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
