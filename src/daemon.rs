@@ -263,8 +263,8 @@ impl Daemon {
         let latency = latency::run(Arc::clone(&core.check_table), config.data_dir.clone(), end());
         tasks.spawn("latency", latency);
         reloader.begin(&core.reloaded(), config).await;
-        drop(unread_configuration);
         Box::pin(reloader.start_remote(&core, &end(), &mut tasks)).await;
+        drop(unread_configuration);
         tasks.spawn_until(&end(), "reloader", reloader.run(core.reloaded(), requests, hang_up));
         cluster::introduce(&core).await;
         sources.await_lists(&mut tasks);

@@ -85,7 +85,8 @@ pub struct Feed {
 #[derive(Debug)]
 pub struct Registered {
     pub rows: Vec<Service>,
-    /// Held while they are not probed and not known to be gone, so that their alerts go on.
+    /// Held while they are not probed and not known to be gone, so that their alerts go on. If there are none, it is
+    /// held until the first attempt to read, so that a first run does not take the listed instances for new ones.
     pub unknown: TaskTrackerToken,
 }
 
@@ -119,7 +120,7 @@ impl Feed {
                 (is_due, is_new) = (!apply_all(changes, &mut differ, &apply).await, false);
                 source.applied(!is_due);
                 drop(unknown.take_if(|_| !is_partial));
-                self.listed.send_replace(true);
+                self.mark_listed();
             }
             // A share of contents that are not known would be empty, and remove all.
             let can_share = *self.listed.borrow() && (unknown.is_none() || is_partial);
@@ -145,13 +146,18 @@ impl Feed {
     }
 
     /// Counts an attempt to read. After a failure, readiness waits only for instances that are due.
-    fn report(&self, problem: Option<String>, is_due: bool, refreshes: Option<&mut Refreshes>) {
+    fn report(&mut self, problem: Option<String>, is_due: bool, refreshes: Option<&mut Refreshes>) {
         if problem.is_some() && !is_due {
-            self.listed.send_replace(true);
+            self.mark_listed();
         }
         if let Some(refreshes) = refreshes {
             refreshes.report(problem);
         }
+    }
+
+    fn mark_listed(&mut self) {
+        self.registered = None;
+        self.listed.send_replace(true);
     }
 
     fn share(&mut self, mut all: Vec<Discovered>) -> Vec<Discovered> {
@@ -168,7 +174,7 @@ impl Feed {
         source: &S,
         copy: Option<S::Contents>,
     ) -> (Option<S::Contents>, Option<TaskTrackerToken>) {
-        match self.registered.take().filter(|registered| !registered.rows.is_empty()) {
+        match self.registered.take_if(|registered| !registered.rows.is_empty()) {
             Some(Registered { rows, unknown }) => {
                 (copy.or_else(|| source.recover(&rows)), Some(unknown))
             }
@@ -345,6 +351,20 @@ mod tests {
         rig.list.send(Ok(Vec::new())).unwrap();
         sleep(RETRY).await;
         assert!(rig.changes.len() == 1 && unknown.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_source_is_awaited_until_the_first_attempt_to_read_it() {
+        for reading in [Ok(vec!["a".into()]), Err("down".into())] {
+            let unknown = tokio_util::task::TaskTracker::new();
+            let registered = Some(Registered { rows: Vec::new(), unknown: unknown.token() });
+            let rig = start(Feed { registered, ..Feed::new(ID) });
+            sleep(RETRY).await;
+            assert!(!unknown.is_empty());
+            rig.list.send(reading).unwrap();
+            sleep(RETRY).await;
+            assert!(unknown.is_empty());
+        }
     }
 
     #[tokio::test(start_paused = true)]
