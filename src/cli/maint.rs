@@ -98,7 +98,9 @@ pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Resul
         Command::Off { target } => Change { target, enable: false, reason: None, time: None },
         Command::Ls { client, json } => return list(&client, json, out).await,
     };
-    let was_muted = !change.enable && change.unmute(out).await?;
+    // A mute is kept in etcd, and an instance must be able to return to service while that is down.
+    let unmuted = if change.enable { Ok(false) } else { change.unmute(out).await };
+    let was_muted = matches!(unmuted, Ok(true));
     let name = change.name().unwrap_or(NODE);
     let changed = change.send(was_muted).await;
     let changed =
@@ -108,7 +110,7 @@ pub(super) async fn run(command: Command, out: &mut impl Write) -> anyhow::Resul
         let until = until.map(|end| format!(" until {end}")).unwrap_or_default();
         writeln!(out, "{}", printable::line(&format!("{name} is {state}{until}")))?;
     }
-    Ok(Exit::Ok)
+    unmuted.map(|_| Exit::Ok)
 }
 
 impl Change {
@@ -133,8 +135,8 @@ impl Change {
         let Some(name) = self.name() else { return Ok(false) };
         let path = format!("{}/{}", mutes::PATH, escape(name));
         let answer = self.target.client.call(&Call::delete(&path)).await?;
-        // The name may be an instance's, for which the caller has no right as a service's.
-        if answer.status.is_client_error() {
+        // The name may be an instance's, which need not be valid or permitted as a service's.
+        if answer.status.is_client_error() && answer.status != StatusCode::TOO_MANY_REQUESTS {
             return Ok(false);
         }
         answer.success().with_context(|| format!("cannot end the mute of {name}"))?;
@@ -263,6 +265,15 @@ mod tests {
         let (exit, out, asked) = testing::run(&["maint", "off", "web"], &elsewhere).await;
         assert_eq!((exit, &*out), (Ok(Exit::Ok), "web is no longer muted\n"));
         assert_eq!(asked[0], "DELETE /v1/rollcall/mutes/web");
+    }
+
+    #[tokio::test]
+    async fn a_mute_that_cannot_be_ended_is_an_error_but_the_maintenance_ends() {
+        for status in [429, 503] {
+            let (exit, out, _) =
+                testing::run(&["maint", "off", "web"], &[(status, ""), (200, "")]).await;
+            assert_eq!((exit.is_err(), &*out), (true, "web is in service\n"));
+        }
     }
 
     #[tokio::test]
