@@ -164,20 +164,27 @@ threads=$(($(nproc) + 2))
 # unit_tests CRATE OPTION...: runs those of a crate in crates/.
 unit_tests() { step isolated --strict "$(test_program "crates/$1/src/lib.rs")" "${@:2}"; }
 
-# unit_tests_but TEST...: runs those of all crates but these, whose names begin with a crate in crates/.
+# unit_tests_of SOURCE TEST...: runs those of one program but these, whose names begin with a crate in crates/.
+# Two can run at once: it writes whole lines, and does not ignore SIGINT as a background job would.
+unit_tests_of() {
+    local crate=${1#crates/} name skips=()
+    for name in "${@:2}"; do
+        [[ $name != "${crate%%/*}"::* ]] || skips+=("--skip=${name#*::}")
+    done
+    isolated --strict env --default-signal "$(test_program "$1")" --test-threads "$threads" "${skips[@]}" 2>&1 |
+        grep --text --line-buffered ''
+}
+
+# unit_tests_but TEST...: runs those of all crates but these. The last test of a crate leaves a core idle, so
+# the crate that takes longest runs beside the others.
 unit_tests_but() {
-    local source crate name skips
-    for crate in crates/*; do
-        crate=${crate#crates/} skips=()
-        [[ $crate != testing ]] || continue
-        for name; do
-            [[ $name != "$crate"::* ]] || skips+=("--skip=${name#*::}")
-        done
-        unit_tests "$crate" --test-threads "$threads" "${skips[@]}"
+    local source longest=crates/sink/src/lib.rs
+    unit_tests_of "$longest" "$@" &
+    local job=$!
+    for source in crates/*/src/lib.rs client/src/lib.rs src/main.rs src/lib.rs; do
+        [[ $source == "$longest" || $source == crates/testing/* ]] || step unit_tests_of "$source" "$@"
     done
-    for source in client/src/lib.rs src/main.rs src/lib.rs; do
-        step isolated --strict "$(test_program "$source")" --test-threads "$threads"
-    done
+    step wait "$job"
 }
 
 stage_unit() {
