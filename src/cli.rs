@@ -88,7 +88,7 @@ enum Command {
     ///
     /// Takes the options of `run`. Run it as the user that the daemon runs as.
     Doctor(doctor::Args),
-    /// Let the daemon read its configuration again, and show what has changed.
+    /// Let the daemon read its configuration again, and count the instances that have changed.
     Reload(reload::Args),
     /// Sign a remote configuration, or make a key for that.
     #[command(subcommand)]

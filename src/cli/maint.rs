@@ -187,9 +187,10 @@ async fn list(client: &Client, json: bool, out: &mut impl Write) -> anyhow::Resu
         return print_json(out, &report);
     }
     let Report { current, windows, mutes } = printable::strings(&report)?;
-    if current.is_empty() {
+    if current.is_empty() && mutes.is_empty() {
         writeln!(out, "nothing is in maintenance")?;
-    } else {
+    }
+    if !current.is_empty() {
         let row = |entry: Entry| {
             let instance = entry.instance.or_else(|| Some(NODE.to_owned()));
             // The reason that a window gives is its name.
