@@ -1,4 +1,4 @@
-# Builds a release for a tag such as v0.4.0, and publishes it; see docs/develop/release.md.
+# Builds a release for a tag such as v0.5.0, and publishes it; see docs/develop/release.md.
 name: release
 
 on:

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 data:
   rollcall.yml: |
     kubernetes:

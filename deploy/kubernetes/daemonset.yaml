@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
   annotations:
     # The hub does not judge the agents.
     rollcall.dev/probe: "false"
@@ -58,7 +58,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: rollcall
-          image: "rollcall:0.4.0"
+          image: "rollcall:0.5.0"
           imagePullPolicy: IfNotPresent
           command: [/rollcall]
           args:

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 data:
   rollcall.yml: |
     kubernetes:
@@ -43,7 +43,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall-hub
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
   annotations:
     # The hub does not judge itself.
     rollcall.dev/probe: "false"
@@ -94,7 +94,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: rollcall
-          image: "rollcall:0.4.0"
+          image: "rollcall:0.5.0"
           imagePullPolicy: IfNotPresent
           command: [/rollcall]
           args:

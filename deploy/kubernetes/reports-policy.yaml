@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -55,7 +55,7 @@ metadata:
   labels:
     app.kubernetes.io/name: rollcall
     app.kubernetes.io/instance: "rollcall"
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 spec:
   policyName: rollcall-reports.rollcall
   validationActions: [Deny]
