@@ -110,9 +110,10 @@ class Node:
 S, V, M, T = "scalar", "instant vector", "range vector", "string"
 
 # name: (result, required arguments, optional arguments); "..." repeats the last one.
+# The dashboards work from Prometheus 2.33 on, which has no functions for native histograms alone.
 FUNCTIONS = {
     "absent": (V, [V], []), "pi": (S, [], []), "scalar": (S, [V], []), "time": (S, [], []), "vector": (V, [S], []),
-    "histogram_quantile": (V, [S, V], []), "histogram_fraction": (V, [S, S, V], []),
+    "histogram_quantile": (V, [S, V], []),
     "predict_linear": (V, [M, S], []), "quantile_over_time": (V, [S, M], []), "round": (V, [V], [S]),
     "clamp": (V, [V, S, S], []), "clamp_min": (V, [V, S], []), "clamp_max": (V, [V, S], []),
     "label_replace": (V, [V, T, T, T, T], []), "label_join": (V, [V, T, T], ["..."]),
@@ -121,7 +122,7 @@ FUNCTIONS.update({name: (V, [M], []) for name in (
     "absent_over_time avg_over_time changes count_over_time delta deriv idelta increase irate last_over_time "
     "max_over_time min_over_time present_over_time rate resets stddev_over_time stdvar_over_time sum_over_time").split()})
 FUNCTIONS.update({name: (V, [V], []) for name in (
-    "abs ceil exp floor ln log2 log10 sgn sort sort_desc sqrt timestamp histogram_count histogram_sum "
+    "abs ceil exp floor ln log2 log10 sgn sort sort_desc sqrt timestamp "
     "acos acosh asin asinh atan atanh cos cosh deg rad sin sinh tan tanh").split()})
 FUNCTIONS.update({name: (V, [], [V]) for name in (
     "day_of_month day_of_week day_of_year days_in_month hour minute month year").split()})
