@@ -446,9 +446,12 @@ stage_upgrade-cluster() {
 # PACKAGE_BINARY names a static binary to use instead of building one.
 stage_release-files() { PROFILE=fast tests/package/run.sh ${PACKAGE_BINARY:+"$PACKAGE_BINARY"}; }
 
-# With the optimised build of `release-files`, which is made here if that stage has not run.
+# With the optimised build of `release-files`, which is made here if that stage has not run. With another
+# revision than there, Cargo would compile it again.
 stage_cost() {
     local optimised
+    ROLLCALL_REVISION=$(git rev-parse HEAD)
+    export ROLLCALL_REVISION
     optimised=${PACKAGE_BINARY:-$(release/compile.sh "$(uname -m)-unknown-linux-musl" fast)}
     tests/cost.sh "$optimised"
 }
