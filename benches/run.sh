@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures a binary for docs/reference/performance.md, beside HAProxy, blackbox_exporter and etcd. Installs those
-# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about 80 minutes
+# from Debian's packages if they are missing. Needs two idle CPUs and root, and takes about 100 minutes
 # after the build. Goes on after a part that fails or misses a bound.
 #
 #   benches/run.sh BINARY [PART...]

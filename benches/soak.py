@@ -3,9 +3,11 @@
 
     benches/soak.py BINARY [--weeks N] [--day SECONDS]
 
-Plays the events of each day in half a minute, so the six weeks take 21 minutes. It fails if the last
-half of them has added more than a twentieth to the daemon's anonymous memory. The clock is real, so
-nothing that the daemon keeps for days expires meanwhile.
+Plays the events of each day in ten seconds, so the 36 weeks take 42 minutes. It fails if the last
+half of them has added more than a twentieth to the daemon's anonymous memory. It needs an optimised build.
+
+The clock is real, so nothing that the daemon keeps for days expires meanwhile. The first half has enough events
+to reach the limits instead: those for the ends of alerts, and for the history of services that are gone.
 """
 
 import argparse
@@ -25,10 +27,10 @@ from harness import Daemon, Program, StandIn, accept, free_port
 SERVICES, INSTANCES = 100, 3
 
 # Each of these happens so many times a day. A release replaces all instances of a service.
-RELEASES, PREVIEWS, RELOADS, OUTAGES, VISITS = 2 * SERVICES, 10, 24, 10, 30
+RELEASES, PREVIEWS, RELOADS, OUTAGES, VISITS = 2 * SERVICES, 100, 24, 10, 30
 
 # An outage lasts for this share of a day, and so does a preview.
-LIFETIME = 0.3
+LIFETIME = 0.4
 
 MOST_GROWTH = 1.05
 
@@ -75,7 +77,7 @@ class Fleet:
     def release(self, service: str) -> None:
         self.serial += 1
         ids = [f"{service}-{self.serial}-{n}" for n in range(INSTANCES)]
-        check = {"HTTP": f"http://127.0.0.1:{self.target}/{service}", "Interval": "2s"}
+        check = {"HTTP": f"http://127.0.0.1:{self.target}/{service}", "Interval": "1s"}
         for instance in ids:
             definition = {"Name": service, "ID": instance, "Meta": {"version": str(self.serial)}, "Check": check}
             self.daemon.ask("PUT", "/v1/agent/service/register", definition)
@@ -122,8 +124,8 @@ class Fleet:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
-    parser.add_argument("--weeks", type=int, default=6)
-    parser.add_argument("--day", type=float, default=30, metavar="SECONDS")
+    parser.add_argument("--weeks", type=int, default=36)
+    parser.add_argument("--day", type=float, default=10, metavar="SECONDS")
     args = parser.parse_args()
     if args.weeks < 2:
         parser.error("it takes two weeks to compare")
