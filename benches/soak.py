@@ -7,7 +7,7 @@ Plays the events of each day in ten seconds, so the 36 weeks take 42 minutes. It
 half of them has added more than a twentieth to the daemon's anonymous memory. It needs an optimised build.
 
 The clock is real, so nothing that the daemon keeps for days expires meanwhile. The first half has enough events
-to reach the limits instead: those for the ends of alerts, and for the history of services that are gone.
+to reach the limits instead: those for incidents, for the ends of alerts, and for the history of services that are gone.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from harness import Daemon, Program, StandIn, accept, free_port
 SERVICES, INSTANCES = 100, 3
 
 # Each of these happens so many times a day. A release replaces all instances of a service.
-RELEASES, PREVIEWS, RELOADS, OUTAGES, VISITS = 2 * SERVICES, 100, 24, 10, 30
+RELEASES, PREVIEWS, RELOADS, OUTAGES, VISITS = 2 * SERVICES, 300, 24, 40, 30
 
 # An outage lasts for this share of a day, and so does a preview.
 LIFETIME = 0.4
