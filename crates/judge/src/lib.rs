@@ -252,6 +252,7 @@ impl Machine {
     }
 
     /// Whether a result, the latest one, is in favour of the verdict.
+    #[inline]
     pub fn agrees(&self, thresholds: &Thresholds, outcome: Outcome) -> bool {
         let is_same = match (self.verdict, outcome) {
             (Verdict::Unknown, _)

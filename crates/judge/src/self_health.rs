@@ -243,6 +243,7 @@ impl SelfHealth {
     /// daemon is slow, the timeout is multiplied by the score plus one. The extended timeout must
     /// not delay the next run, and a slow daemon needs a margin, so it is limited to three quarters
     /// of `room`, unless the original timeout is longer.
+    #[inline]
     pub fn stretch(&self, timeout: Duration, room: Duration) -> Duration {
         let factor = self.shared.factor.load(Relaxed);
         timeout.saturating_mul(u32::from(factor)).min(timeout.max(room / 4 * 3))
@@ -259,6 +260,7 @@ impl SelfHealth {
     }
 
     /// Records the original outcome of a probe, before stalls or abstention change it.
+    #[inline]
     pub fn learnt(&self, outcome: Outcome) {
         self.shared.evidence.learnt(outcome);
     }

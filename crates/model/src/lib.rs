@@ -385,6 +385,7 @@ pub struct Observation {
 
 impl Observation {
     /// Creates an observation with only a start, a duration and an outcome.
+    #[inline]
     pub fn new(started: Timestamp, duration: Duration, outcome: Outcome) -> Self {
         Self {
             started,

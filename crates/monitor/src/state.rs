@@ -386,6 +386,7 @@ impl CheckState {
     }
 
     /// Records when the next probe is due, and why.
+    #[inline]
     pub fn plan(&self, next: Option<Timestamp>, turn: Turn) {
         let mut state = self.state();
         (state.next_run, state.next_turn) = (next.unwrap_or_default().into(), turn);

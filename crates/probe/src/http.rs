@@ -568,6 +568,7 @@ pub(super) async fn probe(
 }
 
 /// Checks whether a plain probe is allowed, and writes its request.
+#[inline]
 pub(super) fn begin(probe: &Probe, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
     announce(&probe.spec, instance, trace)?;
     write(probe, instance, trace);
@@ -583,6 +584,7 @@ pub(super) fn write(probe: &Probe, instance: &Endpoint, trace: &mut Trace) {
 }
 
 /// The result of a plain probe.
+#[inline]
 pub(super) fn conclude(
     probe: &Probe,
     received: Result<Received, Fault>,
@@ -602,6 +604,7 @@ pub(super) async fn follow(
 }
 
 /// Checks whether the request is allowed, and generates trace IDs if the check sends any.
+#[inline]
 fn announce(spec: &HttpSpec, instance: &Endpoint, trace: &mut Trace) -> Result<(), Fault> {
     let is_proper = spec.is_proper(&trace.gate.egress);
     is_proper.map_err(|improper| Fault::new(Reason::Denied, improper.to_string()))?;

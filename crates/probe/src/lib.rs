@@ -165,6 +165,7 @@ impl Target {
     }
 
     #[doc(hidden)]
+    #[inline]
     pub fn probe_type(&self) -> ProbeType {
         self.probe.probe_type()
     }

@@ -83,6 +83,7 @@ pub(super) enum Clue {
 }
 
 impl Trace {
+    #[inline]
     pub(super) fn new(timeout: Duration, gate: Arc<Gate>) -> Self {
         let started = Instant::now();
         Self {
@@ -151,11 +152,13 @@ impl Trace {
     }
 
     /// When the probe must have ended.
+    #[inline]
     pub(super) fn deadline(&self) -> Instant {
         self.started + self.timeout
     }
 
     /// Ends the current phase and begins the next one.
+    #[inline]
     pub(super) fn enter(&mut self, phase: Phase) {
         if phase == Phase::Exchange {
             self.received = false;
@@ -167,6 +170,7 @@ impl Trace {
     }
 
     /// Like [`Trace::enter`], for a probe that has no name to resolve, and spends no time on that.
+    #[inline]
     pub(super) fn enter_directly(&mut self, phase: Phase) {
         if self.phase == Phase::Resolve { self.phase = phase } else { self.enter(phase) }
     }

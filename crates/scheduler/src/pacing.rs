@@ -81,6 +81,7 @@ impl Pacing {
     }
 
     /// Processes a finished probe. Returns when to probe outside the grid, and why, if necessary.
+    #[inline]
     pub(super) fn after(
         &mut self,
         ended: &Ended<'_>,

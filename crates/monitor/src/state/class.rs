@@ -109,6 +109,7 @@ pub struct ClassTotals {
 
 impl ClassState {
     /// Records a finished probe.
+    #[inline]
     pub fn record(&self, observation: &Observation) {
         let took = nanos(observation.duration);
         self.buckets[BOUNDS_NANOS.partition_point(|bound| *bound < took)].fetch_add(1, Relaxed);

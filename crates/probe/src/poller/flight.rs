@@ -263,6 +263,7 @@ impl<T: Ticket> Flight<T> {
 }
 
 /// Sends the rest of a request; returns whether all of it is sent.
+#[inline]
 fn tell(socket: &TcpStream, request: &[u8], sent: &mut usize) -> io::Result<bool> {
     while *sent < request.len() {
         match send(socket, &request[*sent..], SendFlags::NOSIGNAL) {
@@ -278,6 +279,7 @@ fn tell(socket: &TcpStream, request: &[u8], sent: &mut usize) -> io::Result<bool
 /// Reads what has arrived of a response; returns the response once it is complete. Until then,
 /// reads everything that is available, because an end of the stream that has already been reported
 /// will not be reported again.
+#[inline]
 fn hear(
     socket: &TcpStream,
     (reader, mut tls): (&mut http::Reader, Option<&mut tls::OneShot>),
@@ -330,6 +332,7 @@ fn converse(
 
 /// Reads once into the trace's buffer. Returns how much was read and how much room there was;
 /// `None` if nothing has arrived.
+#[inline]
 fn receive(socket: &TcpStream, trace: &mut Trace) -> Result<Option<(usize, usize)>, Fault> {
     loop {
         trace.make_room();

@@ -44,6 +44,7 @@ impl Target {
 impl ConnectPlan {
     /// Whether its socket can be used again. The kernel does not forget that an IPv6 socket was
     /// connected to an IPv4 address.
+    #[inline]
     pub(super) fn is_usual(&self, trace: &Trace) -> bool {
         let is_mapped =
             matches!(self.address.ip(), IpAddr::V6(ip) if ip.to_ipv4_mapped().is_some());

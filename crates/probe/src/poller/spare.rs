@@ -117,11 +117,13 @@ impl Spares {
         Self { heir, permits, shared: Default::default(), reserved: Reserved::new() }
     }
 
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.shared.iter().map(Vec::len).sum::<usize>() + self.reserved.len()
     }
 
     /// Takes a socket for a connection to this address.
+    #[inline]
     pub(super) fn take(&mut self, address: SocketAddr) -> Option<Spare> {
         let shared = self.shared[usize::from(address.is_ipv6())].pop();
         shared.map(|(spare, _)| spare).or_else(|| self.reserved.take(address))
@@ -129,6 +131,7 @@ impl Spares {
 
     /// Ends the connection of a socket to `address`, which is probed at this `interval`, and keeps
     /// the socket if it is worth it. Returns whether it is kept.
+    #[inline]
     pub(super) fn put(
         &mut self,
         mut spare: Spare,

@@ -145,6 +145,7 @@ impl Flights {
     }
 
     /// Takes the probes that have finished.
+    #[inline]
     pub(super) fn take_landed(&mut self) -> Vec<Landing> {
         while let Some(landed) = self.tasks.try_join_next() {
             self.landed.extend(landed.ok());
@@ -171,6 +172,7 @@ impl Flights {
     }
 
     /// Keeps the memory of what [`Flights::take_landed`] has returned, unless that was a burst.
+    #[inline]
     pub(super) fn reuse(&mut self, mut landed: Vec<Landing>) {
         if landed.capacity() <= MAX_REUSED && self.landed.is_empty() {
             landed.clear();
