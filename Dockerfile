@@ -39,13 +39,15 @@ COPY --from=skeleton /src ./
 RUN cargo build --locked --package rollcall --profile "$PROFILE"
 
 # Cargo goes by modification times, and the empty crates above are younger than what is copied here.
+# release/compile.sh explains the levels of optimisation.
 ARG REVISION=unknown
 ENV ROLLCALL_REVISION=${REVISION}
 COPY proto proto
 COPY crates crates
 COPY src src
 RUN find src crates -name '*.rs' -exec touch {} + \
- && cargo build --locked --package rollcall --profile "$PROFILE" \
+ && cargo rustc --locked --package rollcall --profile "$PROFILE" \
+        --config 'profile.release.package.rollcall.opt-level="s"' --bin rollcall -- -C opt-level=3 \
  && directory="$PROFILE" \
  && if [ "$PROFILE" = dev ]; then directory=debug; fi \
  && mkdir -p /out/binary /out/volume/data \

@@ -27,6 +27,10 @@ work=$built/ordered
 inputs=$built/link-inputs.tar
 lld=$(rustc --print sysroot)/lib/rustlib/$(rustc --print host-tuple)/bin/gcc-ld/ld.lld
 selection=(--package rollcall --profile "$profile" --target "$target" --target-dir "${CARGO_TARGET_DIR:-target}")
+# The library `rollcall` is optimised for size. The binary is optimised for speed, since link-time optimisation
+# takes its level from there. A profile cannot tell the two apart. The Dockerfile has the same options.
+compile=(cargo rustc --locked "${selection[@]}" --config 'profile.release.package.rollcall.opt-level="s"'
+    --bin rollcall -- -C opt-level=3)
 
 # link NAME ARGUMENTS [OPTION...]: links the kept inputs into $work/NAME, by a response file.
 link() { (cd "$work/inputs" && "$lld" "@$2" "${@:3}" -o "$work/$1"); }
@@ -71,13 +75,12 @@ missing=$(
 if [[ $missing ]]; then
     say "the functions are NOT ORDERED, so the daemon will take about twice the memory. These are missing:"
     echo "  ${missing//$'\n'/$'\n'  }" >&2
-    cargo build --locked "${selection[@]}" >&2
+    "${compile[@]}" >&2
     echo "$built/rollcall"
     exit
 fi
 
-cargo rustc --locked "${selection[@]}" --bin rollcall -- \
-    -C link-arg=-fuse-ld=lld -C "link-arg=-B${lld%/*}" -C "link-arg=-Wl,--reproduce=$inputs" >&2
+"${compile[@]}" -C link-arg=-fuse-ld=lld -C "link-arg=-B${lld%/*}" -C "link-arg=-Wl,--reproduce=$inputs" >&2
 unpack_inputs
 options=()
 pack_relocations
