@@ -22,7 +22,8 @@ if ((0x$(sed -n 's/^CapEff:\s*//p' /proc/self/status) >> 12 & 1)); then SYSCALLS
 readonly SYSCALLS
 
 readonly program=$1
-readonly CHECKS=200 SELDOM=2000 OFTEN=200 SECONDS_EACH=15
+# Under callgrind the start takes several seconds. In a shorter run, its variation changes a count by hundreds.
+readonly CHECKS=200 SELDOM=2000 OFTEN=200 SECONDS_EACH=45
 readonly PORT=28571 API=28570
 work=$(mktemp -d)
 # The last of the CPUs that may be used.
