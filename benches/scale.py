@@ -210,6 +210,7 @@ class Benchmark:
         self.figures |= {
             "early_messages": sum(it["at"] < began for it in messages),
             "messages": sum(it["at"] >= began for it in messages),
+            "rings": sum(not it["title"].startswith("Update: ") for it in messages),
             "hub_writes": len(by_hub),
             "agent_writes": len(by_agents),
             "heartbeats": len(beats),

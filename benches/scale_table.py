@@ -69,6 +69,7 @@ def bounds(it: Figures) -> dict[str, bool]:
         "the rollout moves no Service": it["rollout_moves"] == 0,
         "no chat message before the loss": it["early_messages"] == 0,
         "one to six chat messages after it": 1 <= it["messages"] <= 6,
+        "all but the first of them are updates": it["rings"] == 1,
         "every verdict that is due, and no other": it["wrong_verdicts"] == 0,
         "verdicts at most 10 s late": lateness <= 10,
         "fewer writes than heartbeats": writes < it["heartbeats"],

@@ -64,7 +64,7 @@ const GROUPS: [Group; 3] = [
     Group {
         name: "grpc",
         // Fresh channels take most of a slow CPU even at this rate, and time out when they need more.
-        rate: 3000,
+        rate: 2000,
         arms: &[Arm::TonicFresh, Arm::H2Fresh, Arm::GrpcFresh, Arm::GrpcKept],
         ratios: &[
             (Arm::H2Fresh, Arm::TonicFresh, None),

@@ -32,6 +32,9 @@ pub struct StatedFailure {
     pub may_spread: bool,
     /// How much later than its own failure that of a dependency may become known.
     pub dependency_lag: Millis,
+    /// Whether its judge has found that the outages of its dependencies explain it. `since` is then the beginning of the
+    /// wait for these, which can take minutes.
+    pub is_symptom: bool,
 }
 
 /// The words for a failure. They stand in for those that would be made from the results of probes.
@@ -65,6 +68,7 @@ impl Sample {
             rests_on: failure.rests_on,
             may_spread: failure.may_spread,
             dependency_lag: failure.dependency_lag,
+            is_symptom: failure.is_symptom,
             stated_cause: Some(failure.cause),
             ..Failing::default()
         };

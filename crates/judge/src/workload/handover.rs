@@ -28,6 +28,7 @@ impl Verdict {
             may_spread: health.pages() && health.serving() > 0,
             // Agents report only failures, and cannot be asked to probe a dependency at once.
             dependency_lag: if *is_reported { SCHEDULED_PROBE } else { 0 },
+            is_symptom: false,
         });
         // A pod that is starting may be about to count as failing.
         let is_serving = health.serving() > 0 && self.pods.starting == 0;

@@ -92,11 +92,11 @@ impl Authority for Handle {
 
 impl Report {
     fn handover(&self) -> Handover<'_> {
-        Handover {
-            verdict: self.verdict.stated(self.node.is_some()),
-            shown: self.verdict.shown_health(),
-            follows: &self.follows,
+        let mut verdict = self.verdict.stated(self.node.is_some());
+        if let Some(failure) = &mut verdict.failure {
+            failure.is_symptom = !self.follows.is_empty();
         }
+        Handover { verdict, shown: self.verdict.shown_health(), follows: &self.follows }
     }
 
     /// `alerts/` has rules that give their alerts the same labels.

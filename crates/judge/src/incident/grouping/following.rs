@@ -131,6 +131,10 @@ impl<'a> Situation<'a> {
         outage: &Outage,
         dependency: &ArcStr,
     ) -> bool {
+        // A symptom is only as old as the wait for its cause, unless it has had an incident of its own meanwhile.
+        if self.sample.failing[service].is_symptom && self.ongoing_member(service).is_none() {
+            return false;
+        }
         let since = self.failing_since(service);
         let margin = margin_of(self.sample, dependency).max(margin_of(self.sample, service));
         // An outage may creep from instance to instance, and take a dependent along with the first.

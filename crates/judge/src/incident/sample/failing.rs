@@ -106,6 +106,8 @@ pub(crate) struct Failing {
     pub(crate) may_spread: bool,
     /// See [`StatedFailure::dependency_lag`](crate::incident::StatedFailure::dependency_lag).
     pub(crate) dependency_lag: Millis,
+    /// See [`StatedFailure::is_symptom`](crate::incident::StatedFailure::is_symptom).
+    pub(crate) is_symptom: bool,
 }
 
 /// A component that instances of a service report as failing.

@@ -51,7 +51,11 @@ enum Sign {
     Successor,
     PeersMissNode,
     NodeLost,
+    /// A node that has none of the pods.
+    OtherNodeLost,
     Refused(&'static str, &'static str),
+    /// The probes of a Service get no answer.
+    TimesOut(&'static str),
 }
 
 struct World {
@@ -201,6 +205,13 @@ impl World {
                 cluster.silent_nodes.insert("node2", cluster.now);
                 cluster.set_ready("db-0", false);
             }
+            Sign::OtherNodeLost => cluster.node_lost = Some(cluster.now),
+            Sign::TimesOut(name) => {
+                let silence = json!({ "reason": "timeout_connect", "code": null });
+                for node in cluster::NODES {
+                    cluster.claim(node, &format!("{name}.svc"), "http", &silence);
+                }
+            }
             Sign::Refused(name, address) => {
                 let refused =
                     json!({ "reason": "connection_refused", "code": null, "address": address });
@@ -274,6 +285,30 @@ fn check(seed: u64, outages: &[Outage]) {
 #[test]
 fn a_node_that_dies_with_a_database_is_one_page() {
     seeds(3, 20).for_each(|seed| check(seed, &[Outage::Node]));
+}
+
+/// Asserts how often the pager rings if a Service falls silent, and Kubernetes then finds these nodes lost.
+fn check_silent_service(losses: &[(usize, Sign)], rings: usize) {
+    let mut world = World { cluster: Cluster::of(1), dice: 0, signs: losses.to_vec() };
+    world.cluster.deploy("db", 1).pod("db-0")["spec"]["nodeName"] = "node2".into();
+    world.cluster.expose("db", "db").ingresses.remove("db");
+    world.signs.push((0, Sign::TimesOut("db")));
+    let (heard, story) = world.play(200);
+    let of_pager = || heard.iter().filter(|sent| sent.receiver == "pager");
+    assert_eq!(of_pager().filter(|sent| sent.body["event"] == "opened").count(), rings, "{story}");
+    assert!(of_pager().all(|sent| sent.body["event"] != "merged"), "{story}");
+    assert!(of_pager().any(|sent| sent.line().contains("db.shop.svc")), "{story}");
+}
+
+#[test]
+fn a_service_joins_the_page_of_its_node_however_long_it_has_waited_for_kubernetes() {
+    check_silent_service(&[(63, Sign::NodeLost)], 1);
+    check_silent_service(&[(55, Sign::OtherNodeLost), (75, Sign::NodeLost)], 1);
+}
+
+#[test]
+fn a_service_that_has_paged_by_itself_keeps_its_page_when_its_node_is_lost_later() {
+    check_silent_service(&[(170, Sign::NodeLost)], 2);
 }
 
 #[test]
