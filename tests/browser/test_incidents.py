@@ -55,6 +55,12 @@ class Incidents(unittest.TestCase):
     def link(self, name):
         return self.page.get_by_role("link", name=name, exact=True)
 
+    def timeline_entry(self, service, event):
+        """Services that change at the same moment share an entry, in any order."""
+        # Playwright ends a pattern at a bare quote or slash.
+        name = re.sub(r"\W", lambda it: f"\\x{ord(it[0]):02x}", service)
+        return self.page.locator(".timeline > li", has_text=re.compile(f"{name}.* {event}")).first
+
     def test_an_open_page_follows_an_outage_of_redis_from_its_beginning_to_its_end(self):
         shop = self.start_shop()
         page, title = self.page, "redis is down, and with it api and web"
@@ -79,12 +85,10 @@ class Incidents(unittest.TestCase):
 
         self.link(title).click()
         expect(page.locator(".cause")).to_contain_text("all 3 failing instances of api report redis: DOWN")
-        expect(page.locator(".timeline")).to_contain_text("redis began to fail")
+        expect(self.timeline_entry("redis", "began to fail")).to_be_visible()
         shop.recover()
         expect(page.locator("h1")).to_have_text(title.replace(" is ", " was "))
-        # Services that recover at the same moment share a line, in any order.
-        recoveries = page.locator(".timeline > li", has_text="recovered")
-        expect(recoveries.filter(has_text="web").first).to_be_visible()
+        expect(self.timeline_entry("web", "recovered")).to_be_visible()
         self.link("Overview").click()
         expect(page.locator("h1")).to_have_text("All services are up")
         expect(row).to_have_count(0)
@@ -121,7 +125,7 @@ class Incidents(unittest.TestCase):
             expect(page.locator("#injected, body script")).to_have_count(0)
             self.assertEqual(page.evaluate("document.documentElement.scrollWidth"), 320, path)
         expect(page.locator(".cause")).to_contain_text(f"{MARKUP} went down; {long} depends on it")
-        expect(page.locator(".timeline")).to_contain_text(f"{MARKUP} began to fail")
+        expect(self.timeline_entry(MARKUP, "began to fail")).to_be_visible()
         page.locator(".members .name a").first.click()
         expect(page.locator("h1")).to_have_text(MARKUP)
         expect(page.locator("dl")).to_contain_text(re.compile(r"GMT\+5:45: next heartbeat due in (59m|58m|1h)"))
