@@ -164,8 +164,8 @@ def upgrade(values):
     hub_reports.expose("upgrade")
     await_upgrade_workload()
     fail(*hub_workloads.serving(LASTING, readinessProbe=hub_workloads.EXEC))
-    told.message("upgrade", f"{LASTING}.shop is down")
-    (incident,) = until("the incident", open_incidents)
+    # The replica that answers may be the standby, which lists an id of its own until it has read the leader's.
+    incident = told.message("upgrade", f"{LASTING}.shop is down")["key"]
     hub_workloads.hub("ack", incident, "--by=somebody")
     acknowledged[incident] = "somebody"
     until("the acknowledgement", open_incidents, acknowledged)
