@@ -6,6 +6,8 @@ import signal
 import subprocess
 import sys
 import time
+from collections import deque
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -20,8 +22,17 @@ WORK = ROOT / "target/tmp/drill"
 # How much of each daemon's log a scene that fails shows.
 LOG_LINES = 15
 
-# A scene takes about 2 % of a core. Together they must leave half of the machine free: a daemon needs
-# far more in the moment of an outage, and one that has to wait for it tells of only a part.
+# The scenes must leave half of the machine free: a daemon needs far more in the moment of an outage,
+# and one that has to wait for it tells of only a part.
+MAX_BUSY_SHARE = 0.5
+
+# The share is measured over so many pauses, which span the interval of a scene's scrapes.
+MEASURED_PAUSES = 10
+
+# So many start in any case, since `drill-smoke` runs beside stages that take all of the CPU time.
+MIN_SCENES = 8
+
+# A scene takes about 2 % of a fast core. The cap keeps a quiet moment from letting in too many.
 MAX_SCENES = 24 * len(os.sched_getaffinity(0))
 
 # Seconds between two starts, which is about the CPU time that one takes.
@@ -36,6 +47,23 @@ RUNS = {
     if (mode == CHAT) == is_chat
 }
 SPANS = {f"{span.name}/{step}s": (span, step) for span in hours.SPANS for step in span.steps}
+
+
+@dataclass(frozen=True)
+class CpuTicks:
+    """Of all CPUs, since the machine started. The niced promtool gives way, so it does not count as busy."""
+
+    busy: int
+    total: int
+
+    @classmethod
+    def read(cls):
+        ticks = [int(it) for it in Path("/proc/stat").read_text().split()[1:9]]
+        _, nice, _, idle, iowait, *_ = ticks
+        return cls(busy=sum(ticks) - nice - idle - iowait, total=sum(ticks))
+
+    def busy_share_since(self, earlier):
+        return (self.busy - earlier.busy) / max(self.total - earlier.total, 1)
 
 
 def folder_of(name):
@@ -89,20 +117,24 @@ def choose(patterns):
     return list(dict.fromkeys(name for pattern in patterns or ["*"] for name in matching(pattern)))
 
 
-def may_start(name, running):
+def may_start(name, running, busy_share):
     if name in SPANS:
         # promtool takes a whole core, so the spans go one after the other.
         return not running.keys() & SPANS.keys()
-    return len(running.keys() & RUNS.keys()) < MAX_SCENES
+    limit = MAX_SCENES if busy_share < MAX_BUSY_SHARE else MIN_SCENES
+    return len(running.keys() & RUNS.keys()) < limit
 
 
 def main(binary, *patterns):
     binary = Path(binary).resolve(strict=True)
     waiting = choose(patterns)
     running, passed, failed = {}, 0, []
+    ticks = deque(maxlen=MEASURED_PAUSES + 1)
     try:
         while waiting or running:
-            if name := next((it for it in waiting if may_start(it, running)), None):
+            ticks.append(CpuTicks.read())
+            busy_share = ticks[-1].busy_share_since(ticks[0])
+            if name := next((it for it in waiting if may_start(it, running, busy_share)), None):
                 waiting.remove(name)
                 running[name] = start(binary, name), time.monotonic()
             time.sleep(START_PAUSE)
